@@ -8,6 +8,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use wire::extent::Extent;
 use wire::number;
 use wire::value::{Value, decode};
 
@@ -15,7 +16,9 @@ use wire::value::{Value, decode};
 pub(crate) struct Connection {
     stream: Stream,
     input: Vec<u8>,
-    frame: Frame,
+    /// How far the reply at the front of the input has been looked through: a long one comes in many
+    /// pieces, and is decoded once.
+    extent: Extent,
 }
 
 /// How long a silent server is believed to be there.
@@ -29,14 +32,6 @@ pub(crate) struct Long {
     len: usize,
     /// Text, not data.
     pub(crate) verbatim: bool,
-}
-
-/// How far the reply at the front of the input has been looked through: a long one comes in many
-/// pieces, and is decoded once.
-struct Frame {
-    at: usize,
-    /// Values that are still to come.
-    pending: u64,
 }
 
 /// What a connection goes over.
@@ -124,7 +119,7 @@ impl Connection {
     }
 
     fn over(stream: Stream) -> Self {
-        Connection { stream, input: Vec::new(), frame: Frame::NEW }
+        Connection { stream, input: Vec::new(), extent: Extent::default() }
     }
 
     /// The socket once more: to write while another thread reads, or to shut it down from there.
@@ -240,7 +235,7 @@ impl Connection {
     /// Waits for a reply or a push.
     pub(crate) fn receive_any(&mut self) -> io::Result<Value> {
         loop {
-            if !self.frame.is_whole(&self.input) {
+            if let Ok(None) = self.extent.find(&self.input) {
                 self.read_more()?;
                 continue;
             }
@@ -250,7 +245,6 @@ impl Connection {
             match decoded {
                 Some((value, taken)) => {
                     self.input.drain(..taken);
-                    self.frame = Frame::NEW;
                     return Ok(value);
                 }
                 None => self.read_more()?,
@@ -299,46 +293,6 @@ impl Write for Connection {
     }
 }
 
-impl Frame {
-    const NEW: Frame = Frame { at: 0, pending: 1 };
-
-    /// Looks on in the input; whether it holds a whole reply, or something that is none.
-    fn is_whole(&mut self, input: &[u8]) -> bool {
-        while self.pending > 0 {
-            let rest = &input[self.at..];
-            let Some(end) = rest.iter().position(|byte| *byte == b'\n') else { return false };
-            let head = rest[..end].trim_ascii_end();
-            let Some((kind, count)) = head.split_first() else { return true };
-            let count = number::parse_i64(count).and_then(|count| u64::try_from(count).ok());
-            let mut size = end + 1;
-            self.pending -= 1;
-            match (kind, count) {
-                (b'$' | b'=' | b'!', Some(len)) => {
-                    size = size.saturating_add(len as usize).saturating_add(2);
-                    if rest.len() < size {
-                        self.pending += 1;
-                        return false;
-                    }
-                }
-                (b'*' | b'~' | b'>', Some(count)) => {
-                    self.pending = self.pending.saturating_add(count);
-                }
-                (b'%', Some(count)) => {
-                    self.pending = self.pending.saturating_add(count.saturating_mul(2));
-                }
-                // An attribute comes before the value that it is about.
-                (b'|', Some(count)) => {
-                    self.pending = self.pending.saturating_add(count.saturating_mul(2));
-                    self.pending = self.pending.saturating_add(1);
-                }
-                _ => {}
-            }
-            self.at += size;
-        }
-        true
-    }
-}
-
 /// The text of a reply, whatever its type; an error reply is an error.
 pub(crate) fn text(value: Value) -> Result<String, String> {
     let lossy = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
@@ -363,38 +317,5 @@ pub(crate) fn wait_until(limit: Duration, mut done: impl FnMut() -> bool) -> boo
             return false;
         }
         std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reply_is_whole_when_it_can_be_decoded() {
-        for reply in [
-            "+OK\r\n",
-            "-ERR x\r\n",
-            ":12\r\n",
-            "$3\r\na\nb\r\n",
-            "$-1\r\n",
-            "*-1\r\n",
-            "*0\r\n",
-            "_\r\n",
-            "*3\r\n:1\r\n*2\r\n$0\r\n\r\n+b\r\n$1\r\nc\r\n",
-            "%2\r\n+a\r\n:1\r\n+b\r\n~1\r\n#t\r\n",
-            ">2\r\n+message\r\n,1.5\r\n",
-            "|1\r\n+a\r\n*1\r\n:1\r\n$2\r\nok\r\n",
-            "=7\r\ntxt:abc\r\n",
-        ] {
-            let mut frame = Frame::NEW;
-            for end in 0..=reply.len() {
-                let input = &reply.as_bytes()[..end];
-                let decoded = decode(input).expect("a reply").is_some();
-                assert_eq!(frame.is_whole(input), decoded, "{reply:?} up to {end}");
-            }
-        }
-        let mut frame = Frame::NEW;
-        assert!(frame.is_whole(b"\r\n"));
     }
 }
