@@ -101,24 +101,21 @@ fn a_new_script_is_known_however_many_are_used() {
 
 #[test]
 fn nobody_listens_for_a_client_that_is_gone() {
-    let mut d = Deployment::new(67, 1);
-    let desk = sent(&mut d, line("HELLO 3"));
-    let endless = "redis.log(redis.LOG_WARNING, 'begun') for i=1,2e7 do end return 1";
-    for part in [line("WATCH w"), line("MULTI"), eval(endless), line("SUBSCRIBE news")] {
-        desk.borrow_mut().outgoing.push_back(part);
+    let mut d = Deployment::with(67, 1, |config| config.clients.busy_after = 20);
+    let gone = sent(&mut d, line("HELLO 3"));
+    for part in [line("MULTI"), eval(ENDLESS), line("SUBSCRIBE news"), line("CLIENT TRACKING ON")] {
+        gone.borrow_mut().outgoing.push_back(part);
     }
-    for words in ["CLIENT TRACKING ON", "INCR a", "EXEC"] {
-        desk.borrow_mut().outgoing.push_back(line(words));
-    }
-    d.world.run_until(Span::secs(10), |world| {
-        world.transcript().iter().any(|entry| entry.text.contains("begun"))
-    });
-    desk.borrow_mut().leave = true;
-    let waits = sent(&mut d, line("GET a"));
+    gone.borrow_mut().outgoing.extend([line("INCR a"), line("EXEC")]);
+    d.world.run_for(Span::millis(200));
+    gone.borrow_mut().leave = true;
     d.world.run_for(Span::millis(20));
-    assert!(!desk.borrow().connected && waits.borrow().replies.is_empty());
-    // It takes its number, and goes away as well.
-    waits.borrow_mut().leave = true;
+    // It may get the number of the connection that has ended.
+    let other = sent(&mut d, line("PING"));
+    d.world.run_for(Span::millis(20));
+    assert!(!gone.borrow().connected && other.borrow().connected);
+    assert_eq!(d.ask(0, "SCRIPT KILL"), "OK");
+    d.world.run_for(Span::millis(200));
     assert_eq!(d.ask(0, "GET a"), "1");
     assert_eq!(d.ask(0, "PUBSUB NUMSUB news"), "news :0");
     assert_eq!(d.info(0, "tracking_clients"), "0");
