@@ -8,7 +8,7 @@ use super::login::Login;
 use crate::pools::counts::PoolCounts;
 use crate::pools::{Pool, Ring};
 use client::Credentials;
-use machine::{Instant, Span};
+use machine::{Instant, Now, Span};
 
 /// See the module's documentation.
 pub(crate) enum Behind {
@@ -109,26 +109,31 @@ impl Members {
 
     /// A server has answered.
     pub(crate) fn works(&mut self, server: u32) {
-        let index = self.index(server);
-        self.health[index].failures = 0;
+        if let Some(index) = self.index(server) {
+            self.health[index].failures = 0;
+        }
     }
 
-    /// Which of the pool's servers has this number among its connections'.
-    pub(crate) fn index(&self, server: u32) -> usize {
-        self.first.partition_point(|first| *first <= server) - 1
+    /// Which of the pool's servers has this number among its connections'; none: it belongs to the
+    /// pool no longer.
+    pub(crate) fn index(&self, server: u32) -> Option<usize> {
+        let ways = self.pool.server_connections.max(1);
+        self.first.iter().position(|first| (*first..*first + ways).contains(&server))
     }
 
-    /// A connection to a server failed, or broke: whether it is left out now.
-    pub(crate) fn failed(&mut self, index: usize, now: Instant) -> bool {
-        let Some(eject) = self.pool.eject else { return false };
+    /// A connection to a server failed, or broke. Its name, if it is left out now.
+    pub(crate) fn failed(&mut self, index: usize, now: Now) -> Option<&str> {
+        let eject = self.pool.eject?;
         let health = &mut self.health[index];
         health.failures += 1;
         if health.failures < eject.failures {
-            return false;
+            return None;
         }
-        *health = Health { failures: 0, out: Some(now + eject.pause) };
-        self.rebuild(now);
-        true
+        *health = Health { failures: 0, out: Some(now.mono + eject.pause) };
+        self.rebuild(now.mono);
+        self.counts.server_ejects += 1;
+        self.counts.servers[index].server_ejected_at = now.wall.0;
+        Some(&self.pool.servers[index].name)
     }
 
     /// Brings back who was left out for long enough.

@@ -104,6 +104,7 @@ impl Cluster {
             self.version += 1;
             if !self.servers.contains(&server) {
                 self.servers.push(server);
+                self.servers.sort_unstable();
             }
         }
     }
@@ -124,6 +125,8 @@ impl Cluster {
                 self.servers.push(*server);
             }
         }
+        // Whoever walks over all keys counts servers in this order.
+        self.servers.sort_unstable();
         self.question.asked = None;
         self.question.failures = 0;
         self.question.due = now + EVERY;

@@ -94,10 +94,7 @@ impl Relay {
         }
         if expected.alone && is_burst(&bytes) {
             // What was watched is elsewhere now, and may have changed on its way.
-            let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
-            let nothing: &[u8] =
-                if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
-            self.deliver(place, nothing, now, out);
+            self.deliver_nothing(place, now, out);
             return true;
         }
         if let Some(bare) = bytes.strip_prefix(ASKING) {
@@ -132,6 +129,13 @@ impl Relay {
         true
     }
 
+    /// Answers EXEC as if what was watched had changed.
+    fn deliver_nothing(&mut self, place: Place, now: Now, out: &mut Out) {
+        let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
+        let nothing: &[u8] = if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
+        self.deliver(place, nothing, now, out);
+    }
+
     /// Sends a client's request to a server that another one has named.
     fn send_on(
         &mut self,
@@ -163,6 +167,7 @@ impl Relay {
             && let Some(client) = self.client_mut(owner.conn)
         {
             client.own.take_if(|own| *own == id);
+            client.streams.retain(|stream| *stream != id);
             if link.streams {
                 // It may have missed messages: as with a server that is lost, it begins anew.
                 return out.close_after_flush(owner.conn);
@@ -176,16 +181,12 @@ impl Relay {
                 true
             }
             Behind::Pool(members) => {
-                let way = members.index(link.server);
-                members.counts.count_end(way, &link, why);
-                if members.failed(way, now.mono) {
-                    members.counts.server_ejects += 1;
-                    members.counts.servers[way].server_ejected_at = now.wall.0;
-                    let name = &members.pool.servers[way].name;
-                    out.log(
-                        Level::Notice,
-                        format_args!("{name} fails, and is left out for a time"),
-                    );
+                if let Some(index) = members.index(link.server) {
+                    members.counts.count_end(index, &link, why);
+                    if let Some(name) = members.failed(index, now) {
+                        let text = format_args!("{name} fails, and is left out for a time");
+                        out.log(Level::Notice, text);
+                    }
                 }
                 if let Some(why) = why {
                     error = format!("-ERR {why}\r\n").into_bytes();
@@ -193,14 +194,21 @@ impl Relay {
                 false
             }
         };
+        // What was to leave at the end of this turn has not left.
+        let mut sent = if sent { link.kept.len() - link.unsent } else { 0 };
         for (expected, bytes) in link.drain() {
+            let in_doubt = expected.writes && sent > 0;
+            sent = sent.saturating_sub(expected.len);
             match expected.whom {
+                Whom::Client(place) if expected.alone && is_burst(&bytes) && !in_doubt => {
+                    self.deliver_nothing(place, now, out);
+                }
                 Whom::Front(front) => {
                     if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] {
                         cluster.unanswered(now.mono);
                     }
                 }
-                Whom::Client(place) if clustered && !(sent && expected.writes) => {
+                Whom::Client(place) if clustered && !in_doubt => {
                     if let Some(client) = self.client_mut(place.conn) {
                         client.waits |= client.line.birth == place.birth;
                     }

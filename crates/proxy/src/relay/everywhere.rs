@@ -110,6 +110,9 @@ pub(super) fn refusal(row: &Command) -> Option<String> {
         }
         CommandId::Cluster => "its clients need not know the cluster",
         CommandId::Client => "connections to servers are shared",
+        CommandId::Script if row.id == CommandId::ScriptDebug => {
+            "connections to servers are shared"
+        }
         CommandId::Monitor
         | CommandId::Sync
         | CommandId::Psync

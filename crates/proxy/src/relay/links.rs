@@ -7,14 +7,18 @@ use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, VecDeque};
 use wire::extent::Extent;
 
-/// Names a connection to a server.
+/// Names a connection to a server: its place, and which of those that had the place it is. So whoever
+/// has kept the name of one that is gone reaches nobody.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct LinkId(pub(crate) u32);
+pub(crate) struct LinkId {
+    at: u32,
+    life: u64,
+}
 
 /// See the module's documentation.
 #[derive(Default)]
 pub(crate) struct Links {
-    all: Vec<Option<Box<Link>>>,
+    all: Vec<Option<(u64, Box<Link>)>>,
     free: Vec<u32>,
     by_conn: Vec<Option<LinkId>>,
     /// By login and server: those that clients share.
@@ -35,7 +39,8 @@ impl Links {
 
     #[inline]
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Link> {
-        self.all.get_mut(id.0 as usize)?.as_deref_mut()
+        let (life, link) = self.all.get_mut(id.at as usize)?.as_mut()?;
+        (*life == id.life).then_some(&mut **link)
     }
 
     /// The connection to a server that clients with this login share.
@@ -104,9 +109,10 @@ impl Links {
         if at as usize == self.all.len() {
             self.all.push(None);
         }
-        self.all[at as usize] = Some(Box::new(link));
-        self.attempts.insert(token, LinkId(at));
-        LinkId(at)
+        self.all[at as usize] = Some((self.count, Box::new(link)));
+        let id = LinkId { at, life: self.count };
+        self.attempts.insert(token, id);
+        id
     }
 
     pub(crate) fn attempt(&self, token: Token) -> Option<LinkId> {
@@ -139,8 +145,9 @@ impl Links {
 
     /// Forgets a connection. If it stands, it is closed.
     pub(crate) fn remove(&mut self, id: LinkId, out: &mut Out) -> Option<Box<Link>> {
-        let link = self.all.get_mut(id.0 as usize)?.take()?;
-        self.free.push(id.0);
+        self.get_mut(id)?;
+        let (_, link) = self.all[id.at as usize].take()?;
+        self.free.push(id.at);
         match &link.stage {
             Stage::Reaching(reach) => drop(self.attempts.remove(&reach.token())),
             Stage::Greeting(conn, _) | Stage::Ready(conn) => {
@@ -159,7 +166,8 @@ impl Links {
 
     /// The server at the other end.
     pub(crate) fn server(&self, id: LinkId) -> Option<u32> {
-        Some(self.all.get(id.0 as usize)?.as_ref()?.server)
+        let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
+        (*life == id.life).then_some(link.server)
     }
 
     /// Whether there are any.
@@ -169,14 +177,15 @@ impl Links {
 
     /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Link> {
-        self.all.iter().filter_map(Option::as_deref)
+        self.all.iter().flatten().map(|(_, link)| &**link)
     }
 
     /// Those that owe an answer: to which server, and since when.
     pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, Instant)> {
-        self.all.iter().zip(0..).filter_map(|(link, id)| {
-            let link = link.as_ref()?;
-            Some((LinkId(id), link.server, link.expected.front()?.since))
+        self.all.iter().zip(0..).filter_map(|(link, at)| {
+            let (life, link) = link.as_ref()?;
+            let id = LinkId { at, life: *life };
+            Some((id, link.server, link.expected.front()?.since))
         })
     }
 
@@ -205,10 +214,11 @@ impl Links {
     pub(crate) fn close_of(&mut self, login: LoginId, out: &mut Out) -> bool {
         let mut all = true;
         for at in 0..self.all.len() {
-            if let Some(link) = self.all[at].as_ref().filter(|link| link.login == login) {
+            let of_login = self.all[at].as_ref().filter(|(_, link)| link.login == login);
+            if let Some((life, link)) = of_login {
                 let unused = link.expected.is_empty() && link.owner.is_none();
                 if unused {
-                    self.remove(LinkId(at as u32), out);
+                    self.remove(LinkId { at: at as u32, life: *life }, out);
                 }
                 all &= unused;
             }

@@ -3,7 +3,7 @@
 use super::dispatch::Sending;
 use super::{Relay, Visit};
 use front::gate;
-use wire::command::{self, Command, CommandId, flag};
+use wire::command::{self, Command, CommandId, Group, flag};
 use wire::request::encode;
 
 /// The requests between MULTI and EXEC.
@@ -32,6 +32,14 @@ impl Relay {
         visit: &mut Visit<'_>,
     ) -> Option<bool> {
         match row.id {
+            CommandId::Multi if visit.client.queue.is_some() => {
+                visit.refuse("ERR MULTI calls can not be nested");
+                Some(true)
+            }
+            CommandId::Watch if visit.client.queue.is_some() => {
+                visit.refuse("ERR WATCH inside MULTI is not allowed");
+                Some(true)
+            }
             CommandId::Multi => {
                 let mut queue = Queue::default();
                 encode(&["MULTI"], &mut queue.bytes);
@@ -82,7 +90,10 @@ impl Relay {
         if let Some(why) = super::everywhere::refusal(row) {
             return Err(why);
         }
-        if matches!(row.id, CommandId::Select) || row.flags.has(flag::PUBSUB) && !is_publish(row) {
+        // The connection that runs it is not the client's own.
+        let changes_connection =
+            row.group == Group::Connection && !matches!(row.id, CommandId::Ping | CommandId::Echo);
+        if changes_connection || row.flags.has(flag::PUBSUB) && !is_publish(row) {
             let name = row.name.to_ascii_uppercase();
             return Err(format!("ERR {name} is not possible in a transaction through a proxy"));
         }

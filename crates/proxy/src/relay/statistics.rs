@@ -94,7 +94,9 @@ impl Relay {
         let mut counts = members.counts.clone();
         let own = |link: &&Link| usize::from(self.servers[link.server as usize].1) == front;
         for link in self.links.iter().filter(own) {
-            counts.servers[members.index(link.server)].add_open(link);
+            if let Some(index) = members.index(link.server) {
+                counts.servers[index].add_open(link);
+            }
         }
         Some((&members.pool, counts))
     }
