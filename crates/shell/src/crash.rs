@@ -90,7 +90,11 @@ extern "C" fn handle(signal: i32, info: *const libc::siginfo_t, _context: *const
     line.text(", si_code: ").text(sign).number(code.unsigned_abs() as usize).text("\n").send(log);
     // Codes above 0 are the kernel's; with the others a process has sent the signal.
     if code <= 0 {
-        line.head().text("Killed by a signal of a process").text("\n").send(log);
+        line.head()
+            .text("Killed by a signal of a process: ")
+            .text(name(signal))
+            .text("\n")
+            .send(log);
     } else if signal == libc::SIGSEGV || signal == libc::SIGBUS {
         line.head().text("Accessing address: 0x").hexadecimal(address).text("\n").send(log);
     }
@@ -108,6 +112,18 @@ extern "C" fn handle(signal: i32, info: *const libc::siginfo_t, _context: *const
     // The handler is gone by now: this ends the process as the fault would have.
     // SAFETY: raising a signal touches no memory of ours.
     unsafe { libc::raise(signal) };
+}
+
+/// What a signal is called; `strsignal` may not be used in a handler.
+fn name(signal: i32) -> &'static str {
+    match signal {
+        libc::SIGSEGV => "SIGSEGV",
+        libc::SIGBUS => "SIGBUS",
+        libc::SIGFPE => "SIGFPE",
+        libc::SIGILL => "SIGILL",
+        libc::SIGABRT => "SIGABRT",
+        _ => "unknown",
+    }
 }
 
 /// The file for the report, or standard output.
