@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod forwarder;
+mod marks;
 mod pairs;
 pub mod pools;
 mod ports;
@@ -16,5 +17,6 @@ mod relay;
 mod scout;
 
 pub use forwarder::{Forwarder, Setup};
+pub use marks::Marks;
 pub use relay::{Front, Relay, Seeds, Servers, Setup as RelaySetup};
 pub use scout::{Quest, Scout};

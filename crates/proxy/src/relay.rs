@@ -3,6 +3,7 @@
 mod accept;
 mod behind;
 mod cluster;
+mod defer;
 mod dispatch;
 mod elsewhere;
 mod everywhere;
@@ -15,6 +16,7 @@ mod line;
 mod link;
 mod links;
 mod login;
+mod moving;
 mod own;
 mod pen;
 mod queue;
@@ -27,6 +29,7 @@ mod streams;
 use crate::pools::Pool;
 use behind::Behind;
 use client::Target;
+use defer::Deferred;
 use elsewhere::Parked;
 use front::{Session, Sessions};
 use fronts::Listener;
@@ -34,6 +37,7 @@ use line::Line;
 use links::{LinkId, Links};
 use login::{LoginId, Logins};
 use machine::{CloseReason, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Token};
+use moving::Move;
 use pen::Pen;
 use statistics::Counted;
 use std::collections::BTreeMap;
@@ -85,8 +89,8 @@ pub struct Relay {
     /// By the number of a front: what is behind it.
     behind: Vec<Behind>,
     listeners: BTreeMap<Token, Listener>,
-    /// The number of the last one.
-    listener: u64,
+    /// By the number of a front: pools that name a cluster.
+    moves: BTreeMap<u16, Move>,
     sessions: Sessions,
     clients: Vec<Option<Box<Client>>>,
     /// Every server there was, by number: where it is, and behind which front.
@@ -94,6 +98,7 @@ pub struct Relay {
     links: Links,
     logins: Logins,
     parked: Parked,
+    deferred: Deferred,
     /// When connections without use are closed.
     sweep: Option<Instant>,
     /// When we last looked for servers that do not answer.
@@ -115,15 +120,19 @@ struct Client {
     waits: bool,
     /// It does not take what was sent to it.
     full: bool,
+    /// Its pool is about to be switched.
+    paused: bool,
+    /// It has sent what is no request.
+    garbled: bool,
     /// How many requests may be without an answer.
     window: u16,
-    /// A large request that waits with it.
+    /// A request that is taken in when it goes on: a large one, or one that may be tried again.
     held: Option<Vec<std::sync::Arc<[u8]>>>,
     /// What came since MULTI.
     queue: Option<Box<queue::Queue>>,
-    /// Its own connection to a server, and the spot of the keys that are watched over it.
+    /// Its own connection to a server, and the keys that are watched over it.
     own: Option<LinkId>,
-    watched: Option<u16>,
+    watched: Option<queue::Watched>,
     /// Over which it listens.
     streams: Vec<LinkId>,
     trial: Option<Box<greet::Trial>>,
@@ -138,6 +147,17 @@ struct Visit<'v> {
 }
 
 impl Visit<'_> {
+    /// Whether all earlier requests are answered. If not, the client waits until they are.
+    fn is_answered(&mut self) -> bool {
+        self.client.waits |= !self.client.line.is_empty();
+        self.client.line.is_empty()
+    }
+
+    /// Keeps a request, in case it has to be tried again.
+    fn hold(&mut self, args: &[&[u8]]) {
+        self.client.held = Some(args.iter().map(|arg| (*arg).into()).collect());
+    }
+
     /// Answers a request.
     fn say(&mut self, reply: &[u8]) {
         self.client.line.say(self.session.conn, reply, self.out);
@@ -157,13 +177,14 @@ impl Relay {
         Relay {
             behind: Vec::new(),
             listeners: BTreeMap::new(),
-            listener: 0,
+            moves: BTreeMap::new(),
             sessions: Sessions::default(),
             clients: Vec::new(),
             servers: Vec::new(),
             links: Links::default(),
             logins: Logins::default(),
             parked: Parked::default(),
+            deferred: Deferred::default(),
             sweep: None,
             looked: Instant(0),
             heavy: false,
@@ -198,7 +219,7 @@ impl Machine for Relay {
             Event::Accepted { conn, listener, peer } => {
                 self.accepted(conn, listener, peer, now, out);
             }
-            Event::Connected { conn, token, .. } => self.connected(conn, token, mono, out),
+            Event::Connected { conn, token, .. } => self.connected(conn, token, out),
             Event::ConnectFailed { token, why } => {
                 if let Some(link) = self.links.attempt(token) {
                     self.lost(link, Some(why), now, out);
@@ -222,7 +243,10 @@ impl Machine for Relay {
             }
             Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
             Event::Wake => self.wake(now, out),
-            Event::TurnEnd { .. } => self.links.send(out),
+            Event::TurnEnd { .. } => {
+                self.go_on_moving(now, out);
+                self.links.send(out);
+            }
             _ => {}
         }
     }
@@ -232,7 +256,10 @@ impl Machine for Relay {
             Behind::Cluster(cluster) => Some(cluster.question.due),
             Behind::Pool(members) => members.again,
         });
-        let own = [self.parked.next(), self.sweep, self.next_look()];
-        questions.chain(own.into_iter().flatten()).min()
+        let own = [self.parked.next(), self.deferred.next(), self.sweep, self.next_look()];
+        questions
+            .chain(self.moves.values().filter_map(Move::deadline))
+            .chain(own.into_iter().flatten())
+            .min()
     }
 }

@@ -55,6 +55,8 @@ pub struct Pool {
     /// The servers, in the order that [`Ring`](super::Ring) counts them in: by the length of the
     /// name, then by the name, whatever order the file has.
     pub servers: Vec<Server>,
+    /// Nodes of a cluster into which it moves; or has moved, if it has no servers.
+    pub cluster: Vec<Target>,
 }
 
 /// Where a pool's clients come in.
@@ -189,6 +191,7 @@ alpha:
             redis_db: 0,
             server_connections: 1,
             eject: None,
+            cluster: Vec::new(),
             servers: vec![Server {
                 name: String::from("127.0.0.1:6379"),
                 place: tcp("127.0.0.1", 6379),
@@ -245,6 +248,7 @@ gamma:
             redis_db: 3,
             server_connections: 2,
             eject: Some(Eject { failures: 4, pause: Span::secs(2) }),
+            cluster: Vec::new(),
             servers: vec![
                 server("b", tcp("10.0.0.1", 6379), 4),
                 server("::1", tcp("::1", 11211), 2),

@@ -38,12 +38,15 @@ impl Relay {
             out.queue(conn, b"-ERR max number of clients reached\r\n");
             return out.close_after_flush(conn);
         }
+        let (front, paused) = self.leads_to(front);
         let (authenticated, login) = match &self.behind[usize::from(front)] {
             Behind::Cluster(_) => (true, Login::default()),
-            Behind::Pool(members) => (members.pool.redis_auth.is_none(), members.login()),
+            Behind::Pool(members) => {
+                (members.pool.redis_auth.is_none(), Login::of_pool(&members.pool))
+            }
         };
         self.sessions.open(conn, peer.clone(), now.mono, authenticated);
-        self.count_client(front, 1);
+        self.count_client(front);
         let birth = self.sessions.last_id() as u32;
         let client = Client {
             line: Line::new(birth),
@@ -52,6 +55,8 @@ impl Relay {
             version: 0,
             waits: false,
             full: false,
+            paused,
+            garbled: false,
             window: FIRST_WINDOW,
             held: None,
             queue: None,
@@ -93,7 +98,10 @@ impl Relay {
         let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
         if let Some(client) = client {
             self.leave(client.login, now);
-            self.count_departure(client.front, why);
+            self.count_departure(
+                client.front,
+                client.garbled || matches!(why, CloseReason::Error(_)),
+            );
         }
     }
 }

@@ -4,11 +4,10 @@
 //! in one request.
 
 use super::cluster::Cluster;
-use super::login::Login;
+use super::link::Link;
 use crate::pools::counts::PoolCounts;
 use crate::pools::{Pool, Ring};
-use client::Credentials;
-use machine::{Instant, Now, Span};
+use machine::{Instant, Level, NetError, Now, Out, Span};
 
 /// See the module's documentation.
 pub(crate) enum Behind {
@@ -62,11 +61,34 @@ impl Behind {
     /// A spot of each server.
     pub(crate) fn spots(&self) -> Vec<u16> {
         match self {
-            Behind::Cluster(cluster) => cluster.spots(),
+            Behind::Cluster(cluster) => cluster.spots.clone(),
             Behind::Pool(members) => {
                 let live = |spot: &u16| members.health[usize::from(*spot)].out.is_none();
                 (0..members.first.len() as u16).filter(live).collect()
             }
+        }
+    }
+
+    /// The spot of all channels: servers of a pool pass no messages on, and those of a cluster
+    /// count only their own listeners.
+    pub(crate) fn spot_of_channels(&self) -> u16 {
+        match self {
+            Behind::Cluster(_) => 0,
+            Behind::Pool(_) => self.spots().first().copied().unwrap_or(0),
+        }
+    }
+
+    /// A connection to one of its servers could not be made, or is over.
+    pub(crate) fn lost(&mut self, link: &Link, why: Option<NetError>, now: Now, out: &mut Out) {
+        let members = match self {
+            Behind::Cluster(cluster) => return cluster.doubt(now.mono),
+            Behind::Pool(members) => members,
+        };
+        members.counts.forward_error += link.expected.len() as u64;
+        let Some(index) = members.index(link.server) else { return };
+        members.counts.count_end(index, link, why);
+        if let Some(name) = members.failed(index, now) {
+            out.log(Level::Notice, format_args!("{name} fails, and is left out for a time"));
         }
     }
 
@@ -100,13 +122,6 @@ impl Members {
         }
     }
 
-    /// As whom its servers are spoken to.
-    pub(crate) fn login(&self) -> Login {
-        let password = self.pool.redis_auth.clone();
-        let credentials = password.map(|password| Credentials { user: None, password });
-        Login { credentials, db: self.pool.redis_db, ..Login::default() }
-    }
-
     /// A server has answered.
     pub(crate) fn works(&mut self, server: u32) {
         if let Some(index) = self.index(server) {
@@ -122,7 +137,7 @@ impl Members {
     }
 
     /// A connection to a server failed, or broke. Its name, if it is left out now.
-    pub(crate) fn failed(&mut self, index: usize, now: Now) -> Option<&str> {
+    fn failed(&mut self, index: usize, now: Now) -> Option<&str> {
         let eject = self.pool.eject?;
         let health = &mut self.health[index];
         health.failures += 1;
@@ -149,3 +164,8 @@ impl Members {
 
 /// How long a request may look for its server: a failover is over by then.
 pub(crate) const PATIENCE: Span = Span::secs(5);
+/// How long a request waits before it is tried again.
+pub(crate) const PAUSE: Span = Span::millis(20);
+/// What it is answered when it has looked in vain.
+pub(crate) const ABSENT: &[u8] =
+    b"-CLUSTERDOWN The server for this request was not found in time\r\n";

@@ -1,8 +1,9 @@
 //! What is known of a cluster: who owns which slots.
 
-use super::login::LoginId;
+use super::login::{Login, LoginId, Logins};
 use client::{Credentials, Target};
 use machine::{Instant, Span};
+use std::collections::BTreeMap;
 use wire::slot::SLOTS;
 use wire::value::{self, Value};
 
@@ -18,12 +19,13 @@ pub struct Seeds {
 /// See the module's documentation.
 pub(crate) struct Cluster {
     pub(crate) seeds: Seeds,
-    /// As whom we ask.
-    pub(crate) login: Option<LoginId>,
+    login: Option<LoginId>,
     /// The server of each slot; [`NOBODY`] where none is known.
     owners: Vec<u32>,
     /// The servers that own any.
     pub(crate) servers: Vec<u32>,
+    /// A slot of each of them, in an order that a failover does not change.
+    pub(crate) spots: Vec<u16>,
     /// Rises whenever a slot has another owner.
     pub(crate) version: u32,
     pub(crate) question: Question,
@@ -55,7 +57,29 @@ impl Cluster {
     pub(crate) fn new(seeds: Seeds) -> Self {
         let question = Question { due: Instant(0), asked: None, count: 0, failures: 0 };
         let owners = vec![NOBODY; SLOTS];
-        Cluster { seeds, login: None, owners, servers: Vec::new(), version: 0, question }
+        Cluster {
+            seeds,
+            login: None,
+            owners,
+            servers: Vec::new(),
+            spots: Vec::new(),
+            version: 0,
+            question,
+        }
+    }
+
+    /// Forgets what is known, if the seeds are others. Gives the login that is not used any more.
+    pub(crate) fn begin_anew(&mut self, seeds: Seeds) -> Option<LoginId> {
+        if self.seeds == seeds {
+            return None;
+        }
+        std::mem::replace(self, Cluster { version: self.version + 1, ..Cluster::new(seeds) }).login
+    }
+
+    /// As whom we ask.
+    pub(crate) fn login(&mut self, logins: &mut Logins) -> LoginId {
+        let credentials = self.seeds.credentials.clone();
+        *self.login.get_or_insert_with(|| logins.join(&Login { credentials, ..Login::default() }))
     }
 
     #[inline]
@@ -63,22 +87,16 @@ impl Cluster {
         self.owners.get(usize::from(slot)).copied().filter(|server| *server != NOBODY)
     }
 
-    /// A slot of each server.
-    pub(crate) fn spots(&self) -> Vec<u16> {
-        let first = |server: &u32| self.owners.iter().position(|owner| owner == server);
-        self.servers.iter().filter_map(|server| Some(first(server)? as u16)).collect()
-    }
-
     /// What is known may be wrong: the question is asked soon.
     pub(crate) fn doubt(&mut self, now: Instant) {
-        self.question.due = self.question.due.min(now + PAUSE);
+        let soon = self.question.asked.map_or(now + PAUSE, |asked| asked + PATIENCE);
+        self.question.due = self.question.due.min(soon);
     }
 
     /// Whether it is to be asked now.
     pub(crate) fn ask(&mut self, now: Instant) -> bool {
         let question = &mut self.question;
-        let late = question.asked.is_some_and(|since| since + PATIENCE <= now);
-        if question.asked.is_some() && !late || question.due > now {
+        if question.due > now {
             return false;
         }
         question.asked = Some(now);
@@ -104,7 +122,6 @@ impl Cluster {
             self.version += 1;
             if !self.servers.contains(&server) {
                 self.servers.push(server);
-                self.servers.sort_unstable();
             }
         }
     }
@@ -119,14 +136,14 @@ impl Cluster {
             self.version += 1;
             self.owners = owners;
         }
-        self.servers.clear();
-        for (.., server) in ranges {
-            if !self.servers.contains(server) {
-                self.servers.push(*server);
-            }
+        // Each one's highest slot, since tools move the lowest first.
+        let mut highest = BTreeMap::new();
+        for (_, last, server) in ranges {
+            let slot = highest.entry(*server).or_insert(*last);
+            *slot = (*slot).max(*last);
         }
-        // Whoever walks over all keys counts servers in this order.
-        self.servers.sort_unstable();
+        (self.servers, self.spots) = highest.into_iter().unzip();
+        self.spots.sort_unstable();
         self.question.asked = None;
         self.question.failures = 0;
         self.question.due = now + EVERY;
@@ -168,24 +185,40 @@ pub(crate) enum Redirect {
     Later,
 }
 
+/// What stands before the reason when EXEC is refused.
+const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
+
+/// How servers begin refusals that pass. The first word would not do: scripts that have written use
+/// such words, too, and so does the end of a stream for those who wait for it.
+const PASSING: [&str; 9] = [
+    "TRYAGAIN Multiple keys request",
+    "CLUSTERDOWN The cluster is down",
+    "CLUSTERDOWN Hash slot not served",
+    "LOADING Redis is loading",
+    "LOADING Valkey is loading",
+    "LOADING this primary does not know",
+    "MASTERDOWN Link with",
+    "READONLY You can't write",
+    "UNBLOCKED force unblock",
+];
+
 /// Reads an error; none: it is the client's.
 pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
     let text = std::str::from_utf8(error).ok()?.trim_end();
+    let text = text.strip_prefix(DISCARDED).or(text.strip_prefix('-'))?;
     let mut words = text.split(' ');
     match words.next()? {
-        kind @ ("-MOVED" | "-ASK") => {
+        kind @ ("MOVED" | "ASK") => {
             let slot = words.next()?.parse().ok()?;
             let (host, port) = words.next()?.rsplit_once(':')?;
             let host = if host.is_empty() { &asked.host } else { host };
             let target = Target { host: host.into(), port: port.parse().ok()? };
-            let moved = kind == "-MOVED";
+            let moved = kind == "MOVED";
             Some(if moved { Redirect::Moved(slot, target) } else { Redirect::Ask(target) })
         }
-        // A primary that has just become a replica, and one that has not read its file.
-        "-TRYAGAIN" | "-CLUSTERDOWN" | "-LOADING" | "-MASTERDOWN" | "-READONLY" | "-UNBLOCKED" => {
-            Some(Redirect::Later)
-        }
-        _ => None,
+        // A script that ends with one of these has run up to there.
+        _ if text.contains(" script: ") => None,
+        _ => PASSING.iter().any(|words| text.starts_with(words)).then_some(Redirect::Later),
     }
 }
 
@@ -220,6 +253,10 @@ mod tests {
         assert_eq!(read("-ASK 1 host:7001"), Some(Redirect::Ask(target("host", 7001))));
         assert_eq!(read("-CLUSTERDOWN The cluster is down"), Some(Redirect::Later));
         assert_eq!(read("-WRONGTYPE Operation against a key"), None);
+        assert_eq!(read("-TRYAGAIN says a script that has counted"), None);
+        assert_eq!(read("-UNBLOCKED the stream key no longer exists"), None);
+        let discarded = format!("{DISCARDED}CLUSTERDOWN The cluster is down");
+        assert_eq!(read(&discarded), Some(Redirect::Later));
     }
 
     #[test]
@@ -228,6 +265,8 @@ mod tests {
         let mut cluster = Cluster::new(seeds);
         let at = |millis| Instant(0) + Span::millis(millis);
         assert!(cluster.ask(at(0)));
+        cluster.doubt(at(10));
+        assert_eq!(cluster.question.due, at(1000), "nothing is due that would not be done");
         assert!(!cluster.ask(at(999)));
         assert!(cluster.ask(at(1000)));
         cluster.told(&[(0, 16383, 4)], at(1001));

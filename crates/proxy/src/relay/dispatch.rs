@@ -1,5 +1,6 @@
 //! What becomes of a request.
 
+use super::behind::Behind;
 use super::line::Place;
 use super::link::{Expected, Whom};
 use super::{Relay, Visit, streams};
@@ -29,29 +30,34 @@ impl Relay {
             && visit.session.closed == 0
             && let Some(key) = args.get(usize::from(row.first_key))
         {
-            return self.of_key(row, key, raw, visit);
+            return self.of_key(key, !row.flags.has(flag::READONLY), raw, visit);
         }
         self.other(row, args, raw, visit)
     }
 
     /// A request about one key.
     #[inline]
-    fn of_key(&mut self, row: &Command, key: &[u8], raw: &[u8], visit: &mut Visit<'_>) -> bool {
-        let behind = &self.behind[usize::from(visit.client.front)];
-        let version = behind.version();
-        if visit.client.version != version {
-            // Its earlier requests may be on their way to another server, and are to run first.
-            if !visit.client.line.is_empty() {
-                visit.client.waits = true;
-                return false;
-            }
-            visit.client.version = version;
+    fn of_key(&mut self, key: &[u8], writes: bool, raw: &[u8], visit: &mut Visit<'_>) -> bool {
+        if !self.is_in_order(visit) {
+            return false;
         }
-        let writes = !row.flags.has(flag::READONLY);
+        let behind = &self.behind[usize::from(visit.client.front)];
         match behind.spot(key, visit.client.line.birth) {
             Some(spot) => self.pass_on(&Sending { spot, writes, request: raw }, visit),
-            None => visit.refuse("ERR Connection refused"),
+            None => self.no_server(visit),
         }
+        true
+    }
+
+    /// Whether a request that is sent now runs after the client's earlier ones, which may be on
+    /// their way to a former owner. If not, the client waits for these.
+    #[inline]
+    pub(super) fn is_in_order(&self, visit: &mut Visit<'_>) -> bool {
+        let version = self.behind[usize::from(visit.client.front)].version();
+        if visit.client.version != version && !visit.is_answered() {
+            return false;
+        }
+        visit.client.version = version;
         true
     }
 
@@ -85,16 +91,8 @@ impl Relay {
         passed: u32,
         visit: &mut Visit<'_>,
     ) {
-        let expected = Expected {
-            whom: Whom::Client(place),
-            spot: sending.spot,
-            writes: sending.writes,
-            alone: false,
-            tries: 0,
-            passed,
-            len: sending.request.len(),
-            since: visit.now.mono,
-        };
+        let expected =
+            Expected { passed, ..Expected::new(Whom::Client(place), sending, visit.now.mono) };
         let (front, login) = (visit.client.front, visit.client.login);
         self.send((front, login), expected, sending.request, visit.now.mono, visit.out);
     }
@@ -190,25 +188,38 @@ impl Relay {
             return done;
         }
         let keys = command::key_positions(row, args);
+        if !self.is_in_order(visit) {
+            return false;
+        }
         if keys.is_empty() {
-            self.everywhere(row, args, raw, visit);
-            return true;
+            return self.everywhere(row, args, raw, visit);
         }
         self.of_keys(row, args, &keys, raw, visit)
     }
 
     /// A command that only the servers may know: most have a key behind their name.
     fn unknown(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
+        if !visit.session.is_authenticated() {
+            visit.refuse("NOAUTH Authentication required.");
+            return true;
+        }
         if visit.session.closed != 0 {
             visit.spoil(&front::unknown_command(args));
             return true;
         }
-        let behind = &self.behind[usize::from(visit.client.front)];
-        let key = args.get(1).copied().unwrap_or_default();
-        match behind.spot(key, visit.client.line.birth) {
-            Some(spot) => self.pass_on(&Sending { spot, writes: true, request: raw }, visit),
-            None => visit.refuse("ERR Connection refused"),
+        if args[0].eq_ignore_ascii_case(b"proxy") {
+            self.proxy_command(args, visit);
+            return true;
         }
-        true
+        self.of_key(args.get(1).copied().unwrap_or_default(), true, raw, visit)
+    }
+
+    /// All servers of a pool are left out.
+    #[cold]
+    pub(super) fn no_server(&mut self, visit: &mut Visit<'_>) {
+        if let Behind::Pool(members) = &mut self.behind[usize::from(visit.client.front)] {
+            members.counts.forward_error += 1;
+        }
+        visit.refuse("ERR Connection refused");
     }
 }

@@ -1,15 +1,16 @@
 //! Requests that have to be sent again: to another server, or later.
 
 use super::Relay;
-use super::behind::{Behind, PATIENCE};
+use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
 use super::cluster::{self, Redirect};
+use super::dispatch::Sending;
 use super::line::Place;
 use super::link::{Expected, Stage, Whom};
 use super::links::LinkId;
-use super::login::{Login, LoginId};
+use super::login::LoginId;
 use client::Target;
 use core::net::IpAddr;
-use machine::{Instant, Level, NetError, Now, Out, Span, Token};
+use machine::{Instant, NetError, Now, Out, Token};
 use std::collections::BTreeMap;
 use wire::reply::Protocol;
 use wire::request::encode;
@@ -28,8 +29,6 @@ struct Request {
     bytes: Vec<u8>,
 }
 
-/// How long a request waits before it is tried again.
-const PAUSE: Span = Span::millis(20);
 /// So often a request follows at once where it is sent.
 const HASTE: u8 = 4;
 /// What a node has to hear before a request for a slot that it does not own yet.
@@ -37,7 +36,6 @@ const ASKING: &[u8] = b"*1\r\n$6\r\nASKING\r\n";
 
 const UNKNOWN: &[u8] = b"-ERR The server was lost before it answered: this may have been done, \
     or not\r\n";
-const ABSENT: &[u8] = b"-CLUSTERDOWN The server for this request was not found in time\r\n";
 
 impl Parked {
     pub(super) fn next(&self) -> Option<Instant> {
@@ -72,14 +70,10 @@ impl Relay {
         now: Now,
         out: &mut Out,
     ) -> bool {
+        let Some(redirect) = self.learn_from(id, error, now.mono) else { return false };
         let Some(link) = self.links.get_mut(id) else { return false };
         let (server, login) = (link.server, link.login);
-        let (asked, front) = &self.servers[server as usize];
-        let front = *front;
-        if matches!(self.behind[usize::from(front)], Behind::Pool(_)) {
-            return false;
-        }
-        let Some(redirect) = cluster::redirect(error, asked) else { return false };
+        let front = self.servers[server as usize].1;
         let Some(mut expected) = link.expected.front().copied() else { return false };
         let Whom::Client(place) = expected.whom else { return false };
         let mut bytes = link.kept.all()[..expected.len].to_vec();
@@ -88,6 +82,7 @@ impl Relay {
         let Some(client) = client else { return true };
         // Those that were sent behind it come back as well, in their order; no more may follow.
         client.waits = true;
+        expected.comes_back(now.mono);
         if expected.since + PATIENCE <= now.mono {
             self.deliver(place, ABSENT, now, out);
             return true;
@@ -99,34 +94,52 @@ impl Relay {
         }
         if let Some(bare) = bytes.strip_prefix(ASKING) {
             bytes = bare.to_vec();
-            expected.passed = 0;
+            expected.passed -= 1;
         }
         expected.len = bytes.len();
         expected.tries = expected.tries.saturating_add(1);
         match redirect {
             Redirect::Moved(slot, target) => {
                 let server = self.server(&target, front);
-                if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] {
-                    cluster.moved(slot, server);
-                    cluster.doubt(now.mono);
-                }
+                expected.spot = slot;
                 if expected.tries <= HASTE {
                     self.send_on((server, login, place), expected, &bytes, out);
                     return true;
                 }
             }
-            Redirect::Ask(target) if expected.tries <= HASTE && !is_burst(&bytes) => {
+            Redirect::Ask(target) => {
                 let server = self.server(&target, front);
                 bytes.splice(..0, ASKING.iter().copied());
                 expected.len = bytes.len();
-                expected.passed = 1;
+                expected.passed += 1;
                 self.send_on((server, login, place), expected, &bytes, out);
                 return true;
             }
-            _ => {}
+            Redirect::Later => {}
         }
         self.park((front, login), expected, bytes, now.mono);
         true
+    }
+
+    /// Takes note of what a node's error says about where a request belongs.
+    pub(super) fn learn_from(
+        &mut self,
+        id: LinkId,
+        error: &[u8],
+        now: Instant,
+    ) -> Option<Redirect> {
+        let (asked, front) = &self.servers[self.links.server(id)? as usize];
+        let (redirect, front) = (cluster::redirect(error, asked)?, *front);
+        let moved = match &redirect {
+            Redirect::Moved(slot, target) => Some((*slot, self.server(target, front))),
+            _ => None,
+        };
+        let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] else { return None };
+        if let Some((slot, server)) = moved {
+            cluster.moved(slot, server);
+            cluster.doubt(now);
+        }
+        Some(redirect)
     }
 
     /// Answers EXEC as if what was watched had changed.
@@ -162,41 +175,33 @@ impl Relay {
     /// A connection to a server could not be made, or is over.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
         let Some(mut link) = self.links.remove(id, out) else { return };
-        let sent = matches!(link.stage, Stage::Ready(_));
+        let ready = matches!(link.stage, Stage::Ready(_));
         if let Some(owner) = link.owner
             && let Some(client) = self.client_mut(owner.conn)
         {
             client.own.take_if(|own| *own == id);
             client.streams.retain(|stream| *stream != id);
+            if link.streams && !ready {
+                return self.defer_held(owner.conn, now, out);
+            }
             if link.streams {
                 // It may have missed messages: as with a server that is lost, it begins anew.
                 return out.close_after_flush(owner.conn);
             }
         }
         let front = self.servers[link.server as usize].1;
-        let mut error = UNKNOWN.to_vec();
-        let clustered = match &mut self.behind[usize::from(front)] {
-            Behind::Cluster(cluster) => {
-                cluster.doubt(now.mono);
-                true
-            }
-            Behind::Pool(members) => {
-                if let Some(index) = members.index(link.server) {
-                    members.counts.count_end(index, &link, why);
-                    if let Some(name) = members.failed(index, now) {
-                        let text = format_args!("{name} fails, and is left out for a time");
-                        out.log(Level::Notice, text);
-                    }
-                }
-                if let Some(why) = why {
-                    error = format!("-ERR {why}\r\n").into_bytes();
-                }
-                false
-            }
+        let clustered = matches!(self.behind[usize::from(front)], Behind::Cluster(_));
+        let error = match why.filter(|_| !clustered) {
+            Some(why) => format!("-ERR {why}\r\n").into_bytes(),
+            None => UNKNOWN.to_vec(),
         };
+        self.behind[usize::from(front)].lost(&link, why, now, out);
         // What was to leave at the end of this turn has not left.
-        let mut sent = if sent { link.kept.len() - link.unsent } else { 0 };
-        for (expected, bytes) in link.drain() {
+        let mut sent = if ready { link.kept.len() - link.unsent } else { 0 };
+        for (mut expected, bytes) in link.drain() {
+            if ready {
+                expected.comes_back(now.mono);
+            }
             let in_doubt = expected.writes && sent > 0;
             sent = sent.saturating_sub(expected.len);
             match expected.whom {
@@ -215,7 +220,8 @@ impl Relay {
                     self.park((front, link.login), expected, bytes, now.mono);
                 }
                 Whom::Client(place) => self.deliver(place, &error, now, out),
-                Whom::Trial(place) => self.tried(place, &error, now, out),
+                Whom::Move(front) => self.verdict(front, &error, now.mono, out),
+                Whom::Trial(place) => self.not_tried(place, now, out),
             }
         }
     }
@@ -240,9 +246,18 @@ impl Relay {
                 Whom::Client(place) if expected.since + PATIENCE <= now.mono => {
                     self.deliver(place, ABSENT, now, out);
                 }
-                _ => self.send((front, login), expected, &bytes, now.mono, out),
+                Whom::Move(front) => self.verdict(front, ABSENT, now.mono, out),
+                _ => self.send(
+                    (front, login),
+                    Expected { sent: now.mono, ..expected },
+                    &bytes,
+                    now.mono,
+                    out,
+                ),
             }
         }
+        self.resume_deferred(now, out);
+        self.go_on_moving(now, out);
         self.look_for_silence(now, out);
         if self.sweep.take_if(|at| *at <= now.mono).is_some() {
             self.sweep(out);
@@ -265,31 +280,17 @@ impl Relay {
 
     /// Asks a node who owns what: each time the next one.
     fn question(&mut self, front: u16, now: Instant, out: &mut Out) {
-        let Behind::Cluster(cluster) = &self.behind[usize::from(front)] else { return };
+        let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] else { return };
         let known = cluster.servers.iter().map(|server| &self.servers[*server as usize].0);
         let nodes: Vec<&Target> = known.chain(&cluster.seeds.nodes).collect();
         let Some(target) = nodes.get(cluster.question.count % nodes.len().max(1)) else { return };
         let target = (*target).clone();
-        let credentials = cluster.seeds.credentials.clone();
-        let login = cluster
-            .login
-            .unwrap_or_else(|| self.logins.join(&Login { credentials, ..Login::default() }));
-        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] {
-            cluster.login = Some(login);
-        }
+        let login = cluster.login(&mut self.logins);
         let server = self.server(&target, front);
         let mut request = Vec::new();
         encode(&["CLUSTER", "SLOTS"], &mut request);
-        let expected = Expected {
-            whom: Whom::Front(front),
-            spot: 0,
-            writes: false,
-            alone: false,
-            tries: 0,
-            passed: 0,
-            len: request.len(),
-            since: now,
-        };
+        let sending = Sending { spot: 0, writes: false, request: &request };
+        let expected = Expected::new(Whom::Front(front), &sending, now);
         self.send_to(server, login, expected, &request, out);
     }
 }

@@ -10,33 +10,39 @@ use wire::number;
 use wire::request::encode;
 
 impl Relay {
-    /// A request that names no key.
+    /// A request that names no key. False: it has to wait.
     pub(super) fn everywhere(
         &mut self,
         row: &Command,
         args: &[&[u8]],
         raw: &[u8],
         visit: &mut Visit<'_>,
-    ) {
+    ) -> bool {
         if let Some(why) = refusal(row) {
-            return visit.refuse(&why);
+            visit.refuse(&why);
+            return true;
         }
         let behind = &self.behind[usize::from(visit.client.front)];
         let spots = behind.spots();
-        if spots.is_empty() && matches!(behind, Behind::Pool(_)) {
-            return visit.refuse("ERR Connection refused");
+        if spots.is_empty() {
+            if let Behind::Cluster(_) = behind {
+                return self.defer(visit);
+            }
+            self.no_server(visit);
+            return true;
         }
-        let any = self.any(visit);
-        let writes = !row.flags.has(flag::READONLY);
+        let any =
+            if row.flags.has(flag::PUBSUB) { behind.spot_of_channels() } else { self.any(visit) };
+        let writes = !row.flags.has(flag::READONLY) && !only_tells(row);
         if row.id == CommandId::Scan {
             self.walk(args, &spots, visit);
         } else if let Some(how) = how(row) {
-            let one = how == How::Info || spots.is_empty();
-            let targets = if one { std::slice::from_ref(&any) } else { &spots[..] };
+            let targets = if how == How::Info { std::slice::from_ref(&any) } else { &spots[..] };
             self.ask_all(how, targets, &Sending { spot: 0, writes, request: raw }, visit);
         } else {
             self.pass_on(&Sending { spot: any, writes, request: raw }, visit);
         }
+        true
     }
 
     /// A spot for what any server can do: the same one each time for a client. As long as none is
@@ -61,7 +67,7 @@ impl Relay {
         let Some(cursor) = number::parse_u64(args[1]) else {
             return visit.refuse("ERR invalid cursor");
         };
-        let (server, cursor) = Walk::split(cursor);
+        let (server, cursor) = Walk::split(cursor, spots.len() as u64);
         let Some(spot) = spots.get(server as usize) else {
             // There were more servers when the walk began.
             return visit.say(b"*2\r\n$1\r\n0\r\n*0\r\n");
@@ -74,6 +80,19 @@ impl Relay {
         let how = How::Walk(Walk { server, servers: spots.len() as u64 });
         self.ask_all(how, &[*spot], &Sending { spot: 0, writes: false, request: &request }, visit);
     }
+}
+
+/// Whether a command that is not about data changes nothing, and can be asked again.
+fn only_tells(row: &Command) -> bool {
+    use CommandId::{ConfigGet, Info, Pubsub, ScriptExists, ScriptLoad, Time};
+    matches!(row.id, Info | Time | ConfigGet | ScriptExists | ScriptLoad)
+        || matches!(row.parent.unwrap_or(row.id), CommandId::Command | Pubsub)
+}
+
+/// Whether one server's reply to a command would be only a part of the truth.
+pub(super) fn is_for_all(row: &Command) -> bool {
+    row.id == CommandId::Scan
+        || !matches!(row.id, CommandId::Info | CommandId::Ping) && how(row).is_some()
 }
 
 /// How the replies of all servers are joined; none: one server is enough.

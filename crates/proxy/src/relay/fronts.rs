@@ -2,7 +2,7 @@
 
 use super::behind::{Behind, Members};
 use super::cluster::Cluster;
-use super::login::LoginId;
+use super::login::{Login, LoginId};
 use super::statistics::STATISTICS;
 use super::{Front, Relay, Servers};
 use crate::pools::{Place, Pool};
@@ -30,7 +30,7 @@ impl Relay {
         }
     }
 
-    fn open(&mut self, front: Front, out: &mut Out) {
+    pub(super) fn open(&mut self, front: Front, out: &mut Out) {
         let number = self.behind.len() as u16;
         let behind = match &front.servers {
             Servers::Cluster(seeds) => Behind::Cluster(Box::new(Cluster::new(seeds.clone()))),
@@ -42,7 +42,10 @@ impl Relay {
         self.behind.push(behind);
         self.listen(number, &front, out);
         self.preconnect(number, out);
-        self.setup.fronts.push(front);
+        self.setup.fronts.push(front.clone());
+        if let Servers::Pool(pool) = &front.servers {
+            self.plan_move(number, pool, true, out);
+        }
     }
 
     /// The first number of each server of a pool: those that were there before keep theirs.
@@ -70,8 +73,8 @@ impl Relay {
 
     fn listen(&mut self, number: u16, front: &Front, out: &mut Out) {
         for (on, must) in &front.listen {
-            self.listener += 1;
-            let token = Token(self.listener);
+            self.counted.listeners += 1;
+            let token = Token(self.counted.listeners);
             out.act(Action::Listen { token, on: on.clone(), backlog: front.backlog });
             self.listeners.insert(token, Listener { front: number, on: on.clone(), must: *must });
         }
@@ -89,7 +92,7 @@ impl Relay {
         if !members.pool.preconnect {
             return;
         }
-        let login = self.logins.join(&members.login());
+        let login = self.logins.join(&Login::of_pool(&members.pool));
         for first in members.first.clone() {
             if self.links.shared(first, login).is_none() {
                 let target = &self.servers[first as usize].0;
@@ -136,6 +139,7 @@ impl Relay {
             && let Servers::Pool(pool) = &front.servers
         {
             self.replace_pool(number, pool.clone());
+            self.plan_move(number, pool, false, out);
             self.preconnect(number, out);
         }
         self.setup.fronts[usize::from(number)] = front;
@@ -149,7 +153,7 @@ impl Relay {
         let mut members = Members::new(pool, first);
         members.version = old.version + 1;
         members.take_counts(&old);
-        let login = members.login();
+        let login = Login::of_pool(&members.pool);
         self.behind[at] = Behind::Pool(Box::new(members));
         let clients = self.clients.iter_mut().flatten().filter(|client| client.front == number);
         let logins: Vec<(&mut LoginId, _)> = clients
@@ -159,7 +163,7 @@ impl Relay {
             })
             .collect();
         for (own, protocol) in logins {
-            let new = self.logins.join(&super::login::Login { protocol, ..login.clone() });
+            let new = self.logins.join(&Login { protocol, ..login.clone() });
             self.logins.leave(std::mem::replace(own, new));
         }
     }

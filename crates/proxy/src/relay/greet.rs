@@ -1,6 +1,7 @@
 //! AUTH, HELLO and the like: as whom a client's requests reach the servers.
 
 use super::behind::Behind;
+use super::dispatch::Sending;
 use super::join::is_error;
 use super::line::Place;
 use super::link::{Expected, Whom};
@@ -31,21 +32,30 @@ impl Relay {
         visit: &mut Visit<'_>,
     ) -> Option<bool> {
         let clustered = matches!(self.behind[usize::from(visit.client.front)], Behind::Cluster(_));
+        // What follows goes over other connections, and must not overtake.
+        let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
+        if changes_login && !visit.is_answered() {
+            return Some(false);
+        }
         if clustered
             && matches!(id, CommandId::Auth | CommandId::Hello)
             && let Some((credentials, hello)) = credentials(args)
         {
-            return Some(self.try_login(credentials, hello, visit));
+            return Some(self.try_login(credentials, hello, args, visit));
+        }
+        if let Behind::Pool(members) = &self.behind[usize::from(visit.client.front)]
+            && id == CommandId::Auth
+            && members.pool.redis_auth.is_none()
+        {
+            // In nutcracker's words, which its clients know.
+            visit.refuse("ERR Client sent AUTH, but no password is set");
+            return Some(true);
         }
         if matches!(id, CommandId::ClientReply) {
             visit.refuse("ERR CLIENT REPLY is not possible through a proxy");
             return Some(true);
         }
         if id == CommandId::Reset {
-            if !visit.client.line.is_empty() {
-                visit.client.waits = true;
-                return Some(false);
-            }
             visit.client.queue = None;
             visit.client.watched = None;
             self.drop_own(visit);
@@ -96,17 +106,14 @@ impl Relay {
         &mut self,
         credentials: Credentials,
         hello: Option<Vec<Vec<u8>>>,
+        args: &[&[u8]],
         visit: &mut Visit<'_>,
     ) -> bool {
-        if !visit.client.line.is_empty() {
-            visit.client.waits = true;
-            return false;
-        }
         let any = self.any(visit);
         let Some((server, _)) = self.behind[usize::from(visit.client.front)].owner(any) else {
-            visit.refuse("CLUSTERDOWN No server is known yet");
-            return true;
+            return self.defer(visit);
         };
+        visit.hold(args);
         let mut request = Vec::new();
         credentials.encode(&mut request);
         let credentials = Some(credentials);
@@ -116,25 +123,32 @@ impl Relay {
         visit.client.waits = true;
         let (conn, birth) = (visit.session.conn, visit.client.line.birth);
         let number = visit.client.line.expect();
-        let expected = Expected {
-            whom: Whom::Trial(Place { conn, birth, number, part: 0 }),
-            spot: any,
-            writes: true,
-            alone: false,
-            tries: 0,
-            passed: 0,
-            len: request.len(),
-            since: visit.now.mono,
-        };
+        let whom = Whom::Trial(Place { conn, birth, number, part: 0 });
+        let sending = Sending { spot: any, writes: false, request: &request };
+        let expected = Expected::new(whom, &sending, visit.now.mono);
         self.send_to(server, login, expected, &request, visit.out);
         true
+    }
+
+    /// The server that was asked about a password is lost: its successor will be.
+    #[cold]
+    pub(super) fn not_tried(&mut self, place: Place, now: Now, out: &mut Out) {
+        if let Some(client) = self.client_mut(place.conn)
+            && let Some(trial) = client.trial.take_if(|_| client.line.birth == place.birth)
+        {
+            client.line.take_back();
+            self.leave(trial.login, now.mono);
+            self.defer_held(place.conn, now, out);
+        }
     }
 
     /// A server has said whether a password is right.
     #[cold]
     pub(super) fn tried(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
         let client = self.client_mut(place.conn).filter(|client| client.line.birth == place.birth);
-        let Some(trial) = client.and_then(|client| client.trial.take()) else { return };
+        let Some(client) = client else { return };
+        let Some(trial) = client.trial.take() else { return };
+        client.held = None;
         if is_error(reply) {
             self.leave(trial.login, now.mono);
             return self.deliver(place, reply, now, out);

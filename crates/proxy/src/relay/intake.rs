@@ -27,10 +27,25 @@ impl Relay {
         out.consumed(consumed);
         // It is closed when all before that is answered.
         client.waits |= session.closing && !client.line.is_empty();
-        if consumed < bytes.len() && (client.waits || client.full) {
+        if consumed < bytes.len() && (client.waits || client.full || client.paused) {
             out.act(Action::PauseReads { conn });
         }
         self.put_back(session, client, out);
+    }
+
+    /// Goes on with a client, if it is still there.
+    pub(super) fn visit(
+        &mut self,
+        conn: ConnId,
+        now: Now,
+        out: &mut Out,
+        work: impl FnOnce(&mut Self, &mut Visit<'_>),
+    ) {
+        let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
+        if let (Some(mut client), Some(mut session)) = (client, self.sessions.take(conn)) {
+            work(self, &mut Visit { session: &mut session, client: &mut client, now, out });
+            self.put_back(session, client, out);
+        }
     }
 
     fn put_back(&mut self, session: Box<Session>, client: Box<Client>, out: &mut Out) {
@@ -73,7 +88,7 @@ impl Relay {
                     self.assembled(request.args, visit);
                 }
                 Err(error) => {
-                    visit.session.closing = true;
+                    (visit.session.closing, visit.client.garbled) = (true, true);
                     if !error.is_silent() {
                         visit.refuse(&format!("ERR Protocol error: {error}"));
                     }
@@ -97,22 +112,18 @@ impl Relay {
 
     /// All that a client has asked for is answered: it goes on, if it waited for that.
     pub(super) fn resume(&mut self, conn: ConnId, now: Now, out: &mut Out) {
-        let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
-        let (Some(mut client), Some(mut session)) = (client, self.sessions.take(conn)) else {
-            return;
-        };
-        if client.waits {
-            client.waits = false;
-            let takes = out.queued(conn) <= MOST_QUEUED / 4;
-            client.window =
-                if takes { LARGEST_WINDOW.min(client.window * 2) } else { FIRST_WINDOW };
-            if let Some(held) = client.held.take() {
-                let mut visit = Visit { session: &mut session, client: &mut client, now, out };
-                self.assembled(held, &mut visit);
+        self.visit(conn, now, out, |relay, visit| {
+            if !std::mem::take(&mut visit.client.waits) {
+                return;
             }
-            out.act(Action::ResumeReads { conn });
-        }
-        self.put_back(session, client, out);
+            let takes = visit.out.queued(conn) <= MOST_QUEUED / 4;
+            visit.client.window =
+                if takes { LARGEST_WINDOW.min(visit.client.window * 2) } else { FIRST_WINDOW };
+            if let Some(held) = visit.client.held.take() {
+                relay.assembled(held, visit);
+            }
+            visit.out.act(Action::ResumeReads { conn });
+        });
     }
 
     /// A client has taken what was sent to it.
@@ -128,7 +139,7 @@ impl Relay {
 
 /// Whether a client's next request is read now.
 fn goes_on(visit: &mut Visit<'_>) -> bool {
-    let Client { line, waits, full, window, .. } = visit.client;
+    let Client { line, waits, full, paused, window, .. } = visit.client;
     if line.len() >= usize::from(*window) {
         *waits = true;
     }
@@ -137,5 +148,5 @@ fn goes_on(visit: &mut Visit<'_>) -> bool {
         visit.out.tell_drained(visit.session.conn);
     }
     let Session { closing, .. } = visit.session;
-    !*waits && !*full && !*closing
+    !*waits && !*full && !*paused && !*closing
 }

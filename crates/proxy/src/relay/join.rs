@@ -46,13 +46,16 @@ pub(crate) struct Join {
     missing: u32,
 }
 
-/// Cursors have the number of the server in their highest bits.
-const CURSOR_BITS: u32 = 54;
-
 impl Walk {
+    /// A client's cursor is a server's times this, plus the server's number. Some clients keep it
+    /// in a floating-point number, where our 48 bits leave room for 32 servers.
+    fn radix(servers: u64) -> u64 {
+        servers.next_power_of_two().max(32)
+    }
+
     /// The server, and its own cursor, that a client's cursor stands for.
-    pub(crate) fn split(cursor: u64) -> (u64, u64) {
-        (cursor >> CURSOR_BITS, cursor & ((1 << CURSOR_BITS) - 1))
+    pub(crate) fn split(cursor: u64, servers: u64) -> (u64, u64) {
+        (cursor % Walk::radix(servers), cursor / Walk::radix(servers))
     }
 
     /// What a client is told: 0 when all is done.
@@ -62,7 +65,7 @@ impl Walk {
         if server == self.servers {
             return Some(0);
         }
-        (cursor >> CURSOR_BITS == 0).then_some(server << CURSOR_BITS | cursor)
+        Some(cursor.checked_mul(Walk::radix(self.servers))? + server)
     }
 }
 
@@ -237,10 +240,11 @@ mod tests {
             let text = String::from_utf8(whole).expect("text");
             text.lines().nth(2).expect("a cursor").parse::<u64>().expect("a number")
         };
-        assert_eq!(Walk::split(said(0, "17")), (0, 17));
-        assert_eq!(Walk::split(said(0, "0")), (1, 0));
-        assert_eq!(Walk::split(said(2, "5")), (2, 5));
+        assert_eq!(Walk::split(said(0, "17"), 3), (0, 17));
+        assert_eq!(Walk::split(said(0, "0"), 3), (1, 0));
+        assert_eq!(Walk::split(said(2, "5"), 3), (2, 5));
         assert_eq!(said(2, "0"), 0);
+        assert!(said(2, "281474976710655") < 1 << f64::MANTISSA_DIGITS);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What one client has asked for and not been answered, oldest first.
 
 use super::join::Join;
-use machine::{ConnId, Out};
+use machine::{ConnId, Instant, Out};
 use std::collections::VecDeque;
 
 /// Where an answer belongs.
@@ -28,11 +28,13 @@ pub(crate) struct Line {
     /// The number of the oldest request.
     first: u32,
     answers: VecDeque<Answer>,
+    /// The last request that could not be taken in, and when it was first offered.
+    deferred: Option<(u32, Instant)>,
 }
 
 impl Line {
     pub(crate) fn new(birth: u32) -> Self {
-        Line { birth, first: 0, answers: VecDeque::new() }
+        Line { birth, first: 0, answers: VecDeque::new(), deferred: None }
     }
 
     /// Whether everything has been answered.
@@ -45,6 +47,17 @@ impl Line {
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.answers.len()
+    }
+
+    /// Since when the next request is being offered; all earlier ones are answered.
+    pub(crate) fn tries_since(&mut self, now: Instant) -> Instant {
+        self.deferred.take_if(|(number, _)| *number != self.first);
+        self.deferred.get_or_insert((self.first, now)).1
+    }
+
+    /// The last request will be offered again, and is not answered now.
+    pub(crate) fn take_back(&mut self) {
+        self.answers.pop_back();
     }
 
     /// The next request is answered by a server; its number.

@@ -1,10 +1,11 @@
 //! A connection to a server: what was sent over it and is not answered.
 
+use super::dispatch::Sending;
 use super::kept::Kept;
 use super::line::Place;
 use super::login::LoginId;
 use client::Reach;
-use machine::{ConnId, Instant, Out};
+use machine::{ConnId, Instant, Out, Span};
 use std::collections::VecDeque;
 use wire::extent::Extent;
 
@@ -17,6 +18,8 @@ pub(crate) enum Whom {
     Trial(Place),
     /// We do: it tells who owns which slots of the cluster behind this front.
     Front(u16),
+    /// We do: it tells whether the pool behind this front has moved.
+    Move(u16),
 }
 
 /// A request that was sent.
@@ -29,13 +32,47 @@ pub(crate) struct Expected {
     pub(crate) writes: bool,
     /// It needs a connection of its client's own.
     pub(crate) alone: bool,
+    /// It may wait for other clients: silence says nothing about its server.
+    pub(crate) blocks: bool,
     /// How often it was sent elsewhere.
     pub(crate) tries: u8,
     /// How many replies come before the one that counts.
     pub(crate) passed: u32,
     /// Length of the request.
     pub(crate) len: usize,
+    /// Since when it looks for its server, and when it was last sent to one.
     pub(crate) since: Instant,
+    pub(crate) sent: Instant,
+}
+
+/// A server that has had a request for so long has taken it.
+const TAKEN: Span = Span::secs(1);
+
+impl Expected {
+    /// A request that has one reply, over a shared connection.
+    #[inline]
+    pub(crate) fn new(whom: Whom, sending: &Sending<'_>, now: Instant) -> Self {
+        Expected {
+            whom,
+            spot: sending.spot,
+            writes: sending.writes,
+            alone: false,
+            blocks: false,
+            tries: 0,
+            passed: 0,
+            len: sending.request.len(),
+            since: now,
+            sent: now,
+        }
+    }
+
+    /// It has to be sent again. The time that it has waited at a server was no search for one.
+    pub(crate) fn comes_back(&mut self, now: Instant) {
+        if now.since(self.sent) >= TAKEN {
+            (self.since, self.tries) = (now, 0);
+        }
+        self.sent = now;
+    }
 }
 
 /// Whose connection it is, if it is one client's.

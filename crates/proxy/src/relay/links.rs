@@ -3,12 +3,12 @@
 use super::link::{Expected, Link, Stage, Traffic};
 use super::login::{Login, LoginId};
 use client::{Reach, Target};
-use machine::{ConnId, Instant, Out, Token};
+use machine::{ConnId, Out, Token};
 use std::collections::{BTreeMap, VecDeque};
 use wire::extent::Extent;
 
-/// Names a connection to a server: its place, and which of those that had the place it is. So whoever
-/// has kept the name of one that is gone reaches nobody.
+/// Names a connection to a server: its place, and which of those that had the place it is. So
+/// whoever has kept the name of one that is gone reaches nobody.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct LinkId {
     at: u32,
@@ -170,6 +170,11 @@ impl Links {
         (*life == id.life).then_some(link.server)
     }
 
+    /// How many there have been, or were tried.
+    pub(crate) fn ever(&self) -> u64 {
+        self.count
+    }
+
     /// Whether there are any.
     pub(crate) fn is_busy(&self) -> bool {
         self.free.len() < self.all.len()
@@ -180,12 +185,12 @@ impl Links {
         self.all.iter().flatten().map(|(_, link)| &**link)
     }
 
-    /// Those that owe an answer: to which server, and since when.
-    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, Instant)> {
+    /// Those that owe an answer: to which server, and to what first.
+    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, Expected)> {
         self.all.iter().zip(0..).filter_map(|(link, at)| {
             let (life, link) = link.as_ref()?;
             let id = LinkId { at, life: *life };
-            Some((id, link.server, link.expected.front()?.since))
+            Some((id, link.server, *link.expected.front()?))
         })
     }
 

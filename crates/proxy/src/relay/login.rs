@@ -1,5 +1,6 @@
 //! As whom connections to servers speak, and how.
 
+use crate::pools::Pool;
 use client::Credentials;
 use wire::reply::Protocol;
 use wire::request::encode;
@@ -13,6 +14,13 @@ pub(crate) struct Login {
 }
 
 impl Login {
+    /// As whom a pool's servers are spoken to.
+    pub(crate) fn of_pool(pool: &Pool) -> Self {
+        let password = pool.redis_auth.clone();
+        let credentials = password.map(|password| Credentials { user: None, password });
+        Login { credentials, db: pool.redis_db, ..Login::default() }
+    }
+
     /// The requests, and how many they are.
     pub(crate) fn greeting(&self) -> (Vec<u8>, u32) {
         let (mut said, mut count) = (Vec::new(), 0);

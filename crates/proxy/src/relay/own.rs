@@ -7,30 +7,35 @@ use super::links::LinkId;
 use super::{Relay, Visit};
 use machine::{ConnId, Instant, Out};
 
+/// Why a request needs a connection of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Alone {
+    /// It may wait for what other clients do.
+    Blocks,
+    /// It is about watched keys; so many replies come before the one that the client gets.
+    Watches(u32),
+}
+
 impl Relay {
     /// Sends a request that may wait, or that depends on what the same connection has said before.
     /// Nothing of the client goes on beside it. False: it has to wait for the earlier ones.
     pub(super) fn pass_alone(
         &mut self,
         sending: &Sending<'_>,
-        passed: u32,
+        why: Alone,
         visit: &mut Visit<'_>,
     ) -> bool {
-        if !visit.client.line.is_empty() {
-            visit.client.waits = true;
+        if !visit.is_answered() {
             return false;
         }
         let (conn, birth) = (visit.session.conn, visit.client.line.birth);
         let number = visit.client.line.expect();
+        let whom = Whom::Client(Place { conn, birth, number, part: 0 });
         let expected = Expected {
-            whom: Whom::Client(Place { conn, birth, number, part: 0 }),
-            spot: sending.spot,
-            writes: sending.writes,
             alone: true,
-            tries: 0,
-            passed,
-            len: sending.request.len(),
-            since: visit.now.mono,
+            blocks: why == Alone::Blocks,
+            passed: if let Alone::Watches(passed) = why { passed } else { 0 },
+            ..Expected::new(whom, sending, visit.now.mono)
         };
         visit.client.waits = true;
         let front = visit.client.front;
@@ -105,12 +110,14 @@ impl Relay {
     #[cold]
     pub(super) fn answered_alone(&mut self, id: LinkId, owner: Owner, now: Instant, out: &mut Out) {
         match self.client_mut(owner.conn).filter(|client| client.line.birth == owner.birth) {
-            Some(client) if client.own == Some(id) && client.watched.is_none() => {
-                client.own = None;
-                self.links.release(id);
-                self.sweep_after(now);
-            }
-            Some(client) if client.own == Some(id) => {}
+            Some(client) if client.own == Some(id) => match &mut client.watched {
+                Some(watched) => watched.over = watched.over.or(Some(id)),
+                None => {
+                    client.own = None;
+                    self.links.release(id);
+                    self.sweep_after(now);
+                }
+            },
             _ => drop(self.links.remove(id, out)),
         }
     }

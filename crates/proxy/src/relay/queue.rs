@@ -1,6 +1,10 @@
 //! MULTI, EXEC, WATCH: a transaction is gathered here, and sent to its server in one piece.
 
+use super::behind::Behind;
 use super::dispatch::Sending;
+use super::everywhere;
+use super::links::LinkId;
+use super::own::Alone;
 use super::{Relay, Visit};
 use front::gate;
 use wire::command::{self, Command, CommandId, Group, flag};
@@ -13,10 +17,19 @@ pub(super) struct Queue {
     bytes: Vec<u8>,
     count: u32,
     /// Where their keys are.
-    spot: Option<u16>,
+    pub(super) spot: Option<u16>,
     writes: bool,
     /// One of them was refused.
     spoilt: bool,
+}
+
+/// The keys that a client watches.
+#[derive(Clone, Copy)]
+pub(super) struct Watched {
+    /// None: the pool that had them has moved since.
+    pub(super) spot: Option<u16>,
+    /// The connection that has watched since the first WATCH.
+    pub(super) over: Option<LinkId>,
 }
 
 /// More than this is not gathered, in bytes.
@@ -41,7 +54,8 @@ impl Relay {
                 Some(true)
             }
             CommandId::Multi => {
-                let mut queue = Queue::default();
+                let spot = visit.client.watched.and_then(|watched| watched.spot);
+                let mut queue = Queue { spot, ..Queue::default() };
                 encode(&["MULTI"], &mut queue.bytes);
                 visit.client.queue = Some(Box::new(queue));
                 visit.session.set_closed(gate::QUEUED | gate::SINGLE, true);
@@ -87,20 +101,23 @@ impl Relay {
         if row.flags.has(flag::NO_MULTI) {
             return Err("ERR Command not allowed inside a transaction".into());
         }
-        if let Some(why) = super::everywhere::refusal(row) {
+        if let Some(why) = everywhere::refusal(row) {
             return Err(why);
         }
         // The connection that runs it is not the client's own.
         let changes_connection =
             row.group == Group::Connection && !matches!(row.id, CommandId::Ping | CommandId::Echo);
-        if changes_connection || row.flags.has(flag::PUBSUB) && !is_publish(row) {
+        let behind = &self.behind[usize::from(visit.client.front)];
+        let for_several = everywhere::is_for_all(row) && behind.spots().len() != 1;
+        if changes_connection || for_several || row.flags.has(flag::PUBSUB) && !is_publish(row) {
             let name = row.name.to_ascii_uppercase();
             return Err(format!("ERR {name} is not possible in a transaction through a proxy"));
         }
         let Some(queue) = &mut visit.client.queue else { return Ok(()) };
-        let behind = &self.behind[usize::from(visit.client.front)];
-        for key in command::key_positions(row, args) {
-            let spot = behind.spot(args[key.index], visit.client.line.birth);
+        let keys = command::key_positions(row, args);
+        let spots = keys.iter().map(|key| behind.spot(args[key.index], visit.client.line.birth));
+        let heard_at_one = row.id == CommandId::Publish && matches!(behind, Behind::Pool(_));
+        for spot in spots.chain(heard_at_one.then(|| Some(behind.spot_of_channels()))) {
             if queue.spot.is_some() && queue.spot != spot || spot.is_none() {
                 return Err("CROSSSLOT Keys in request don't hash to the same slot".into());
             }
@@ -134,22 +151,20 @@ impl Relay {
             visit.say(b"*0\r\n");
             return true;
         }
-        if watched.is_some() && !visit.client.line.is_empty() {
-            visit.client.waits = true;
+        if watched.is_some() && !visit.is_answered() || !self.is_in_order(visit) {
             return false;
         }
         let Some(mut queue) = visit.end_queue() else { return true };
         encode(&["EXEC"], &mut queue.bytes);
-        if let Some(spot) = watched {
-            visit.client.watched = None;
-            if visit.client.own.is_none() || queue.spot.is_some_and(|other| other != spot) {
+        if let Some(watched) = visit.client.watched.take() {
+            let Some(spot) = self.still_watched(watched, visit) else {
                 // Whoever watched is gone, or another server has the keys: they may have changed.
                 self.drop_own(visit);
                 visit.say_null_array();
                 return true;
-            }
+            };
             let sending = Sending { spot, writes: queue.writes, request: &queue.bytes };
-            return self.pass_alone(&sending, queue.count + 1, visit);
+            return self.pass_alone(&sending, Alone::Watches(queue.count + 1), visit);
         }
         let spot = queue.spot.unwrap_or_else(|| self.any(visit));
         let sending = Sending { spot, writes: queue.writes, request: &queue.bytes };
@@ -157,9 +172,15 @@ impl Relay {
         true
     }
 
+    /// The spot of watched keys, if their owner has watched them all the time.
+    fn still_watched(&self, watched: Watched, visit: &Visit<'_>) -> Option<u16> {
+        let (owner, _) = self.behind[usize::from(visit.client.front)].owner(watched.spot?)?;
+        watched.spot.filter(|_| watched.over.and_then(|id| self.links.server(id)) == Some(owner))
+    }
+
     fn watch(&mut self, row: &Command, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
         let behind = &self.behind[usize::from(visit.client.front)];
-        let mut spot = visit.client.watched;
+        let mut spot = visit.client.watched.and_then(|watched| watched.spot);
         for key in command::key_positions(row, args) {
             let own = behind.spot(args[key.index], visit.client.line.birth);
             if own.is_none() || spot.is_some() && spot != own {
@@ -169,9 +190,13 @@ impl Relay {
             spot = own;
         }
         let Some(spot) = spot else { return true };
-        let sent = self.pass_alone(&Sending { spot, writes: false, request: raw }, 0, visit);
+        let sent = self.pass_alone(
+            &Sending { spot, writes: false, request: raw },
+            Alone::Watches(0),
+            visit,
+        );
         if sent {
-            visit.client.watched = Some(spot);
+            visit.client.watched.get_or_insert(Watched { spot: Some(spot), over: None });
         }
         sent
     }
@@ -186,8 +211,7 @@ impl Relay {
 
     /// The connection that watched goes, and what it watched with it.
     fn unwatch_quietly(&mut self, visit: &mut Visit<'_>) -> bool {
-        if visit.client.watched.is_some() && !visit.client.line.is_empty() {
-            visit.client.waits = true;
+        if visit.client.watched.is_some() && !visit.is_answered() {
             return false;
         }
         if visit.client.watched.take().is_some() {

@@ -8,13 +8,16 @@ use super::links::LinkId;
 use super::{Relay, cluster};
 use machine::{ConnId, Instant, Level, Now, Out, Token};
 
+/// In place of WRONGPASS, for which a client would blame its own password.
+const POOL_REFUSED: &[u8] =
+    b"-NOAUTH Authentication required: the servers refuse the pool's redis_auth\r\n";
+
 impl Relay {
     /// A connection to a server stands.
-    pub(super) fn connected(&mut self, conn: ConnId, token: Token, _now: Instant, out: &mut Out) {
+    pub(super) fn connected(&mut self, conn: ConnId, token: Token, out: &mut Out) {
         let login =
             self.links.attempt(token).and_then(|id| self.links.get_mut(id)).map(|l| l.login);
         let login = login.map(|login| self.logins.get(login)).unwrap_or_default();
-        self.counted.connections += 1;
         if self.links.connected((conn, token), &login, out).is_none() {
             out.close(conn);
         }
@@ -53,6 +56,9 @@ impl Relay {
     #[inline]
     fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
+        if matches!(link.stage, Stage::Greeting(..)) {
+            return self.greeted(id, reply, now, out);
+        }
         link.traffic.replies += 1;
         link.traffic.reply_bytes += reply.len() as u64;
         if let Some(Expected { whom: Whom::Client(place), passed: 0, .. }) = link.expected.front()
@@ -64,9 +70,6 @@ impl Relay {
             return self.hand(place, reply, now, out);
         }
         self.pen.put_down(out);
-        if matches!(link.stage, Stage::Greeting(..)) {
-            return self.greeted(id, reply, now, out);
-        }
         let owner = link.owner;
         if !link.proven {
             link.proven = true;
@@ -101,6 +104,9 @@ impl Relay {
             Some(Whom::Client(place)) => self.deliver(place, reply, now, out),
             Some(Whom::Trial(place)) => self.tried(place, reply, now, out),
             Some(Whom::Front(front)) => self.told(front, id, reply, now.mono, out),
+            Some(Whom::Move(front)) => {
+                self.verdict(front, omen.as_deref().unwrap_or(reply), now.mono, out)
+            }
             None => {}
         }
     }
@@ -125,11 +131,22 @@ impl Relay {
         }
         // Whoever waits is told why it cannot be.
         let Some(mut link) = self.links.remove(id, out) else { return };
+        let front = usize::from(self.servers[link.server as usize].1);
+        let wrong = reply.starts_with(b"-WRONGPASS") || reply.starts_with(b"-ERR invalid password");
+        let reply = match self.behind[front] {
+            Behind::Pool(_) if wrong => POOL_REFUSED,
+            _ => reply,
+        };
+        if let Some(owner) = link.owner.filter(|_| link.streams) {
+            out.queue(owner.conn, reply);
+            return out.close_after_flush(owner.conn);
+        }
         for (expected, _) in link.drain() {
             match expected.whom {
                 Whom::Client(place) => self.deliver(place, reply, now, out),
                 Whom::Trial(place) => self.tried(place, reply, now, out),
                 Whom::Front(front) => self.told(front, id, reply, now.mono, out),
+                Whom::Move(front) => self.verdict(front, reply, now.mono, out),
             }
         }
     }
@@ -179,8 +196,10 @@ impl Relay {
             None => {
                 if is_error(reply) && cluster.question.failures == 0 {
                     let why = String::from_utf8_lossy(&reply[1..]);
-                    let text =
-                        format_args!("The cluster does not tell who owns it: {}", why.trim_end());
+                    let why = why.trim_end();
+                    let advice =
+                        if why.starts_with("NOAUTH") { " Give the proxy a password." } else { "" };
+                    let text = format_args!("The cluster does not tell who owns it: {why}{advice}");
                     out.log(Level::Warning, text);
                 }
                 cluster.unanswered(now);

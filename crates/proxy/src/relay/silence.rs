@@ -2,10 +2,11 @@
 
 use super::Relay;
 use super::behind::Behind;
+use super::link::Expected;
 use super::links::LinkId;
 use machine::{Instant, NetError, Now, Out, Span};
 
-/// How often they are looked for.
+/// How often they are looked for at least.
 const EVERY: Span = Span::millis(100);
 /// After so long without an answer a cluster is asked whether the server is still the one.
 const DOUBT: Span = Span::millis(500);
@@ -22,13 +23,13 @@ enum Verdict {
 impl Relay {
     /// Looks for connections whose oldest request has waited for too long.
     pub(super) fn look_for_silence(&mut self, now: Now, out: &mut Out) {
-        if now.mono < self.looked + EVERY {
+        if now.mono < self.looked + self.period() {
             return;
         }
         self.looked = now.mono;
-        let oldest: Vec<(LinkId, u32, Instant)> = self.links.oldest().collect();
-        for (id, server, since) in oldest {
-            match self.judge(server, since, now.mono) {
+        let oldest: Vec<(LinkId, u32, Expected)> = self.links.oldest().collect();
+        for (id, server, expected) in oldest {
+            match self.judge(server, &expected, now.mono) {
                 Verdict::Fine => {}
                 Verdict::Doubtful => {
                     let front = self.servers[server as usize].1;
@@ -41,13 +42,14 @@ impl Relay {
         }
     }
 
-    fn judge(&self, server: u32, since: Instant, now: Instant) -> Verdict {
-        let silent = now.since(since);
+    fn judge(&self, server: u32, expected: &Expected, now: Instant) -> Verdict {
+        let silent = now.since(expected.sent);
         match &self.behind[usize::from(self.servers[server as usize].1)] {
-            Behind::Pool(members) if members.pool.timeout.is_some_and(|most| silent > most) => {
+            Behind::Cluster(cluster) if silent > GRACE && !cluster.servers.contains(&server) => {
                 Verdict::Over
             }
-            Behind::Cluster(cluster) if silent > GRACE && !cluster.servers.contains(&server) => {
+            _ if expected.blocks => Verdict::Fine,
+            Behind::Pool(members) if members.pool.timeout.is_some_and(|most| silent > most) => {
                 Verdict::Over
             }
             Behind::Cluster(_) if silent > DOUBT => Verdict::Doubtful,
@@ -55,8 +57,17 @@ impl Relay {
         }
     }
 
+    /// A pool's timeout is passed by a quarter at most.
+    fn period(&self) -> Span {
+        let timeouts = self.behind.iter().filter_map(|behind| match behind {
+            Behind::Pool(members) => members.pool.timeout,
+            Behind::Cluster(_) => None,
+        });
+        timeouts.map(|timeout| Span(timeout.0 / 4)).fold(EVERY, Span::min).max(Span::millis(1))
+    }
+
     /// When they are looked for next.
     pub(super) fn next_look(&self) -> Option<Instant> {
-        self.links.is_busy().then(|| self.looked + EVERY)
+        self.links.is_busy().then(|| self.looked + self.period())
     }
 }

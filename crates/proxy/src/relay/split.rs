@@ -3,6 +3,7 @@
 use super::dispatch::Sending;
 use super::join::{How, Join};
 use super::line::Place;
+use super::own::Alone;
 use super::{Relay, Visit};
 use crate::relay::behind::Behind;
 use std::collections::BTreeMap;
@@ -19,19 +20,12 @@ impl Relay {
         raw: &[u8],
         visit: &mut Visit<'_>,
     ) -> bool {
-        if !visit.client.line.is_empty()
-            && visit.client.version != self.behind[usize::from(visit.client.front)].version()
-        {
-            visit.client.waits = true;
-            return false;
-        }
         let behind = &self.behind[usize::from(visit.client.front)];
-        visit.client.version = behind.version();
         let chance = visit.client.line.birth;
         let spots: Option<Vec<u16>> =
             keys.iter().map(|key| behind.spot(args[key.index], chance)).collect();
         let Some(spots) = spots else {
-            visit.refuse("ERR Connection refused");
+            self.no_server(visit);
             return true;
         };
         let writes = row.flags.has(flag::WRITE) || !row.flags.has(flag::READONLY);
@@ -41,13 +35,13 @@ impl Relay {
                 return true;
             }
             let sending = Sending { spot: spots[0], writes, request: raw };
-            return self.pass_alone(&sending, 0, visit);
+            return self.pass_alone(&sending, Alone::Blocks, visit);
         }
         if spots.iter().all(|spot| *spot == spots[0]) {
             self.pass_on(&Sending { spot: spots[0], writes, request: raw }, visit);
-        } else if row.tips.contains(&"request_policy:multi_shard") {
+        } else if can_be_split(row) {
             self.split(row, args, &spots, visit);
-        } else if matches!(behind, Behind::Pool(_)) {
+        } else if matches!(behind, Behind::Pool(_)) && row.id != CommandId::Msetnx {
             // As nutcracker does it: whoever uses this has its reasons, and tags in its keys.
             self.pass_on(&Sending { spot: spots[0], writes, request: raw }, visit);
         } else {
@@ -91,6 +85,12 @@ impl Relay {
             self.send_for(place, &Sending { spot, writes, request: &request }, 0, visit);
         }
     }
+}
+
+/// Whether each key's server can do its part alone. MSETNX sets all or none.
+fn can_be_split(row: &Command) -> bool {
+    use CommandId::{Del, Exists, Mget, Mset, Touch, Unlink};
+    matches!(row.id, Mget | Mset | Del | Unlink | Exists | Touch)
 }
 
 /// Whether a request may wait for what other clients do.

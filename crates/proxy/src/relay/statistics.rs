@@ -5,7 +5,7 @@ use super::behind::Behind;
 use super::link::{Link, Stage};
 use crate::pools::Pool;
 use crate::pools::counts::{PoolCounts, Process, ServerCounts, json};
-use machine::{CloseReason, ConnId, Instant, NetError, Now, Out, Token};
+use machine::{ConnId, Instant, NetError, Now, Out, Token};
 
 /// The listener for whoever wants to know.
 pub(super) const STATISTICS: Token = Token(u64::MAX);
@@ -15,8 +15,8 @@ pub(super) const STATISTICS: Token = Token(u64::MAX);
 pub(super) struct Counted {
     /// Since when it serves.
     pub(super) began: Option<Instant>,
-    /// How many connections there have been.
-    pub(super) connections: u64,
+    /// How many listeners there have been.
+    pub(super) listeners: u64,
 }
 
 impl PoolCounts {
@@ -56,32 +56,29 @@ impl ServerCounts {
 }
 
 impl Relay {
-    pub(super) fn count_client(&mut self, front: u16, by: u64) {
-        self.counted.connections += by;
+    pub(super) fn count_client(&mut self, front: u16) {
         if let Behind::Pool(members) = &mut self.behind[usize::from(front)] {
-            members.counts.client_connections += by;
+            members.counts.client_connections += 1;
         }
     }
 
-    pub(super) fn count_departure(&mut self, front: u16, why: CloseReason) {
+    pub(super) fn count_departure(&mut self, front: u16, failed: bool) {
         let Behind::Pool(members) = &mut self.behind[usize::from(front)] else { return };
         members.counts.client_connections -= 1;
-        match why {
-            CloseReason::Error(_) => members.counts.client_err += 1,
-            CloseReason::Remote | CloseReason::Local => members.counts.client_eof += 1,
-        }
+        members.counts.client_err += u64::from(failed);
+        members.counts.client_eof += u64::from(!failed);
     }
 
     /// Answers whoever connects, and ends the connection.
     pub(super) fn tell_statistics(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         let pools: Vec<(&Pool, PoolCounts)> =
             (0..self.behind.len()).filter_map(|front| self.counts_of(front)).collect();
-        let open = self.sessions.len() + self.links.iter().count();
+        let open = self.sessions.len() + self.links.iter().count() + self.listeners.len();
         let process = Process {
             source: self.setup.host.clone(),
             uptime: now.mono.since(self.counted.began.unwrap_or(now.mono)).0 / 1_000_000_000,
             timestamp: now.wall.0 / 1_000_000,
-            total_connections: self.counted.connections,
+            total_connections: self.sessions.last_id() + self.links.ever() + self.counted.listeners,
             curr_connections: open as u64,
         };
         let text = json(&process, pools.iter().map(|(pool, counts)| (*pool, counts)));

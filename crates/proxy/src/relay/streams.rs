@@ -3,6 +3,8 @@
 //! Each of them has a connection of its own to a server. Behind a request about channels goes a
 //! PING with a mark: its reply says that all is answered, and whether the client still listens.
 
+use super::dispatch::Sending;
+use super::join::is_error;
 use super::line::Place;
 use super::link::{Expected, Owner, Whom};
 use super::links::LinkId;
@@ -34,8 +36,7 @@ impl Relay {
         raw: &[u8],
         visit: &mut Visit<'_>,
     ) -> bool {
-        if !visit.client.line.is_empty() {
-            visit.client.waits = true;
+        if !visit.is_answered() {
             return false;
         }
         let behind = &self.behind[usize::from(visit.client.front)];
@@ -49,15 +50,14 @@ impl Relay {
         }
         let spot = spots.first().copied().flatten();
         let first = visit.client.streams.first().and_then(|id| self.links.server(*id));
-        let any = || self.any(visit);
         let server = match spot {
             None if first.is_some() => first,
-            spot => behind.owner(spot.unwrap_or_else(any)).map(|(server, _)| server),
+            spot => {
+                behind.owner(spot.unwrap_or(behind.spot_of_channels())).map(|(server, _)| server)
+            }
         };
-        let Some(server) = server else {
-            visit.refuse("CLUSTERDOWN No server is known yet");
-            return true;
-        };
+        let Some(server) = server else { return self.defer(visit) };
+        visit.hold(args);
         let at = |id: &&LinkId| self.links.server(**id) == Some(server);
         let known = visit.client.streams.iter().find(at).copied();
         let conn = visit.session.conn;
@@ -68,16 +68,9 @@ impl Relay {
         });
         let mut request = raw.to_vec();
         encode(&["PING", MARK], &mut request);
-        let expected = Expected {
-            whom: Whom::Client(Place { conn, birth, number: 0, part: 0 }),
-            spot: 0,
-            writes: true,
-            alone: true,
-            tries: 0,
-            passed: 0,
-            len: request.len(),
-            since: visit.now.mono,
-        };
+        let whom = Whom::Client(Place { conn, birth, number: 0, part: 0 });
+        let sending = Sending { spot: 0, writes: true, request: &request };
+        let expected = Expected { alone: true, ..Expected::new(whom, &sending, visit.now.mono) };
         if let Some(link) = self.links.get_mut(id) {
             link.streams = true;
         }
@@ -87,18 +80,45 @@ impl Relay {
     }
 
     /// A server has said something to a client that listens.
-    #[cold]
     pub(super) fn heard(&mut self, id: LinkId, owner: Owner, said: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
-        let listens = format!("*2\r\n$4\r\npong\r\n${}\r\n{MARK}\r\n", MARK.len()).into_bytes();
-        let silent = &listens[listens.len() - MARK.len() - 7..];
-        if said != listens && said != silent || link.expected.is_empty() {
-            return out.queue(owner.conn, said);
+        let kind = kind_of(said);
+        if link.expected.is_empty() {
+            return match kind {
+                // Its slot has moved. A plain client subscribes again only on a new connection.
+                b"sunsubscribe" => out.close_after_flush(owner.conn),
+                _ => out.queue(owner.conn, said),
+            };
         }
-        link.pass();
+        if is_error(said) && link.passed == 0 {
+            link.passed = 1;
+            link.omen = Some(said.to_vec());
+        } else if is_error(said) || kind == b"pong" || said.starts_with(b"$") {
+            link.pass();
+            link.passed = 0;
+            let refusal = link.omen.take();
+            // Where PING itself is refused it tells nothing.
+            let listens = if is_error(said) { refusal.is_none() } else { kind == b"pong" };
+            let again = refusal.as_ref().and_then(|why| self.learn_from(id, why, now.mono));
+            self.set_listening(id, owner, listens, out);
+            if again.is_some() {
+                return self.defer_held(owner.conn, now, out);
+            }
+            self.visit(owner.conn, now, out, |_, visit| {
+                visit.client.held = None;
+                visit.say(&refusal.unwrap_or_default());
+            });
+            self.resume(owner.conn, now, out);
+        } else {
+            link.passed |= u32::from(kind.ends_with(b"subscribe"));
+            out.queue(owner.conn, said);
+        }
+    }
+
+    /// In RESP2 a client that listens over any connection may do little else.
+    fn set_listening(&mut self, id: LinkId, owner: Owner, mut listens: bool, out: &mut Out) {
         let Some(session) = self.sessions.get_mut(owner.conn) else { return };
         if session.protocol == Protocol::Resp2 {
-            let mut listens = said.starts_with(b"*");
             if !listens && let Some(client) = self.clients[owner.conn.0 as usize].as_mut() {
                 client.streams.retain(|stream| *stream != id);
                 listens = !client.streams.is_empty();
@@ -106,6 +126,10 @@ impl Relay {
             }
             session.set_closed(gate::UNSUBSCRIBED, listens);
         }
-        self.resume(owner.conn, now, out);
     }
+}
+
+/// The first word of a list, such as `message`.
+fn kind_of(said: &[u8]) -> &[u8] {
+    said.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end()
 }

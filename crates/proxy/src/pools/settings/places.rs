@@ -53,6 +53,14 @@ pub(super) fn server(text: &str) -> Result<Server, String> {
     Ok(Server { name: String::from(name.unwrap_or(own_name)), place, weight })
 }
 
+/// `hostname:port`, or several with commas between them.
+pub(super) fn nodes(text: &str) -> Result<Vec<Target>, String> {
+    let form = "has an invalid \"hostname:port[,hostname:port]\" format string";
+    let node =
+        |node: &str| target(node.trim().rsplit_once(':').ok_or_else(|| says(form, text))?, text);
+    text.split(',').map(node).collect()
+}
+
 /// Digits, and nothing else, up to the most that nutcracker can hold.
 pub(super) fn number(text: &str) -> Option<u32> {
     let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use machine::Span;
 
 /// Every directive that a pool may have.
-pub(super) const KEYS: [&str; 18] = [
+pub(super) const KEYS: [&str; 19] = [
     "listen",
     "hash",
     "hash_tag",
@@ -27,6 +27,7 @@ pub(super) const KEYS: [&str; 18] = [
     "server_retry_timeout",
     "server_failure_limit",
     "servers",
+    "cluster",
 ];
 
 /// The pool of a section, and whether its servers are Redis's.
@@ -59,6 +60,7 @@ pub(super) fn read(section: &Section) -> Result<(Pool, bool), Wrong> {
         server_connections: said.server_connections()?,
         eject: said.flag("auto_eject_hosts")?.then_some(Eject { failures, pause }),
         servers: said.servers()?,
+        cluster: said.read("cluster", places::nodes)?.unwrap_or_default(),
     };
     Ok((pool, redis))
 }
@@ -166,6 +168,7 @@ impl<'a> Said<'a> {
 
     fn servers(&self) -> Result<Vec<Server>, Wrong> {
         let items = match self.directive("servers") {
+            None if self.directive("cluster").is_some() => return Ok(Vec::new()),
             None => return Err(self.lacks("directive \"servers\" is missing")),
             Some((_, Value::List(items))) => items,
             Some((_, Value::One(item))) => {

@@ -1,0 +1,266 @@
+//! Pools that move into a cluster: PROXY, and the switch. [`Marks`] says how it is decided.
+
+use super::behind::{Behind, PAUSE};
+use super::dispatch::Sending;
+use super::line::Place;
+use super::link::{Expected, Link, Stage as LinkStage, Whom};
+use super::login::Login;
+use super::{Front, Relay, Seeds, Servers, Visit};
+use crate::Marks;
+use crate::pools::Pool;
+use front::gate;
+use machine::{Action, ConnId, Instant, Level, Now, Out, Span};
+use wire::request::encode;
+use wire::slot::slot;
+
+/// A pool whose settings name a cluster.
+pub(super) struct Move {
+    name: String,
+    /// The front of the cluster, at which nobody listens.
+    to: u16,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The pool's servers serve.
+    Before,
+    /// Clients wait, for one who is told when nothing is on its way any more.
+    Held { by: Place, told: bool, until: Instant },
+    /// Clients wait for the cluster's verdict: when it is asked for, or none while it is.
+    Asking(Option<Instant>),
+    /// The cluster serves.
+    Moved,
+}
+
+/// Whoever holds clients for longer is taken for dead.
+const LONGEST_HOLD: Span = Span::secs(30);
+/// A request that may wait, and has had no answer for so long, does wait.
+const BLOCKED: Span = Span::millis(100);
+
+impl Move {
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::Held { until, .. } => Some(until),
+            Stage::Asking(due) => due,
+            Stage::Before | Stage::Moved => None,
+        }
+    }
+}
+
+impl Relay {
+    /// The front that serves who comes in at this one, and whether he has to wait.
+    pub(super) fn leads_to(&self, front: u16) -> (u16, bool) {
+        match self.moves.get(&front) {
+            Some(Move { stage: Stage::Moved, to, .. }) => (*to, false),
+            Some(Move { stage, .. }) => (front, *stage != Stage::Before),
+            None => (front, false),
+        }
+    }
+
+    /// Heeds what a pool's settings say of a cluster. One that is `new` may have moved before.
+    pub(super) fn plan_move(&mut self, front: u16, pool: &Pool, new: bool, out: &mut Out) {
+        let (was_at, _) = self.leads_to(front);
+        if pool.cluster.is_empty() {
+            if let Some(old) = self.moves.remove(&front) {
+                if let Stage::Held { by, .. } = old.stage {
+                    out.close(by.conn);
+                }
+                self.set_seeds(old.to, Seeds::default());
+            }
+            return self.lead_clients(was_at, front, out);
+        }
+        if !self.moves.contains_key(&front) {
+            let (to, servers) = (self.behind.len() as u16, Servers::Cluster(Seeds::default()));
+            self.open(Front { listen: Vec::new(), backlog: 0, strangers: true, servers }, out);
+            let stage = if new { Stage::Asking(Some(Instant(0))) } else { Stage::Before };
+            if new && !pool.servers.is_empty() {
+                let name = &pool.name;
+                let text = format_args!("{name}: clients wait until its cluster says who serves");
+                out.log(Level::Notice, text);
+            }
+            self.moves.insert(front, Move { name: pool.name.clone(), to, stage });
+        }
+        let credentials = Login::of_pool(pool).credentials;
+        self.set_seeds(self.moves[&front].to, Seeds { nodes: pool.cluster.clone(), credentials });
+        if pool.servers.is_empty() {
+            self.conclude(front, Stage::Moved, out);
+        }
+    }
+
+    fn set_seeds(&mut self, front: u16, seeds: Seeds) {
+        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)]
+            && let Some(login) = cluster.begin_anew(seeds)
+        {
+            self.logins.leave(login);
+        }
+    }
+
+    /// PROXY POOL, PROXY TICKET and PROXY HOLD: what `holdfast cluster import` asks.
+    #[cold]
+    pub(super) fn proxy_command(&mut self, args: &[&[u8]], visit: &mut Visit<'_>) {
+        let front = visit.client.front;
+        let Some(moving) = self.moves.get_mut(&front) else {
+            return visit.refuse(match self.behind[usize::from(front)] {
+                Behind::Cluster(_) => "ERR A cluster serves this port already",
+                Behind::Pool(_) => {
+                    "ERR This pool names no cluster: add 'cluster: HOST:PORT' to it, and send SIGHUP"
+                }
+            });
+        };
+        let word = if let [_, word] = args { word.to_ascii_lowercase() } else { Vec::new() };
+        let (conn, birth, now) = (visit.session.conn, visit.client.line.birth, visit.now.mono);
+        let mut place = || Place { conn, birth, number: visit.client.line.expect(), part: 0 };
+        match &word[..] {
+            b"pool" => {
+                visit.say(format!("${}\r\n{}\r\n", moving.name.len(), moving.name).as_bytes());
+            }
+            // What the cluster has: the proof that it is the same one, and lets us in.
+            b"ticket" => {
+                let (ticket, mut request) = (Marks::of(&moving.name).ticket, Vec::new());
+                encode(&["GET", &ticket], &mut request);
+                self.ask_cluster(front, Whom::Client(place()), (&request, 0), now, visit.out);
+            }
+            b"hold" => {
+                moving.stage = Stage::Held { by: place(), told: false, until: now + LONGEST_HOLD };
+                let others = self.clients.iter_mut().flatten().filter(|other| other.front == front);
+                others.for_each(|other| other.paused = true);
+                visit.client.paused = true;
+            }
+            _ => visit.refuse("ERR PROXY takes one of POOL, TICKET and HOLD"),
+        }
+    }
+
+    /// Sends requests about a pool's marks, of which so many replies do not count.
+    fn ask_cluster(
+        &mut self,
+        front: u16,
+        whom: Whom,
+        (request, passed): (&[u8], u32),
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Move { name, to, .. } = &self.moves[&front];
+        let (spot, to) = (slot(Marks::of(name).ticket.as_bytes()), *to);
+        let Behind::Cluster(cluster) = &mut self.behind[usize::from(to)] else { return };
+        let login = cluster.login(&mut self.logins);
+        let expected = Expected::new(whom, &Sending { spot, writes: false, request }, now);
+        self.send((to, login), Expected { passed, ..expected }, request, now, out);
+    }
+
+    /// Takes each move as far as it can go now.
+    pub(super) fn go_on_moving(&mut self, now: Now, out: &mut Out) {
+        let under_way = self.moves.iter().filter(|(_, moving)| moving.deadline().is_some());
+        let under_way: Vec<_> = under_way.map(|(front, moving)| (*front, moving.stage)).collect();
+        for (front, stage) in under_way {
+            match stage {
+                Stage::Held { by, told, until } => {
+                    let there = self.client_mut(by.conn).is_some_and(|c| c.line.birth == by.birth);
+                    if !there || until <= now.mono {
+                        if there {
+                            out.close(by.conn);
+                        }
+                        self.ask_verdict(front, now.mono, out);
+                    } else if !told && self.is_at_rest(front, now.mono) {
+                        self.set_stage(front, Stage::Held { by, told: true, until });
+                        self.deliver(by, b"+OK\r\n", now, out);
+                    }
+                }
+                Stage::Asking(Some(due)) if due <= now.mono => {
+                    self.ask_verdict(front, now.mono, out);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether a pool's servers have done all that they were given.
+    fn is_at_rest(&self, front: u16, now: Instant) -> bool {
+        let rests = |link: &Link| {
+            link.expected.front().is_none_or(|first| {
+                first.blocks
+                    && matches!(link.stage, LinkStage::Ready(_))
+                    && now.since(first.sent) >= BLOCKED
+            })
+        };
+        self.links.iter().filter(|link| self.servers[link.server as usize].1 == front).all(rests)
+    }
+
+    fn ask_verdict(&mut self, front: u16, now: Instant, out: &mut Out) {
+        let (marks, mut requests) = (Marks::of(&self.moves[&front].name), Vec::new());
+        encode(&["DEL", &marks.ticket], &mut requests);
+        encode(&["EXISTS", &marks.moved], &mut requests);
+        self.set_stage(front, Stage::Asking(None));
+        self.ask_cluster(front, Whom::Move(front), (&requests, 1), now, out);
+    }
+
+    /// The cluster has said whether a pool has moved, or has failed to.
+    #[cold]
+    pub(super) fn verdict(&mut self, front: u16, reply: &[u8], now: Instant, out: &mut Out) {
+        let Some(Move { stage: Stage::Asking(None), to, .. }) = self.moves.get(&front) else {
+            return;
+        };
+        match reply {
+            b":0\r\n" => self.conclude(front, Stage::Before, out),
+            b":1\r\n" => self.conclude(front, Stage::Moved, out),
+            _ => {
+                if let Behind::Cluster(cluster) = &mut self.behind[usize::from(*to)] {
+                    cluster.doubt(now);
+                }
+                self.set_stage(front, Stage::Asking(Some(now + PAUSE)));
+            }
+        }
+    }
+
+    fn set_stage(&mut self, front: u16, stage: Stage) {
+        self.moves.entry(front).and_modify(|moving| moving.stage = stage);
+    }
+
+    fn conclude(&mut self, front: u16, stage: Stage, out: &mut Out) {
+        self.set_stage(front, stage);
+        let who = if stage == Stage::Moved { "its cluster serves" } else { "its servers serve" };
+        out.log(Level::Notice, format_args!("{}: {who}", self.moves[&front].name));
+        self.lead_clients(front, self.leads_to(front).0, out);
+    }
+
+    /// The clients of one front go on at another, or at the same.
+    fn lead_clients(&mut self, from: u16, to: u16, out: &mut Out) {
+        for conn in (0..self.clients.len() as u32).map(ConnId) {
+            let Some(client) = self.client_mut(conn).filter(|c| c.front == from) else { continue };
+            if std::mem::take(&mut client.paused) {
+                out.act(Action::ResumeReads { conn });
+            }
+            if from == to {
+                continue;
+            }
+            // Who listens or is blocked begins anew, as after a failover. So does who returns to a
+            // pool, which has not seen his password.
+            let bound = !client.line.is_empty() || !client.streams.is_empty();
+            if bound || matches!(self.behind[usize::from(to)], Behind::Pool(_)) {
+                self.let_go(conn, out);
+                out.close_after_flush(conn);
+            } else {
+                self.enter_cluster(conn, to, out);
+            }
+        }
+    }
+
+    /// Nothing that a client knew of the pool's servers holds in the cluster.
+    fn enter_cluster(&mut self, conn: ConnId, to: u16, out: &mut Out) {
+        self.let_go(conn, out);
+        let client = self.clients[conn.0 as usize].as_deref_mut();
+        let (Some(client), Some(session)) = (client, self.sessions.get_mut(conn)) else { return };
+        if let Behind::Pool(members) = &mut self.behind[usize::from(client.front)] {
+            members.counts.client_connections -= 1;
+        }
+        client.front = to;
+        client.queue.iter_mut().for_each(|queue| queue.spot = None);
+        client.watched.iter_mut().for_each(|watched| watched.spot = None);
+        // From now on the nodes ask for the password.
+        let mut login = Login { db: 0, ..self.logins.get(client.login) };
+        login.credentials.take_if(|_| !session.is_authenticated());
+        session.set_closed(gate::AUTH, false);
+        let old = std::mem::replace(&mut client.login, self.logins.join(&login));
+        self.logins.leave(old);
+    }
+}

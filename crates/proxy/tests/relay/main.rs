@@ -1,0 +1,5 @@
+//! A relay between clients and servers that say what a test wants, on virtual time.
+
+mod moving;
+mod requests;
+mod rig;

@@ -1,0 +1,70 @@
+//! A pool that moves into the cluster of server 3.
+
+use crate::rig::{Client, Rig};
+
+/// With a client, and one who moves the data.
+fn moving(lines: &str) -> (Rig, Client, Client) {
+    let mut rig = Rig::pool(&format!("cluster: 127.0.0.1:3\n  {lines}"));
+    rig.owner(3);
+    rig.answers(3, "EXISTS", ":0");
+    [1, 2].into_iter().for_each(|server| rig.answers(server, "GET", "+pool"));
+    let (client, mover) = (rig.client(), rig.client());
+    (rig, client, mover)
+}
+
+#[test]
+fn clients_are_held_and_go_on_in_the_cluster() {
+    let (mut rig, client, mover) = moving("");
+    assert_eq!(rig.ask(&mover, "PROXY POOL; PROXY TICKET"), "p; 3");
+    [1, 2].into_iter().for_each(|server| rig.answers(server, "INCR", ""));
+    assert_eq!(rig.ask(&client, "GET a; INCR a"), "pool");
+    assert_eq!(rig.ask(&mover, "PROXY HOLD"), "", "a write is on its way");
+    [1, 2].into_iter().for_each(|server| rig.answers_late(server, ":7"));
+    assert_eq!(rig.after(100, &mover), "OK");
+    let newcomer = rig.client();
+    assert_eq!([rig.ask(&client, "GET a"), rig.ask(&newcomer, "GET a")], ["7", ""]);
+    rig.answers(3, "EXISTS", ":1");
+    mover.borrow_mut().leave = true;
+    assert_eq!([rig.after(100, &client), rig.after(0, &newcomer)], ["3", "3"]);
+    assert_eq!(client.borrow().connections, 1);
+}
+
+#[test]
+fn a_mover_that_hangs_loses_its_ticket_before_clients_go_on() {
+    let (mut rig, client, mover) = moving("");
+    assert_eq!(rig.ask(&mover, "PROXY HOLD"), "OK");
+    rig.answers(3, "DEL {holdfast}:moving:p", "-CLUSTERDOWN The cluster is down");
+    assert_eq!(rig.ask(&client, "GET a") + &rig.after(40_000, &client), "");
+    rig.answers(3, "DEL {holdfast}:moving:p", ":1");
+    assert_eq!(rig.after(100, &client), "pool");
+}
+
+#[test]
+fn a_proxy_that_starts_again_does_not_return_to_the_pool() {
+    let (mut rig, ..) = moving("");
+    rig.answers(3, "EXISTS", ":1");
+    rig.world.kill(rig.servers[2]);
+    rig.world.kill(rig.relay);
+    rig.world.restart(rig.relay);
+    let client = rig.client();
+    assert_eq!(rig.ask(&client, "GET a") + &rig.after(20_000, &client), "");
+    rig.world.restart(rig.servers[2]);
+    assert_eq!(rig.after(3000, &client), "3");
+}
+
+#[test]
+fn a_switch_lets_nobody_in_and_ends_what_was_watched() {
+    let (mut rig, client, mover) = moving("redis_auth: secret");
+    let stranger = rig.client();
+    assert!(rig.ask(&stranger, "PROXY HOLD").starts_with("-NOAUTH"));
+    rig.ask(&client, "AUTH secret; WATCH a; MULTI; INCR a");
+    assert_eq!(rig.ask(&mover, "AUTH secret; PROXY HOLD"), "OK; OK");
+    rig.answers(3, "EXISTS", ":1");
+    mover.borrow_mut().leave = true;
+    assert_eq!(rig.ask(&client, "INCR a; EXEC"), "QUEUED; (null)");
+    // Over new connections, only one of them comes with the password.
+    rig.answers(3, "AUTH", "-WRONGPASS");
+    rig.world.kill(rig.servers[2]);
+    rig.world.restart(rig.servers[2]);
+    assert_eq!([rig.ask(&client, "GET a"), rig.ask(&stranger, "GET a")], ["-WRONGPASS", "3"]);
+}

@@ -1,0 +1,110 @@
+//! Requests that wait, watch or listen, while servers come and go.
+
+use crate::rig::Rig;
+
+const LISTENING: &str = "*2\r\n$4\r\npong\r\n$1\r\nx";
+
+#[test]
+fn who_was_blocked_for_long_follows_his_slot() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "BLPOP", "");
+    assert_eq!(rig.ask(&client, "BLPOP a 0") + &rig.after(60_000, &client), "");
+    let questions = rig.heard(1, "CLUSTER") + rig.heard(2, "CLUSTER");
+    assert!(questions < 10, "his silence raised {questions} doubts");
+    rig.owner(2);
+    rig.answers_late(1, "-UNBLOCKED force unblock from blocking operation");
+    rig.answers(1, "BLPOP", "-MOVED 15495 :2");
+    assert_eq!(rig.after(300, &client), "2");
+}
+
+#[test]
+fn the_timeout_of_a_pool_is_not_for_who_is_blocked() {
+    let mut rig = Rig::pool("timeout: 20");
+    let client = rig.client();
+    [1, 2].into_iter().for_each(|server| rig.answers(server, "", ""));
+    client.borrow_mut().outgoing.push_back(sim::desk::request("GET a"));
+    assert_eq!(rig.after(30, &client), "-ERR Connection timed out");
+    assert_eq!(rig.ask(&client, "BLPOP a 0"), "");
+}
+
+#[test]
+fn all_clients_of_a_pool_meet_at_one_server_for_messages() {
+    let mut rig = Rig::pool("");
+    for line in ["PUBLISH a b", "PUBLISH a b", "SUBSCRIBE a", "PSUBSCRIBE *"] {
+        let client = rig.client();
+        rig.ask(&client, line);
+    }
+    assert_eq!((rig.heard(1, "PUBLISH"), rig.heard(2, "")), (2, 0));
+}
+
+#[test]
+fn a_subscription_follows_its_slot_and_a_refusal_ends_it() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "", "-NOAUTH no");
+    assert_eq!(rig.ask(&client, "SUBSCRIBE a; ECHO on"), "-NOAUTH no; on");
+    rig.answers(1, "SSUBSCRIBE", "-MOVED 15495 :2");
+    rig.answers(2, "SSUBSCRIBE", "*3\r\n$10\r\nssubscribe\r\n$1\r\na\r\n:1");
+    rig.answers(2, "PING", LISTENING);
+    rig.owner(2);
+    assert_eq!(rig.ask(&client, "SSUBSCRIBE a; PING x"), "ssubscribe a 1; pong x");
+}
+
+#[test]
+fn a_password_is_put_to_the_successor_of_a_dead_server() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.world.kill(rig.servers[0]);
+    assert_eq!(rig.ask(&client, "AUTH secret; GET a"), "");
+    rig.owner(2);
+    assert_eq!(rig.after(1500, &client), "2; 2");
+}
+
+#[test]
+fn what_is_for_all_servers_waits_until_they_are_known() {
+    let mut rig = Rig::cluster();
+    [1, 2].into_iter().for_each(|server| rig.answers(server, "CLUSTER", "*0"));
+    let client = rig.client();
+    assert_eq!(rig.ask(&client, "SCAN 0; FLUSHALL"), "");
+    assert!(rig.after(5000, &client).starts_with("-CLUSTERDOWN"));
+    rig.owner(2);
+    assert_eq!(rig.after(2000, &client), "2");
+}
+
+#[test]
+fn a_transaction_runs_only_where_its_keys_were_watched_all_the_time() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    let transaction = "WATCH {a}2; MULTI; INCR a; EXEC";
+    assert_eq!(rig.ask(&client, transaction), "1; OK; QUEUED; 1");
+    rig.ask(&client, "WATCH a");
+    rig.world.kill(rig.servers[0]);
+    rig.owner(2);
+    rig.after(1500, &client);
+    assert_eq!(rig.ask(&client, transaction), "2; OK; QUEUED; (null)");
+    // Answered with nil it would be tried for ever.
+    assert!(rig.ask(&client, "WATCH a; MULTI; INCR b; EXEC").contains("-CROSSSLOT"));
+    assert_eq!(rig.heard(2, "INCR"), 0);
+}
+
+#[test]
+fn a_transaction_follows_its_keys_however_long_they_were_apart() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "MGET", "-TRYAGAIN Multiple keys request during rehashing of slot");
+    rig.answers(1, "EXEC", "-EXECABORT");
+    assert_eq!(rig.ask(&client, "MULTI; MGET a {a}2; EXEC"), "OK; QUEUED");
+    rig.answers(1, "MGET", "-ASK 15495 :2");
+    assert_eq!((rig.after(100, &client), rig.heard(2, "ASKING")), ("2".into(), 1));
+}
+
+#[test]
+fn what_cannot_be_done_in_parts_is_refused() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    assert!(rig.ask(&client, "MSETNX a 1 b 2").starts_with("-CROSSSLOT"));
+    let mut rig = Rig::pool("");
+    let client = rig.client();
+    assert!(rig.ask(&client, "MULTI; FLUSHALL; EXEC").contains("-EXECABORT"));
+}
