@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Options of the command.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Options {
-    /// Hosts and ports of nodes to begin with, in turn: HOST PORT [HOST PORT ...]
+    /// Hosts and ports of nodes to begin with, or of a proxy: HOST PORT [HOST PORT ...]
     #[arg(required_unless_present = "sentinel", num_args = 2..)]
     nodes: Vec<String>,
     #[command(flatten)]

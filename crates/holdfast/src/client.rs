@@ -120,7 +120,13 @@ impl Client {
     }
 
     fn look_at(&mut self, address: &Address) -> Result<(), String> {
-        let nodes = topology::ask(&address.0, address.1, self.timeout)?;
+        let nodes = match topology::ask(&address.0, address.1, self.timeout) {
+            Err(error) if error.contains("not possible through a proxy") => {
+                self.owners = vec![Some(Rc::new(address.clone())); SLOTS];
+                return Ok(());
+            }
+            nodes => nodes?,
+        };
         if nodes.iter().all(|node| node.slots.is_empty()) {
             // Whoever has left a cluster knows nothing of it any more.
             return Err(format!("{}:{} knows nobody who serves anything", address.0, address.1));

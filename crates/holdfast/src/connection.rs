@@ -234,6 +234,11 @@ impl Connection {
 
     /// Waits for a reply or a push.
     pub(crate) fn receive_any(&mut self) -> io::Result<Value> {
+        self.receive_counted().map(|(value, _)| value)
+    }
+
+    /// The same, and how many bytes it took.
+    pub(crate) fn receive_counted(&mut self) -> io::Result<(Value, usize)> {
         loop {
             if let Ok(None) = self.extent.find(&self.input) {
                 self.read_more()?;
@@ -245,7 +250,7 @@ impl Connection {
             match decoded {
                 Some((value, taken)) => {
                     self.input.drain(..taken);
-                    return Ok(value);
+                    return Ok((value, taken));
                 }
                 None => self.read_more()?,
             }

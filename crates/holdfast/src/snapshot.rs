@@ -1,6 +1,9 @@
 //! Snapshots fetched as a replica fetches them.
 
 use std::io::{self, Read, Write};
+use store::keyspace::Keyspace;
+use store::rdb::Settings;
+use store::thresholds::Thresholds;
 
 /// How a server says where its snapshot ends.
 pub(crate) enum Size {
@@ -12,9 +15,30 @@ pub(crate) enum Size {
 /// No server says more before its snapshot begins.
 const LONGEST_LINE: usize = 1024;
 
+/// How a tool reads values, which has no keyspace for them.
+pub(crate) fn settings() -> io::Result<Settings> {
+    let mut secret = [0; 16];
+    getrandom::fill(&mut secret).map_err(io::Error::other)?;
+    Ok(Settings::new(&Keyspace::new(1, false, secret), &Thresholds::default()))
+}
+
 /// Asks for a snapshot, and waits until it begins.
 pub(crate) fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
     server.write_all(b"SYNC\r\n")?;
+    size(server)
+}
+
+/// The same for one who will count the bytes behind it: also how many came before.
+pub(crate) fn request_counted(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
+    server.write_all(b"PSYNC ? -1\r\n")?;
+    let text = line(server)?;
+    let rest = text.strip_prefix("+FULLRESYNC ");
+    let position = rest.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
+    let position = position.ok_or_else(|| wrong(&text))?;
+    Ok((size(server)?, position))
+}
+
+fn line(server: &mut impl Read) -> io::Result<String> {
     let mut line = Vec::new();
     // Line feeds come alone while the snapshot is made.
     while line.is_empty() {
@@ -27,7 +51,11 @@ pub(crate) fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
         }
         line = line.trim_ascii().to_vec();
     }
-    let text = String::from_utf8_lossy(&line).into_owned();
+    Ok(String::from_utf8_lossy(&line).into_owned())
+}
+
+fn size(server: &mut impl Read) -> io::Result<Size> {
+    let text = line(server)?;
     let size = text.strip_prefix('$').ok_or_else(|| wrong(&text))?;
     match size.strip_prefix("EOF:") {
         Some(mark) => Ok(Size::Marked(mark.as_bytes().to_vec())),

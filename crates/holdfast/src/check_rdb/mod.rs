@@ -10,9 +10,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
-use store::keyspace::Keyspace;
-use store::rdb::{Checksum, Error, ErrorKind, Item, Reader, Settings};
-use store::thresholds::Thresholds;
+use store::rdb::{Checksum, Error, ErrorKind, Item, Reader};
 
 const USAGE: &str = "Usage: redis-check-rdb <rdb-file-name>";
 /// How much is read at a time, in bytes.
@@ -55,10 +53,7 @@ pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<b
     let mut told = Told::default();
     told.line(0, &[b"Checking RDB file ", name].concat());
     let mut file = file?;
-    let mut secret = [0; 16];
-    getrandom::fill(&mut secret).map_err(io::Error::other)?;
-    let settings = Settings::new(&Keyspace::new(1, false, secret), &Thresholds::default());
-    let mut reader = Reader::checking(settings);
+    let mut reader = Reader::checking(crate::snapshot::settings()?);
     let result = loop {
         let all = match file.fill_buf() {
             Ok([]) => break reader.finish(),

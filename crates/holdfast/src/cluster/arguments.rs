@@ -53,6 +53,8 @@ pub(super) struct Transfer {
     pub(super) pipeline: usize,
     pub(super) copy: bool,
     pub(super) replace: bool,
+    /// Through which clients write while their data moves.
+    pub(super) proxies: Vec<String>,
 }
 
 impl Default for Transfer {
@@ -65,6 +67,7 @@ impl Default for Transfer {
             pipeline: 10,
             copy: false,
             replace: false,
+            proxies: Vec::new(),
         }
     }
 }
@@ -249,6 +252,7 @@ fn option(
         // A node takes what is not above nought for its own default.
         "timeout" => transfer.timeout_ms = whole(word, &value()?, i64::MIN)?.max(0) as u64,
         "pipeline" => transfer.pipeline = count(word, &value()?)?.clamp(1, MOST_KEYS),
+        "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
         "copy" => transfer.copy = true,
         "replace" => transfer.replace = true,
         "weight" => balance.weights.push(weight(&value()?)?),

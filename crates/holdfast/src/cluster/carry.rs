@@ -345,15 +345,12 @@ impl Progress {
     }
 
     fn bar(&self, keys: u64, took: Duration) -> String {
-        const WIDTH: usize = 30;
-        let full = WIDTH * self.done / self.total.max(1);
         let rate = self.done as f64 / took.as_secs_f64().max(0.001);
         let left = (self.total - self.done.min(self.total)) as f64 / rate.max(0.001);
         let end = if self.done >= self.total { "\n" } else { "" };
         format!(
-            "\r[{}{}] {}/{} slots, {keys} keys, {rate:.0} slots/s, {left:.0} s left  {end}",
-            "#".repeat(full),
-            ".".repeat(WIDTH - full.min(WIDTH)),
+            "\r{} {}/{} slots, {keys} keys, {rate:.0} slots/s, {left:.0} s left  {end}",
+            super::talk::bar(self.done, self.total),
             self.done,
             self.total
         )

@@ -1,6 +1,6 @@
 //! `import`: brings the keys of a single server into a cluster.
 
-use super::arguments::address;
+use super::arguments::{Options, address};
 use super::session::{Session, plain};
 use super::{Desk, SETTLE, look, session};
 use crate::connection::{Connection, text};
@@ -15,22 +15,19 @@ const LONG: Duration = Duration::from_secs(600);
 
 /// Moves or copies all keys of database 0.
 pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, String> {
-    let from = desk
-        .options
-        .transfer
-        .from
-        .clone()
-        .ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")?;
-    let from = address(&from).map_err(|_| {
+    let from = from(desk.options)?;
+    if from.contains(',') || std::path::Path::new(from).is_file() {
+        return Err(String::from(
+            "[ERR] Option '--cluster-proxy' is required for a pool of servers: where do its clients \
+             connect?",
+        ));
+    }
+    let from = address(from).map_err(|_| {
         "[ERR] Invalid --cluster-from host. You need to pass a valid address (ie. 120.0.0.1:7000)."
     })?;
     let (from_text, seed_text) = (admin::text(&from), admin::text(seed));
     desk.talk.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
-    let picture = desk.session.settled(seed, SETTLE / 4)?;
-    look::show_silent(desk, &picture);
-    if !look::examine(desk, &picture, false).is_empty() {
-        return Err(String::from("*** Please fix your cluster problems before importing"));
-    }
+    let picture = sound_picture(desk, seed)?;
     let access = &desk.options.access;
     let (user, password) = (access.from_user.as_deref(), access.from_password.as_deref());
     let mut source = session::connect(&from, user, password).map_err(|error| error + ".")?;
@@ -55,6 +52,22 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, String> {
     let moved = import.moved;
     desk.result(|| json!({ "imported": moved }));
     Ok(true)
+}
+
+/// What is to be imported.
+pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
+    let from = options.transfer.from.as_deref();
+    from.ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")
+}
+
+/// The cluster, if nothing is wrong with it.
+pub(super) fn sound_picture(desk: &mut Desk<'_>, seed: &Address) -> Result<Picture, String> {
+    let picture = desk.session.settled(seed, SETTLE / 4)?;
+    look::show_silent(desk, &picture);
+    if !look::examine(desk, &picture, false).is_empty() {
+        return Err(String::from("*** Please fix your cluster problems before importing"));
+    }
+    Ok(picture)
 }
 
 struct Import<'i, 'd, 'o> {

@@ -9,6 +9,7 @@ mod fix;
 mod import;
 mod look;
 mod members;
+mod move_in;
 mod nodes;
 mod numbers;
 mod rebalance;
@@ -70,6 +71,8 @@ Cluster Manager Commands:
                  --cluster-from-askpass
                  --cluster-copy
                  --cluster-replace
+                 --cluster-proxy <host1:port1,...> - while clients write through these;
+                   --cluster-from is then a nutcracker.yml or host1:port1,...
   backup         host:port backup_directory
   help           
 
@@ -131,6 +134,7 @@ fn run(order: &Order) -> Result<bool, String> {
         "del-node" | "del_node" => members::remove(&mut desk, order.words()?),
         "call" => nodes::call(&mut desk, &order.words),
         "set-timeout" => nodes::set_timeout(&mut desk, order.words()?),
+        "import" if !options.transfer.proxies.is_empty() => move_in::run(&mut desk, &order.node()?),
         "import" => import::run(&mut desk, &order.node()?),
         "backup" => backup::run(&mut desk, order.words()?),
         "" => Err(format!("A verb is missing.\n{USAGE}")),

@@ -247,14 +247,23 @@ pub(super) fn connect(
         let why = why.strip_prefix("failed to lookup address information: ").unwrap_or(&why);
         format!("Could not connect to Redis at {}: {why}", admin::text(node))
     })?;
+    log_in(&mut link, user, password).map_err(|error| refused(node, &error))?;
+    Ok(link)
+}
+
+/// Says AUTH, if there is a password.
+pub(super) fn log_in(
+    link: &mut Connection,
+    user: Option<&[u8]>,
+    password: Option<&[u8]>,
+) -> Result<(), String> {
     if let Some(password) = password {
         let mut words = vec![&b"AUTH"[..]];
         words.extend(user);
         words.push(password);
-        let reply = link.call(&words).map_err(|error| plain(&error)).and_then(text);
-        reply.map_err(|error| refused(node, &error))?;
+        link.call(&words).map_err(|error| plain(&error)).and_then(text)?;
     }
-    Ok(link)
+    Ok(())
 }
 
 /// The address that CLUSTER MEET wants: numbers, not a name.

@@ -81,6 +81,13 @@ impl Talk {
     }
 }
 
+/// A bar that shows how much of a whole is done.
+pub(super) fn bar(done: usize, total: usize) -> String {
+    const WIDTH: usize = 30;
+    let full = (WIDTH * done / total.max(1)).min(WIDTH);
+    format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
+}
+
 /// Whether an error is something found out about a cluster. Redis's tools tell that on standard
 /// output; what is wrong with how they were called, or with a connection, on standard error.
 pub(super) fn is_finding(error: &str) -> bool {

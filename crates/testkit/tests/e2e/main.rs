@@ -39,6 +39,7 @@ mod memory;
 mod mixed;
 mod monitors;
 mod moving;
+mod moving_in;
 mod newer_primary;
 mod one_folder;
 mod process;

@@ -94,6 +94,18 @@ impl Loaded {
         })
     }
 
+    /// For reading; `None` for what is empty.
+    pub fn view(&self) -> Option<View<'_>> {
+        Some(match self {
+            Loaded::Int(n) => View::Int(*n),
+            Loaded::Bytes(bytes) => View::Bytes(bytes),
+            Loaded::Big(big) => View::Big(big),
+            Loaded::Packed(packing, bytes) => View::Packed(*packing, bytes),
+            Loaded::Large(large) => View::Large(large),
+            Loaded::Empty(_) => return None,
+        })
+    }
+
     /// The string as one run of bytes; of a collection nothing.
     pub fn into_bytes(self) -> Vec<u8> {
         match self {

@@ -1,0 +1,105 @@
+//! What moves: which servers, which of their keys, behind which proxies.
+
+use super::peer::Peer;
+use crate::cluster::arguments::{Options, address};
+use crate::cluster::import;
+use client::{Credentials, Target};
+use proxy::pools::{Distribution, Place, Pool, Ring};
+use std::path::Path;
+
+/// See the module's documentation.
+pub(super) struct Plan {
+    /// What the proxies call it.
+    pub(super) pool: String,
+    pub(super) servers: Vec<Place>,
+    pub(super) login: Option<Credentials>,
+    pub(super) db: u32,
+    /// None: each server's keys are all its own.
+    ring: Option<Ring>,
+    pub(super) proxies: Vec<Place>,
+    /// The cluster's password is the pool's.
+    pub(super) proxy_login: Option<Credentials>,
+}
+
+impl Plan {
+    /// Asks the proxies which pool it is.
+    pub(super) fn new(options: &Options) -> Result<Self, String> {
+        let (from, access) = (import::from(options)?, &options.access);
+        let proxies = places(options.transfer.proxies.iter().map(String::as_str))?;
+        let proxy_login = credentials(None, access.password.clone());
+        let mut plan = Plan {
+            pool: name(&proxies, proxy_login.as_ref())?,
+            servers: Vec::new(),
+            login: credentials(access.from_user.clone(), access.from_password.clone()),
+            db: 0,
+            ring: None,
+            proxies,
+            proxy_login,
+        };
+        if from.contains(':') && !Path::new(from).is_file() {
+            plan.servers = places(from.split(','))?;
+        } else {
+            let pool = pool_in(from, &plan.pool)?;
+            (plan.ring, plan.db) = (Some(Ring::new(&pool)), pool.redis_db);
+            plan.login = plan.login.or(credentials(None, pool.redis_auth));
+            plan.servers = pool.servers.into_iter().map(|server| server.place).collect();
+        }
+        Ok(plan)
+    }
+
+    /// Whether clients find a key at this server. Elsewhere there may be stale copies, from a time
+    /// when a server was left out.
+    pub(super) fn is_at(&self, key: &[u8], server: usize) -> bool {
+        self.ring.as_ref().is_none_or(|ring| ring.place(key, 0) == Some(server))
+    }
+}
+
+pub(super) fn credentials(user: Option<Vec<u8>>, password: Option<Vec<u8>>) -> Option<Credentials> {
+    password.map(|password| Credentials { user, password })
+}
+
+fn places<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Place>, String> {
+    let mut places = Vec::new();
+    for word in words.map(str::trim) {
+        let place = match address(word) {
+            _ if word.starts_with('/') => Place::Unix(word.into()),
+            Ok((host, port)) => Place::Tcp(Target { host, port }),
+            Err(_) => return Err(format!("'{word}' is no HOST:PORT, such as 127.0.0.1:22121")),
+        };
+        if !places.contains(&place) {
+            places.push(place);
+        }
+    }
+    Ok(places)
+}
+
+/// What all proxies call the pool.
+fn name(proxies: &[Place], login: Option<&Credentials>) -> Result<String, String> {
+    let ask = |place| {
+        Peer::open(place, login)?.say(&["PROXY", "POOL"]).map_err(|why| {
+            let foreign = why.contains("unknown command") || why.contains("closed the connection");
+            let advice = match foreign {
+                true => "\n*** Only Holdfast's proxy can switch: put it in that place first.",
+                false if why.contains("NOAUTH") => "\n*** Give the pool's password with -a.",
+                false => "",
+            };
+            format!("[ERR] {why}{advice}")
+        })
+    };
+    let mut names = proxies.iter().map(ask).collect::<Result<Vec<_>, _>>()?;
+    names.dedup();
+    match &names[..] {
+        [name] => Ok(name.clone()),
+        _ => Err(format!("[ERR] The proxies serve different pools: {}", names.join(", "))),
+    }
+}
+
+fn pool_in(file: &str, name: &str) -> Result<Pool, String> {
+    let pools = crate::relay::settings(Path::new(file))?.pools;
+    let pool = pools.into_iter().find(|pool| pool.name == name && !pool.servers.is_empty());
+    let pool = pool.ok_or_else(|| format!("[ERR] {file} has no servers for a pool '{name}'."))?;
+    if pool.distribution == Distribution::Random {
+        return Err(format!("[ERR] Pool '{name}' spreads keys at random: a key has many values."));
+    }
+    Ok(pool)
+}
