@@ -61,7 +61,7 @@ pub struct Node {
     pub(crate) vitals: Vitals,
     /// When the turn at hand began.
     pub(crate) turn_began: Instant,
-    next_cron: Instant,
+    pub(crate) next_cron: Instant,
 
     // Requests.
     pub(crate) stages: Stages,
@@ -256,14 +256,7 @@ impl Node {
         self.acting = 0;
         self.settle_arrivals(now, out);
         if self.advance_script(now, out) {
-            // Nothing else touches the data, nor takes it for whole.
-            self.write_aof(now, out);
-            if self.next_cron <= now.mono {
-                // The control plane hears that we are busy, and not stuck.
-                self.next_cron = now.mono + Span::millis(100);
-                self.tell_state(now, out);
-            }
-            return self.emit_stream(now, out);
+            return self.busy_turn_end(units, now, out);
         }
         self.run_postponed(now, out);
         self.advance_load(now, out);

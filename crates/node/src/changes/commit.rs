@@ -116,7 +116,7 @@ impl Node {
 
     /// Puts a heartbeat into the stream when it is time; only a primary without a primary does.
     pub(crate) fn heartbeat(&mut self, now: Now) {
-        if !self.pause.is_on() && !self.following.is_on() {
+        if !self.pause.stops_stream() && !self.following.is_on() {
             let period = Span::secs(self.config.repl_ping_period);
             self.serving.heartbeat(period, &mut self.stream, now.mono);
         }

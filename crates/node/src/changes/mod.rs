@@ -3,10 +3,11 @@
 //! `commit` is the funnel that every change of the data passes. `role` is whom we follow, `link`
 //! what our primary says, `syncs` are snapshots from it and to our replicas, `saving` and `loading`
 //! files, `aof` is the append-only one, `room` makes place in memory, `settings` takes over other
-//! ones, `mail` is the control plane's, `telling` is what clients are told
-//! unasked, `ending` the end of the process.
+//! ones, `mail` is the control plane's, `telling` is what clients are told unasked, `busy` what
+//! goes on beside a script, `ending` the end of the process.
 
 mod aof;
+mod busy;
 mod commit;
 mod ending;
 mod flushing;

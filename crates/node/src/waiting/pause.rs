@@ -65,6 +65,12 @@ impl Pause {
         self.until.is_none() && self.held == hold::SCRIPT
     }
 
+    /// Whether the stream has to stay where it is: somebody may wait for a replica to reach its
+    /// end. A script asks for no such thing.
+    pub(crate) fn stops_stream(&self) -> bool {
+        self.is_on() && !self.is_for_script()
+    }
+
     /// Whether requests have to wait for its end, those that may write or others.
     pub(crate) fn delays(&self, writes: bool) -> bool {
         self.is_on() && (writes || self.all || self.held & hold::SCRIPT != 0)

@@ -1,6 +1,7 @@
 //! Whole servers on virtual time: clients, replication, and what faults do.
 
 mod blocking;
+mod busy;
 mod cases;
 mod clients;
 mod deployment;

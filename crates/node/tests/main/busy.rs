@@ -1,0 +1,98 @@
+//! Scripts that last for seconds: what goes on beside them, and what has to wait.
+
+use crate::deployment::{Deployment, line, request, show};
+use machine::Span;
+use sim::desk::Desk;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+type Client = Rc<RefCell<Desk>>;
+
+/// A script in which `rest(n)` lasts for n seconds, or up to one less.
+fn eval(text: &str) -> Vec<u8> {
+    let text = format!(
+        "local function clock()
+           return tonumber(redis.call('info', 'server'):match('uptime_in_seconds:(%d+)'))
+         end
+         local function rest(seconds)
+           local over = clock() + seconds
+           repeat for i = 1, 2e5 do end until clock() >= over
+         end
+         {text}"
+    );
+    request(&[b"EVAL", text.as_bytes(), b"0"])
+}
+
+/// A new client, whose requests have reached a server.
+fn sent(d: &mut Deployment, server: usize, requests: &[Vec<u8>]) -> Client {
+    let client = d.client(server);
+    client.borrow_mut().outgoing.push_back(requests.concat());
+    pass(d, server, 400);
+    client
+}
+
+/// Lets milliseconds pass in which a server has few turns: a script's share of one takes real time,
+/// and next to none on the virtual clock.
+fn pass(d: &mut Deployment, server: usize, millis: u64) {
+    for _ in 0..millis / 100 {
+        d.world.pause(d.machines[server]);
+        d.world.run_for(Span::micros(99_990));
+        d.world.resume(d.machines[server]);
+        d.world.run_for(Span::micros(10));
+    }
+}
+
+fn replies(client: &Client) -> Vec<String> {
+    client.borrow_mut().replies.drain(..).map(|value| show(&value)).collect()
+}
+
+/// It lasts for longer than `repl-timeout`.
+const LONG: &str = "redis.call('incr', 'a') rest(10) return redis.call('incr', 'b')";
+
+/// The replica has all data, over the only link that it ever had.
+fn assert_one_link(d: &mut Deployment) {
+    d.assert_equal(1, 0);
+    assert_eq!(d.logged(1, "Connecting to MASTER"), 1, "{}", d.tail());
+}
+
+#[test]
+fn a_replica_hears_its_busy_primary_and_nothing_of_the_script() {
+    let mut d = Deployment::new(1, 2);
+    d.attach(1, 0);
+    let script = sent(&mut d, 0, &[eval(LONG)]);
+    pass(&mut d, 0, 8000);
+    assert_eq!(d.info(1, "master_link_status"), "up");
+    assert_eq!(d.ask(1, "MGET a b"), "(null) (null)");
+    pass(&mut d, 0, 3000);
+    assert_eq!(replies(&script), [":1"]);
+    assert_one_link(&mut d);
+}
+
+#[test]
+fn a_primary_hears_its_busy_replica() {
+    let mut d = Deployment::new(2, 2);
+    d.attach(1, 0);
+    let script = sent(&mut d, 1, &[eval("rest(10) return redis.call('exists', 'a')")]);
+    d.ask(0, "SET a 1");
+    pass(&mut d, 1, 11_000);
+    assert_eq!(replies(&script), [":0"]);
+    assert_one_link(&mut d);
+}
+
+#[test]
+fn a_full_sync_outlasts_a_script() {
+    for setting in ["repl-diskless-sync yes", "repl-diskless-sync no", "repl-diskless-sync-delay 3"]
+    {
+        let mut d = Deployment::new(3, 2);
+        for key in 0..100 {
+            d.ask(0, &format!("SET {key} 1"));
+        }
+        d.ask(0, "MSET a 1 b 1");
+        assert_eq!(d.ask(0, &format!("CONFIG SET rdb-key-save-delay 20000 {setting}")), "OK");
+        d.follow(1, 0);
+        d.wait(0, "connected_slaves", "1");
+        sent(&mut d, 0, &[eval(LONG)]);
+        pass(&mut d, 0, 11_000);
+        assert_one_link(&mut d);
+    }
+}
