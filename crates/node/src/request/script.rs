@@ -7,7 +7,7 @@
 use super::caller::Caller;
 use super::{Call, Visit, admit};
 use crate::node::Node;
-use crate::scripting::{Callee, Name, Own, Rules, Run};
+use crate::scripting::{Callee, Name, Own, Rest, Rules, Run};
 use crate::waiting::hold;
 use front::{Awaited, Requests, Session, gate};
 use machine::{Level, Now, Out};
@@ -240,15 +240,12 @@ impl Node {
         let ticks = run.ticks;
         let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp };
         self.measure(row, &session, &args, before, &mut visit);
-        if let Some(mut rest) = run.rest.take() {
-            rest.orphaned = gone;
-            self.exec_rest(rest, &mut session, &mut visit);
-            if !session.waiting.is_for(Awaited::Script) {
-                let row = command::get(CommandId::Exec);
-                self.measure(row, &session, &[b"exec"], before, &mut visit);
-            }
+        if let Some(rest) = run.rest.take() {
+            self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
         }
-        if !gone {
+        if gone {
+            self.leave_orphan(session);
+        } else {
             if !session.waiting.is_on() {
                 out.act(machine::Action::ResumeReads { conn: run.conn });
             }
@@ -259,6 +256,25 @@ impl Node {
         }
         self.after_script(now, out);
         false
+    }
+
+    /// Goes on with the transaction in which a script had paused.
+    fn resume_transaction(&mut self, rest: Rest, session: &mut Session, visit: &mut Visit<'_>) {
+        self.exec_rest(rest, session, visit);
+        if !session.waiting.is_for(Awaited::Script) {
+            // An error among its replies is none of its own.
+            let end = visit.buffer.len();
+            self.measure(command::get(CommandId::Exec), session, &[b"exec"], end, visit);
+        }
+    }
+
+    /// A script has ended whose client is gone. The next of its transaction may have paused.
+    fn leave_orphan(&mut self, session: Box<Session>) {
+        // Large values of its replies would go to whoever is answered next.
+        self.data.splices.clear();
+        if let Some(next) = self.scripting.paused_mut() {
+            next.orphan = Some(session);
+        }
     }
 
     /// What had to wait for the end of a script that had paused.

@@ -96,3 +96,33 @@ fn a_full_sync_outlasts_a_script() {
         assert_one_link(&mut d);
     }
 }
+
+/// Runs a transaction whose client leaves during its first script.
+fn abandon(d: &mut Deployment, rest: Vec<u8>) {
+    let client = sent(d, 0, &[line("MULTI"), eval("rest(2)"), rest, line("EXEC")]);
+    client.borrow_mut().leave = true;
+    pass(d, 0, 5000);
+}
+
+#[test]
+fn every_script_of_an_abandoned_transaction_ends() {
+    let mut d = Deployment::new(4, 1);
+    abandon(&mut d, eval("rest(2) redis.call('incr', 'a')"));
+    assert_eq!(d.ask(0, "GET a"), "1");
+}
+
+#[test]
+fn nobody_gets_the_replies_of_an_abandoned_transaction() {
+    let mut d = Deployment::new(5, 1);
+    d.try_ask(0, request(&[b"SET", b"large", &vec![b'x'; 1 << 20]]));
+    abandon(&mut d, line("GET large"));
+    assert_eq!(d.ask(0, "PING"), "PONG");
+}
+
+#[test]
+fn an_error_of_a_script_is_none_of_its_transaction() {
+    let mut d = Deployment::new(6, 1);
+    sent(&mut d, 0, &[line("MULTI"), eval("rest(2) error('no')"), line("EXEC")]);
+    pass(&mut d, 0, 3000);
+    assert_eq!(d.count(0, "total_error_replies"), 1);
+}
