@@ -352,7 +352,7 @@ impl Node {
     }
 
     /// Takes back a reply that the session does not want.
-    fn mute(&mut self, session: &mut Session, start: usize, visit: &mut Visit<'_>) {
+    pub(super) fn mute(&mut self, session: &mut Session, start: usize, visit: &mut Visit<'_>) {
         match session.modes.replies {
             Replies::All | Replies::SkipNext => {}
             Replies::None => self.take_back(start, visit),

@@ -243,6 +243,7 @@ impl Node {
         if let Some(rest) = run.rest.take() {
             self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
         }
+        self.mute(&mut session, before, &mut visit);
         if gone {
             self.leave_orphan(session);
         } else {

@@ -126,3 +126,13 @@ fn an_error_of_a_script_is_none_of_its_transaction() {
     pass(&mut d, 0, 3000);
     assert_eq!(d.count(0, "total_error_replies"), 1);
 }
+
+#[test]
+fn a_late_reply_is_left_out_if_its_client_wants_none() {
+    for mode in ["CLIENT REPLY OFF", "CLIENT REPLY SKIP"] {
+        let mut d = Deployment::new(7, 1);
+        let client = sent(&mut d, 0, &[line(mode), eval("rest(2)"), line("CLIENT REPLY ON")]);
+        pass(&mut d, 0, 3000);
+        assert_eq!(replies(&client), ["OK"], "{mode}");
+    }
+}
