@@ -167,10 +167,10 @@ impl Stream {
 impl Stream {
     /// Takes what a command did.
     pub(crate) fn write(&mut self, change: &Change<'_>) {
-        let Some(backlog) = &mut self.backlog else { return };
-        if self.transaction.as_ref().is_some_and(|transaction| transaction.muted) {
+        if self.is_muted() {
             return;
         }
+        let Some(backlog) = &mut self.backlog else { return };
         let Taken { verbatim, apart, .. } = change.taken;
         let commands = change.taken.commands + u32::from(verbatim);
         let mut select = Vec::new();
@@ -204,6 +204,12 @@ impl Stream {
         if let Some(transaction) = &mut self.transaction {
             transaction.muted = muted;
         }
+    }
+
+    /// Whether what changes now is left out: no file will ever have it.
+    #[inline]
+    pub(crate) fn is_muted(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|transaction| transaction.muted)
     }
 
     /// What is written from here on belongs together.

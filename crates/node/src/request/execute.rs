@@ -103,7 +103,7 @@ impl Node {
         if self.data.effects.changes() != 0 {
             self.commit(session.db, call.request.args, call.raw);
             session.written.position = Some(self.stream.end());
-            if self.files.aof().is_on() {
+            if self.files.aof().is_on() && !self.stream.is_muted() {
                 let key = row.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().wrote(key);
             }

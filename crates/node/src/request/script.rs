@@ -233,6 +233,7 @@ impl Node {
             return true;
         }
         let (row, args, _) = run.request.get(0);
+        let position = self.stream.end();
         self.end_script(&run, (row, &args), &mut session);
         self.pause.hold(hold::SCRIPT, false);
         self.scripting.set_slow(false);
@@ -242,6 +243,10 @@ impl Node {
         self.measure(row, &session, &args, before, &mut visit);
         if let Some(rest) = run.rest.take() {
             self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
+        }
+        if self.stream.end() != position && self.files.aof().is_on() {
+            // The batches of the turns in which it wrote have gone to the file without its changes.
+            session.written.batch = self.files.aof_mut().wrote(None);
         }
         self.mute(&mut session, before, &mut visit);
         if gone {

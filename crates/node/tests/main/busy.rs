@@ -136,3 +136,17 @@ fn a_late_reply_is_left_out_if_its_client_wants_none() {
         assert_eq!(replies(&client), ["OK"], "{mode}");
     }
 }
+
+#[test]
+fn a_script_is_answered_when_the_disk_has_what_it_wrote() {
+    let mut d = Deployment::with(8, 1, |config| config.aof.on = true);
+    d.wait(0, "loading", "0");
+    d.ask(0, "CONFIG SET appendfsync always");
+    // The first request makes a batch of the turn in which the script writes.
+    let client = sent(&mut d, 0, &[line("SET b 1"), eval("redis.call('incr', 'a') rest(3)")]);
+    pass(&mut d, 0, 1000);
+    assert_eq!(replies(&client), ["OK"]);
+    d.world.fail_disk(d.hosts[0], true);
+    pass(&mut d, 0, 3000);
+    assert!(replies(&client).is_empty());
+}

@@ -120,3 +120,11 @@ fn nobody_listens_for_a_client_that_is_gone() {
     assert_eq!(d.ask(0, "PUBSUB NUMSUB news"), "news :0");
     assert_eq!(d.info(0, "tracking_clients"), "0");
 }
+
+#[test]
+fn no_file_is_waited_for_with_what_is_not_passed_on() {
+    let mut d = Deployment::with(68, 1, |config| config.aof.on = true);
+    d.wait(0, "loading", "0");
+    let script = eval("redis.set_repl(redis.REPL_NONE) return redis.call('incr', 'a')");
+    assert_eq!(d.try_ask(0, script).map(|value| show(&value)).as_deref(), Some(":1"));
+}
