@@ -370,7 +370,8 @@ impl Node {
             | self.role_gates()
             | self.memory_gate()
             | special;
-        self.data.expired = if paused || replica { Expired::Hide } else { Expired::Delete };
+        let hides = self.pause.stops_stream() || replica;
+        self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
         self.derive_listening();
     }
 

@@ -2,6 +2,7 @@
 
 use crate::deployment::{Deployment, line, request, show};
 use machine::Span;
+use node::config::Allowed;
 use sim::desk::Desk;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -149,4 +150,17 @@ fn a_script_is_answered_when_the_disk_has_what_it_wrote() {
     d.world.fail_disk(d.hosts[0], true);
     pass(&mut d, 0, 3000);
     assert!(replies(&client).is_empty());
+}
+
+#[test]
+fn a_key_that_has_expired_for_a_script_has_for_replicas() {
+    let mut d = Deployment::with(9, 2, |config| config.process.debug_command = Allowed::Yes);
+    d.attach(1, 0);
+    d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
+    for words in ["SADD old x", "SADD new y", "PEXPIRE old 10"] {
+        d.ask(0, words);
+    }
+    sent(&mut d, 0, &[eval("rest(2) redis.call('sunionstore', 'all', 'old', 'new')")]);
+    pass(&mut d, 0, 3000);
+    assert_eq!([d.ask(0, "SMEMBERS all"), d.ask(1, "SMEMBERS all")], ["y", "y"]);
 }
