@@ -106,9 +106,9 @@ impl Node {
     pub(crate) fn emit_stream(&mut self, now: Now, out: &mut Out) {
         self.following.acknowledge(self.reached(), now.mono, out);
         self.answer_waits(now, out);
-        if self.stream.has_messages() {
-            // Behind what the turn has changed: who reads at a replica what a message is about
-            // finds it.
+        if self.stream.has_messages() && self.scripting.paused().is_none() {
+            // Behind what the turn, or the script, has changed: who reads at a replica what a
+            // message is about finds it.
             self.stream.emit_messages();
         }
         self.statistics.traffic.repl_output += self.serving.feed(&mut self.stream, out);

@@ -164,3 +164,14 @@ fn a_key_that_has_expired_for_a_script_has_for_replicas() {
     pass(&mut d, 0, 3000);
     assert_eq!([d.ask(0, "SMEMBERS all"), d.ask(1, "SMEMBERS all")], ["y", "y"]);
 }
+
+#[test]
+fn a_message_reaches_replicas_behind_what_its_script_wrote() {
+    let mut d = Deployment::new(10, 2);
+    d.attach(1, 0);
+    let listener = sent(&mut d, 1, &[line("SUBSCRIBE news")]);
+    sent(&mut d, 0, &[eval("redis.call('incr', 'a') redis.call('publish', 'news', 'a') rest(2)")]);
+    assert_eq!(replies(&listener), ["subscribe news :1"]);
+    pass(&mut d, 0, 3000);
+    assert_eq!(replies(&listener), ["message news a"]);
+}
