@@ -143,7 +143,11 @@ impl Node {
     }
 
     /// The whole snapshot is here: it takes the place of the data.
-    fn switch_data(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn switch_data(&mut self, now: Now, out: &mut Out) {
+        if self.scripting.paused().is_some() {
+            // It ends on the data that it began with, and then has this done.
+            return;
+        }
         if self.ending.is_saving() {
             // The last save is of the data we have.
             return self.drop_link(now, out);

@@ -212,6 +212,16 @@ impl Following {
         Ok(incoming.whole && pending.is_empty())
     }
 
+    /// Whether a whole snapshot waits to take the place of our data.
+    pub(crate) fn may_switch(&self) -> bool {
+        self.incoming.as_ref().is_some_and(|incoming| match &incoming.sink {
+            Sink::File { switched, pending, .. } => {
+                incoming.whole && !switched && pending.is_empty()
+            }
+            Sink::Memory(_) => incoming.whole,
+        })
+    }
+
     /// The whole snapshot is here, and takes the place of our data.
     pub(crate) fn switch(&mut self, out: &mut Out) -> Option<Switched> {
         let mut incoming = self.incoming.take()?;

@@ -288,6 +288,9 @@ impl Node {
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
         }
+        if self.following.may_switch() {
+            self.switch_data(now, out);
+        }
         for letter in self.scripting.take_letters() {
             self.mail(Box::new(letter), now, out);
         }

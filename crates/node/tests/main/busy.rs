@@ -175,3 +175,18 @@ fn a_message_reaches_replicas_behind_what_its_script_wrote() {
     pass(&mut d, 0, 3000);
     assert_eq!(replies(&listener), ["message news a"]);
 }
+
+#[test]
+fn a_snapshot_replaces_no_data_under_a_script() {
+    for load in ["disabled", "swapdb"] {
+        let mut d = Deployment::with(11, 2, |config| config.repl.diskless_delay = 2);
+        d.ask(0, "SET a new");
+        d.ask(1, "SET a old");
+        d.ask(1, &format!("CONFIG SET repl-diskless-load {load}"));
+        d.follow(1, 0);
+        let script = sent(&mut d, 1, &[eval("rest(10) return redis.call('get', 'a')")]);
+        pass(&mut d, 1, 11_000);
+        assert_eq!(replies(&script), ["old"], "{load}");
+        assert_one_link(&mut d);
+    }
+}
