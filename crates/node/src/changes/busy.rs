@@ -23,5 +23,7 @@ impl Node {
         }
         self.write_aof(now, out);
         self.emit_stream(now, out);
+        // An end that saves was asked for before the script began, which then only reads.
+        self.check_ending(now, out);
     }
 }

@@ -1,6 +1,7 @@
 //! Requests that were held back on their way: kept, and run when what they wait for has come.
 
 use super::{Call, Visit};
+use crate::ending::Exit;
 use crate::node::Node;
 use crate::waiting::Held;
 use front::{Awaited, Requests, Session};
@@ -23,9 +24,7 @@ impl Node {
         if !self.pause.is_on() || self.serving.is_attached(session.conn) {
             return false;
         }
-        let answers = row.flags.has(flag::ALLOW_BUSY) || row.id == CommandId::Ping;
-        if self.pause.is_for_script() && answers {
-            // Such as SCRIPT KILL, and what Sentinels ask.
+        if self.pause.is_for_script() && passes_script(row, call.request.args) {
             return false;
         }
         let queue = session.transaction.queue.as_ref().filter(|_| row.id == CommandId::Exec);
@@ -95,5 +94,15 @@ impl Node {
         self.blocking.run_anew(None);
         self.acting = acting;
         self.hand_over(session, buffer, before, out);
+    }
+}
+
+/// Whether a request runs while a script has paused, where others wait.
+fn passes_script(row: &Command, args: &[&[u8]]) -> bool {
+    match row.id {
+        // Half of what a script does must not be saved.
+        CommandId::Shutdown => Exit::parse(&args[1..]).is_none_or(|exit| exit.save == Some(false)),
+        CommandId::Ping => true,
+        _ => row.flags.has(flag::ALLOW_BUSY),
     }
 }

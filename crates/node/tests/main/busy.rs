@@ -190,3 +190,27 @@ fn a_snapshot_replaces_no_data_under_a_script() {
         assert_one_link(&mut d);
     }
 }
+
+#[test]
+fn the_last_save_has_all_of_a_script() {
+    let mut d = Deployment::new(12, 1);
+    sent(&mut d, 0, &[eval("redis.call('incr', 'a') rest(3) redis.call('incr', 'b')")]);
+    sent(&mut d, 0, &[line("SHUTDOWN SAVE")]);
+    pass(&mut d, 0, 5000);
+    assert_eq!(d.world.exit_status(d.machines[0]), Some(0));
+    d.restart(0);
+    assert_eq!(d.ask(0, "MGET a b"), "1 1");
+}
+
+#[test]
+fn a_busy_server_ends_although_a_replica_lags() {
+    let mut d = Deployment::with(13, 2, |config| config.process.shutdown_timeout = 1);
+    d.attach(1, 0);
+    d.ask(0, "WAIT 1 0");
+    d.world.pause(d.machines[1]);
+    d.ask(0, "SET a 1");
+    sent(&mut d, 0, &[eval(LONG)]);
+    sent(&mut d, 0, &[line("SHUTDOWN NOSAVE")]);
+    pass(&mut d, 0, 2000);
+    assert_eq!(d.world.exit_status(d.machines[0]), Some(0));
+}
