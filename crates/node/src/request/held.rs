@@ -24,7 +24,7 @@ impl Node {
         if !self.pause.is_on() || self.serving.is_attached(session.conn) {
             return false;
         }
-        if self.pause.is_for_script() && passes_script(row, call.request.args) {
+        if self.pause.is_for_script() && passes_script(row, call.request.args, session) {
             return false;
         }
         let queue = session.transaction.queue.as_ref().filter(|_| row.id == CommandId::Exec);
@@ -98,11 +98,14 @@ impl Node {
 }
 
 /// Whether a request runs while a script has paused, where others wait.
-fn passes_script(row: &Command, args: &[&[u8]]) -> bool {
+fn passes_script(row: &Command, args: &[&[u8]], session: &Session) -> bool {
     match row.id {
         // Half of what a script does must not be saved.
         CommandId::Shutdown => Exit::parse(&args[1..]).is_none_or(|exit| exit.save == Some(false)),
-        CommandId::Ping => true,
+        CommandId::Ping | CommandId::ClientSetname => true,
+        // A Sentinel's PING would wait behind these, and we would be down for it. Those of every
+        // make name their connections so.
+        CommandId::Info | CommandId::Publish => session.label.name.starts_with("sentinel-"),
         _ => row.flags.has(flag::ALLOW_BUSY),
     }
 }

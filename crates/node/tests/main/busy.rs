@@ -214,3 +214,13 @@ fn a_busy_server_ends_although_a_replica_lags() {
     pass(&mut d, 0, 2000);
     assert_eq!(d.world.exit_status(d.machines[0]), Some(0));
 }
+
+#[test]
+fn a_sentinel_does_not_wait_for_a_script() {
+    let mut d = Deployment::new(14, 1);
+    sent(&mut d, 0, &[eval(LONG)]);
+    let asked = ["CLIENT SETNAME sentinel-1-cmd", "INFO", "PUBLISH __sentinel__:hello hi", "PING"];
+    let sentinel = sent(&mut d, 0, &asked.map(line));
+    assert_eq!(replies(&sentinel).pop().as_deref(), Some("PONG"));
+    assert!(replies(&sent(&mut d, 0, &[line("INFO")])).is_empty());
+}
