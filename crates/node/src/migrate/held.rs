@@ -30,13 +30,15 @@ impl Migrations {
 
     /// Whether a request would change what is under way.
     fn concerns(&self, row: &'static Command, args: &[&[u8]]) -> bool {
-        if !row.flags.has(flag::WRITE) {
+        let script = matches!(row.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
+        if !script && !row.flags.has(flag::WRITE) {
             return false;
         }
         let keys = command::key_positions(row, args);
         let moving = || self.jobs.iter().filter(|job| !job.words.copy);
-        if keys.is_empty() {
-            return moving().next().is_some();
+        // A script may write to keys that it has not named, and cannot wait once it runs.
+        if (script || keys.is_empty()) && moving().next().is_some() {
+            return true;
         }
         keys.iter().filter_map(|key| args.get(key.index)).any(|key| {
             moving().any(|job| job.under_way.contains(*key))

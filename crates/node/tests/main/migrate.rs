@@ -226,3 +226,16 @@ fn keys_go_when_a_pause_is_over_and_stay_when_the_role_is_lost() {
     assert_eq!(d.ask(0, "GET b"), "2");
     d.assert_equal(0, 2);
 }
+
+#[test]
+fn a_script_waits_for_keys_on_their_way() {
+    let mut d = Deployment::new(31, 2);
+    d.ask(0, "SET a old");
+    d.world.pause(d.machines[1]);
+    send(&mut d, &migrate("a 0 5000"));
+    let script = send(&mut d, "EVAL return(redis.call('set',KEYS[1],'new')) 1 a");
+    d.world.resume(d.machines[1]);
+    d.world.run_for(Span::millis(100));
+    assert_eq!(replies(&script), ["OK"]);
+    assert_eq!([d.ask(0, "GET a"), d.ask(1, "GET a")], ["new", "old"]);
+}
