@@ -4,6 +4,7 @@ use super::Clustering;
 use super::nodes::endpoint;
 use crate::config::cluster::Cluster;
 use crate::data::is_live;
+use crate::scripting::Scripting;
 use cluster::NodeView;
 use front::Session;
 use machine::Now;
@@ -50,7 +51,18 @@ pub(crate) struct Here<'n> {
     pub(crate) config: &'n Cluster,
     /// Slots are being handed over, so that a lease may be missing for a moment.
     pub(crate) handover: bool,
+    pub(crate) scripting: &'n Scripting,
     pub(crate) now: Now,
+}
+
+impl Here<'_> {
+    /// The command as which a request is admitted: a script that has said that it may write goes
+    /// where a plain write does.
+    fn counts_as(&self, row: &'static Command, args: &[&[u8]]) -> &'static Command {
+        let flags = self.scripting.flags(row.id, args);
+        let writes = flags.is_some_and(|flags| flags.declared && !flags.no_writes);
+        if writes { command::get(CommandId::Set) } else { row }
+    }
 }
 
 /// Which keys of a request are here.
@@ -101,12 +113,13 @@ impl Clustering {
                 Err(refusal) => return Err(self.first_refusal(row, args, refusal)),
             }
         };
+        let like = here.counts_as(row, args);
         if self.is_open(slot) {
             let mut presence = Presence::default();
             presence.look_for(row, args, here);
-            return self.route_open(row, slot, &presence, session, here);
+            return self.route_open(like, slot, &presence, session, here);
         }
-        self.admit(row, slot, session, self.may_write(here), here.config)
+        self.admit(like, slot, session, self.may_write(here), here.config)
     }
 
     /// Whether the queued requests may still run here: all their keys in one slot, and that ours.
@@ -124,6 +137,7 @@ impl Clustering {
             common = Some(slot);
             if self.is_open(slot) {
                 presence.look_for(row, &args, here);
+                let row = here.counts_as(row, &args);
                 // One that writes speaks for all.
                 if open.is_none() || row.flags.has(flag::WRITE) {
                     open = Some((row, slot));

@@ -207,6 +207,7 @@ impl Node {
             keyspace: &self.data.keyspace,
             config: &self.config.cluster,
             handover: self.pause.is_handover(),
+            scripting: &self.scripting,
             now,
         }
     }
