@@ -27,9 +27,9 @@ const PATIENCE: Span = Span::secs(2);
 /// For how long writers are held back at most, if we do not come to disconnect them.
 const PAUSE: Span = Span::millis(2500);
 
-/// Refusals of a primary that does not know the command, or may not be asked for it. After any
-/// other the replica must not be promoted behind its back.
-const UNABLE: [&str; 2] = ["ERR unknown command", "NOPERM"];
+/// Refusals of a primary that does not know the command, may not be asked for it, or is stuck in a
+/// script. After any other the replica must not be promoted behind its back.
+const UNABLE: [&str; 3] = ["ERR unknown command", "NOPERM", "BUSY"];
 /// Refusals since the replica is not connected, which it may be in a moment.
 const EARLY: [&str; 2] = ["ERR FAILOVER target", "ERR FAILOVER requires connected replicas"];
 /// For how long it is waited for.

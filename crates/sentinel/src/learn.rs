@@ -7,13 +7,18 @@ use crate::group::{Group, Member};
 use crate::info;
 use crate::link::Asked;
 use crate::sentinel::Sentinel;
-use crate::server::Role;
+use crate::server::{Busy, Role};
 use machine::{Instant, Level, Out, Span};
 use wire::value::Value;
 
 /// Whether a reply to PING is one of a server that is well.
 fn is_well(reply: &[u8]) -> bool {
     [&b"PONG"[..], b"LOADING", b"MASTERDOWN"].iter().any(|word| reply.starts_with(word))
+}
+
+/// The command whose KILL ends what a server says it is busy with.
+fn killer(reply: &[u8]) -> &'static str {
+    if String::from_utf8_lossy(reply).contains("FUNCTION KILL") { "FUNCTION" } else { "SCRIPT" }
 }
 
 impl Sentinel {
@@ -29,15 +34,22 @@ impl Sentinel {
         let Some((terms, server)) = group.parts(member) else { return };
         match (server.link.answer(), reply) {
             (Some(Asked::Ping), Value::Simple(text) | Value::Error(text)) => {
-                server.link.ponged(is_well(text), now);
+                let is_busy = text.starts_with(b"BUSY");
+                // A primary lives while it runs a script. A replica is down, so that it is neither
+                // promoted nor read from.
+                server.link.ponged(is_well(text) || is_busy && *member == Member::Primary, now);
                 if text.starts_with(b"PONG") {
                     server.rebooted = None;
                 }
-                let is_stuck = text.starts_with(b"BUSY") && server.down.now.is_some();
-                if is_stuck && !server.script_killed {
-                    let script = terms.name("SCRIPT");
-                    server.script_killed = server.link.ask(&[script, "KILL"], Asked::Nothing, out);
-                }
+                server.busy = match server.busy {
+                    _ if !is_busy => Busy::No,
+                    Busy::No => Busy::Since(now),
+                    Busy::Since(since) if now.since(since) > terms.down_after => {
+                        server.link.ask(&[terms.name(killer(text)), "KILL"], Asked::Nothing, out);
+                        Busy::Told
+                    }
+                    busy => busy,
+                };
             }
             (Some(Asked::Info), Value::Bulk(text) | Value::Verbatim { text, .. }) => {
                 let text = String::from_utf8_lossy(text).into_owned();

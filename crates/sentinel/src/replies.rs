@@ -4,7 +4,7 @@ use crate::group::{Fellow, Group, Member};
 use crate::link::Link;
 use crate::periods::Periods;
 use crate::sentinel::{Peer, Sentinel};
-use crate::server::{Reconf, Role, Server};
+use crate::server::{Busy, Reconf, Role, Server};
 use machine::{Instant, Span};
 use wire::reply::Reply;
 
@@ -98,7 +98,7 @@ impl Sentinel {
             (server.reconf == Reconf::InProgress, "reconf_inprog"),
             (server.reconf == Reconf::Done, "reconf_done"),
             (is_primary && failover.is_some_and(|failover| failover.forced), "force_failover"),
-            (server.script_killed, "script_kill_sent"),
+            (server.busy == Busy::Told, "script_kill_sent"),
         ])
     }
 

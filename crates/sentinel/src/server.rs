@@ -28,6 +28,15 @@ pub(crate) enum Reconf {
     Done,
 }
 
+/// Whether a server answers that it runs a script.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Busy {
+    No,
+    Since(Instant),
+    /// It has been told to kill it.
+    Told,
+}
+
 /// Since when something holds, and when it last did.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Since {
@@ -71,8 +80,7 @@ pub(crate) struct Server {
     pub(crate) rebooted: Option<Instant>,
     /// When it was last told whom to follow, since it had strayed.
     pub(crate) corrected: Option<Instant>,
-    /// SCRIPT KILL was sent.
-    pub(crate) script_killed: bool,
+    pub(crate) busy: Busy,
     pub(crate) reconf: Reconf,
 }
 
@@ -92,7 +100,7 @@ impl Server {
             follows_since: now,
             rebooted: None,
             corrected: None,
-            script_killed: false,
+            busy: Busy::No,
             reconf: Reconf::No,
         }
     }

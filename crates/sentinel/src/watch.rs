@@ -97,7 +97,6 @@ impl Sentinel {
             server.down.begin(now);
         } else {
             server.down.now = None;
-            server.script_killed = false;
         }
         let event = if is_down { "+sdown" } else { "-sdown" };
         self.event((Level::Warning, event), (group, About::Server(member)), "", out);

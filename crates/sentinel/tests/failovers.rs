@@ -21,6 +21,8 @@ struct Server {
     reachable: bool,
     /// It answers nothing.
     hangs: bool,
+    /// It answers BUSY to everything, and names this command; empty: it does not.
+    busy: &'static str,
     /// It does not do what it is told.
     stubborn: bool,
     /// Which process it is.
@@ -39,6 +41,7 @@ fn server(follows: u16) -> Server {
         runs: true,
         reachable: true,
         hangs: false,
+        busy: "",
         stubborn: false,
         run: 1,
         follows,
@@ -148,6 +151,7 @@ impl World {
             let line = words.join(" ");
             let server = self.server(port);
             let answer = match words[0].as_str() {
+                _ if !server.busy.is_empty() => format!("-BUSY Call {}.\r\n", server.busy),
                 "PING" => "+PONG\r\n".into(),
                 "INFO" => server.info(port),
                 "SLAVEOF" if server.stubborn => "-LOADING\r\n".into(),
@@ -365,4 +369,39 @@ fn who_cannot_obey_yet_is_told_once_a_second() {
     let told = world.server(PRIMARY).asked.iter().filter(|line| line.starts_with("SLAVEOF"));
     let told = told.count();
     assert!((5..=11).contains(&told), "{told}");
+}
+
+#[test]
+fn a_busy_primary_is_kept_and_told_to_end_each_script() {
+    let mut world = World::new("");
+    for kill in ["SCRIPT KILL", "FUNCTION KILL"] {
+        world.server(PRIMARY).busy = kill;
+        world.pass(2900);
+        assert!(!world.has_asked(PRIMARY, kill));
+        world.pass(60_000);
+        assert_eq!(world.server(PRIMARY).asked.iter().filter(|line| *line == kill).count(), 1);
+        assert_eq!(world.primary(), PRIMARY);
+        world.server(PRIMARY).busy = "";
+        world.pass(1000);
+    }
+}
+
+#[test]
+fn a_busy_primary_is_replaced_when_a_person_wants_it() {
+    let mut world = World::new("");
+    world.server(PRIMARY).busy = "SCRIPT KILL";
+    world.pass(10_000);
+    assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+    world.pass(1000);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn a_busy_replica_is_not_promoted() {
+    let mut world = World::new("");
+    world.server(REPLICA).busy = "SCRIPT KILL";
+    world.pass(4000);
+    world.kill(PRIMARY);
+    world.pass(1000);
+    assert!(world.has_asked(REPLICA, "SCRIPT KILL") && !world.has_asked(REPLICA, "SLAVEOF"));
 }
