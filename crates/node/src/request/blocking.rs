@@ -42,10 +42,14 @@ impl Node {
         true
     }
 
-    /// Runs anew what waits for keys that were written to, unless that is within a transaction.
+    /// Runs anew what waits for keys that were written to, unless that is within a transaction or
+    /// beside a script.
     #[inline]
     pub(super) fn serve_ready(&mut self, session: &Session, visit: &mut Visit<'_>) {
-        if self.blocking.is_ready() && session.transaction.running.is_none() {
+        if self.blocking.is_ready()
+            && session.transaction.running.is_none()
+            && self.scripting.paused().is_none()
+        {
             self.serve_waiters(visit.now, visit.out);
             if self.stages.clock {
                 visit.ticks = visit.out.ticks();

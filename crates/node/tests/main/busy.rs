@@ -224,3 +224,13 @@ fn a_sentinel_does_not_wait_for_a_script() {
     assert_eq!(replies(&sentinel).pop().as_deref(), Some("PONG"));
     assert!(replies(&sent(&mut d, 0, &[line("INFO")])).is_empty());
 }
+
+#[test]
+fn who_waits_for_elements_is_served_after_the_script() {
+    let mut d = Deployment::with(15, 1, |config| config.clients.busy_after = 20);
+    let waits = sent(&mut d, 0, &[line("BLPOP l 0")]);
+    sent(&mut d, 0, &[eval("redis.call('lpush', 'l', 1) rest(3) redis.call('lpush', 'l', 2)")]);
+    sent(&mut d, 0, &[line("HELLO 2")]);
+    pass(&mut d, 0, 3000);
+    assert_eq!(replies(&waits), ["l 2"]);
+}
