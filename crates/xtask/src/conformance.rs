@@ -65,6 +65,7 @@ const FAST: &[&str] = &[
     "unit/pubsubshard",
     "unit/tracking",
     "unit/cluster/misc",
+    "unit/cluster-scripting",
 ];
 const SLOW: &[&str] = &[
     // Scripts that take too long are waited for by the clock.
@@ -107,8 +108,8 @@ const SLOW: &[&str] = &[
     // WAITAOF came after Redis 7.0.
     "valkey/unit/wait",
 ];
-/// Those of `runtest-cluster`, twenty nodes each. Left out: what needs scripts (04), and what Redis
-/// has disabled itself (20, 21).
+/// Those of `runtest-cluster`, twenty nodes each. Left out: what is not known to pass (04), and
+/// what Redis has disabled itself (20, 21).
 const CLUSTER: &[&str] = &[
     "cluster/00-base",
     "cluster/01-faildet",
