@@ -110,10 +110,8 @@ fn nobody_listens_for_a_client_that_is_gone() {
     d.world.run_for(Span::millis(200));
     gone.borrow_mut().leave = true;
     d.world.run_for(Span::millis(20));
-    // It may get the number of the connection that has ended.
-    let other = sent(&mut d, line("PING"));
-    d.world.run_for(Span::millis(20));
-    assert!(!gone.borrow().connected && other.borrow().connected);
+    // It is back as another client, which may get the number of the connection that has ended.
+    assert_eq!(gone.borrow().connections, 2);
     assert_eq!(d.ask(0, "SCRIPT KILL"), "OK");
     d.world.run_for(Span::millis(200));
     assert_eq!(d.ask(0, "GET a"), "1");
