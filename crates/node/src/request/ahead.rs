@@ -76,13 +76,25 @@ impl Node {
     #[inline]
     pub(super) fn look_ahead_as(&self, row: &'static Command, db: u32, args: &[&[u8]]) -> Ahead {
         let key = match row.first_key {
-            0 => key_behind_subcommand(row, args),
+            0 => self.key_elsewhere(row, args),
             index => args.get(usize::from(index)),
         };
         let Some(key) = key else { return Ahead { row: Some(row), ..Ahead::default() } };
         let slot = if self.clustering.is_some() { slot(key) } else { 0 };
         let place = Place::new(db, slot);
         Ahead { row: Some(row), hash: self.data.keyspace.hash(key), place }
+    }
+
+    /// The first key of a command that has it at no fixed place: OBJECT ENCODING, LMPOP, XREAD.
+    #[inline]
+    fn key_elsewhere<'r, 'a>(&self, row: &Command, args: &'r [&'a [u8]]) -> Option<&'r &'a [u8]> {
+        if !row.subcommands.is_empty() {
+            let index = command::lookup_sub(row, args.get(1)?)?.first_key;
+            return args.get(usize::from(index)).filter(|_| index > 0);
+        }
+        // Such handlers hash their keys themselves, and only need to be told the slot.
+        self.specs[row.id as usize].handler.filter(|_| self.clustering.is_some())?;
+        args.get(command::key_positions(row, args).first()?.index)
     }
 
     /// Has fetched what these requests will look at. Each sweep is short: the processor then waits
@@ -108,14 +120,4 @@ impl Node {
             }
         }
     }
-}
-
-/// The key of OBJECT ENCODING and its like.
-#[inline]
-fn key_behind_subcommand<'r, 'a>(row: &Command, args: &'r [&'a [u8]]) -> Option<&'r &'a [u8]> {
-    if row.subcommands.is_empty() {
-        return None;
-    }
-    let index = command::lookup_sub(row, args.get(1)?)?.first_key;
-    args.get(usize::from(index)).filter(|_| index > 0)
 }

@@ -4,6 +4,7 @@
 //! after another. What they did goes into the stream as one piece: a reader of the stream sees all
 //! of a transaction or nothing.
 
+use super::ahead::Ahead;
 use super::{Call, Visit};
 use crate::clustering::is_change;
 use crate::command::is_subscription;
@@ -124,13 +125,9 @@ impl Node {
                 // Nobody listens, and another client may have the connection's number.
                 continue;
             }
-            let key = args.get(usize::from(row.first_key)).filter(|_| row.first_key > 0);
-            let (hash, slot) = match key {
-                Some(key) => (self.data.keyspace.hash(key), self.data.slot(key)),
-                None => Default::default(),
-            };
+            let Ahead { hash, place, .. } = self.look_ahead_as(row, session.db, &args);
             let request = Request { args: &args, hash, bodies };
-            let call = Call { row: Some(row), request, slot, raw: &[] };
+            let call = Call { row: Some(row), request, slot: place.slot(), raw: &[] };
             self.observe(row, session, &call, visit);
             if session.waiting.is_for(Awaited::Script) {
                 rest.next = index + 1;
