@@ -267,6 +267,10 @@ impl Node {
             self.expire(units.min(EXPIRE_UNITS), now, out);
         }
         self.keep_limit(units, now, out);
+        if self.blocking.is_ready() && !self.files.is_loading() {
+            // Keys have gone or come without a command: by time, by MIGRATE, by a snapshot.
+            self.serve_waiters(now, out);
+        }
         self.advance_listing(units, now, out);
         if let Some(clustering) = &mut self.clustering {
             clustering.check_lease(self.turn_began, now.mono, out);

@@ -7,6 +7,7 @@
 use crate::intset::Intset;
 use crate::keyspace::Keyspace;
 use crate::pack::{Element, Pack};
+use crate::stream::Id;
 use crate::table::EntryRef;
 use crate::value::{Large, Packing, View};
 use sha1::{Digest as _, Sha1};
@@ -76,6 +77,10 @@ impl Digest {
                 zset.range(0..zset.len(), false, |member, score| self.join_scored(member, score));
             }
             Large::Hash(map) => map.each(|item| self.join_pair(item.key, item.value)),
+            Large::Stream(stream) => stream.log.from(Id::MIN).for_each(|entry| {
+                self.chain(format!("{}.{}", entry.id.ms, entry.id.seq).as_bytes());
+                entry.pairs().flatten().for_each(|word| word.with(|text| self.chain(text)));
+            }),
         }
     }
 

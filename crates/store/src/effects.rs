@@ -26,6 +26,12 @@ impl Effects {
         self.recording = recording;
     }
 
+    /// Whether they are: if not, nobody needs to put their words together.
+    #[inline]
+    pub fn is_recording(&self) -> bool {
+        self.recording
+    }
+
     /// Which events are to be kept; none at first.
     pub fn tell(&mut self, classes: Classes) {
         self.told = classes;

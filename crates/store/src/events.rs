@@ -118,6 +118,16 @@ impl Event {
     pub const ZREMRANGEBYSCORE: Event = event(b'z', "zremrangebyscore");
     pub const ZUNIONSTORE: Event = event(b'z', "zunionstore");
 
+    pub const XADD: Event = event(b't', "xadd");
+    pub const XDEL: Event = event(b't', "xdel");
+    pub const XGROUP_CREATE: Event = event(b't', "xgroup-create");
+    pub const XGROUP_CREATECONSUMER: Event = event(b't', "xgroup-createconsumer");
+    pub const XGROUP_DELCONSUMER: Event = event(b't', "xgroup-delconsumer");
+    pub const XGROUP_DESTROY: Event = event(b't', "xgroup-destroy");
+    pub const XGROUP_SETID: Event = event(b't', "xgroup-setid");
+    pub const XSETID: Event = event(b't', "xsetid");
+    pub const XTRIM: Event = event(b't', "xtrim");
+
     /// The database was emptied; there is no key to name.
     pub const FLUSHED: Event = Event { class: Classes::WHOLE, name: "flushed" };
     /// The database got the keys of another one.

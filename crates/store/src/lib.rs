@@ -26,6 +26,7 @@ pub mod random;
 pub mod rdb;
 pub mod set;
 pub mod snapshot;
+pub mod stream;
 pub mod table;
 pub mod thresholds;
 pub mod tree;

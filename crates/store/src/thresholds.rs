@@ -23,6 +23,10 @@ pub struct Thresholds {
     pub zset_entries: u64,
     /// `zset-max-listpack-value`.
     pub zset_value: u64,
+    /// `stream-node-max-bytes`.
+    pub stream_bytes: u64,
+    /// `stream-node-max-entries`.
+    pub stream_entries: u64,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: values are taken without their checksums being right.
     pub skip_checksums: bool,
 }
@@ -39,6 +43,8 @@ impl Default for Thresholds {
             hash_value: 64,
             zset_entries: 128,
             zset_value: 64,
+            stream_bytes: 4096,
+            stream_entries: 100,
             skip_checksums: false,
         }
     }

@@ -19,4 +19,5 @@ mod rdb;
 mod script;
 mod set;
 mod sort;
+mod streams;
 mod zset;

@@ -8,6 +8,7 @@ mod interop;
 mod newer;
 mod old;
 mod passing;
+mod streams;
 
 use proptest::prelude::*;
 use std::collections::BTreeMap;

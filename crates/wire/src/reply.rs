@@ -78,6 +78,15 @@ impl<'b> Reply<'b> {
         self.line(b'+', line.as_bytes());
     }
 
+    /// Writes at an earlier position: the head of what had to be written to be counted.
+    #[inline]
+    pub fn insert(&mut self, position: usize, write: impl FnOnce(&mut Self)) {
+        let end = self.buf.len();
+        write(self);
+        let written = self.buf.len() - end;
+        self.buf[position..].rotate_right(written);
+    }
+
     /// An error: `text` begins with its code and lacks the `-`. Line breaks become spaces.
     pub fn error(&mut self, text: &str) {
         self.error_bytes(text.as_bytes());

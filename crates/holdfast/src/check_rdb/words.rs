@@ -91,6 +91,8 @@ fn collection(fault: Fault, code: u8) -> String {
         (Fault::Score, 3 | 5) => "Zset with NAN score detected",
         (Fault::Empty, _) => "There is no element",
         (Fault::Expiring, _) => "A field expires, which Holdfast does not support",
+        (Fault::Summary, _) => "Stream length inconsistent with rax entries",
+        (Fault::Pending, _) => "Consumer entry not found in group global PEL",
         (Fault::Node, _) => "Quicklist integrity check failed.",
         _ => return format!("{} integrity check failed.", packed(code)),
     };

@@ -266,6 +266,7 @@ impl Node {
         bodies: &[Arc<[u8]>],
         now: Now,
     ) -> bool {
+        let row = args.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row);
         let handler = self.specs[row.id as usize].handler;
         let Some(handler) = handler.filter(|_| row.accepts(args.len())) else { return false };
         let db = self.stream.followed_db();

@@ -206,7 +206,7 @@ impl Node {
             );
             loading.close(out);
             self.data.clear();
-            self.forget_caches();
+            self.tell_replaced();
             return self.drop_link(now, out);
         }
         if let Source::Log { .. } = loading.source() {

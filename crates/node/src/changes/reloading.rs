@@ -22,7 +22,7 @@ impl Node {
     pub(super) fn begin_reload(&mut self, now: Now, out: &mut Out) {
         self.give_up_save(out);
         self.data.clear();
-        self.forget_caches();
+        self.tell_replaced();
         // What is repeated is in the stream already.
         self.data.effects.record(false);
         if let Some((conn, _)) = self.files.take_reloading() {

@@ -163,12 +163,12 @@ impl Node {
             Some(Switched::Data(keyspace, loaded, settled)) => {
                 self.files.note_loaded(loaded);
                 self.data.keyspace.adopt(*keyspace);
-                self.forget_caches();
+                self.tell_replaced();
                 self.settle_in(settled, now, out);
             }
             Some(Switched::File(path)) => {
                 self.data.clear();
-                self.forget_caches();
+                self.tell_replaced();
                 out.log(
                     Level::Notice,
                     format_args!("MASTER <-> REPLICA sync: Loading DB in memory"),

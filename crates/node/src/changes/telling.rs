@@ -62,8 +62,10 @@ impl Node {
         }
     }
 
-    /// Other data takes the place of ours: nothing that clients have cached holds.
-    pub(super) fn forget_caches(&mut self) {
+    /// Other data takes the place of ours: nothing that clients have cached holds, and
+    /// what they wait for may be there.
+    pub(super) fn tell_replaced(&mut self) {
+        self.blocking.mark_all();
         if self.tracking.is_on() {
             self.tracking.all_changed(0);
         }

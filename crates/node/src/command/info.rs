@@ -148,7 +148,7 @@ impl Node {
         field("watching_clients", &clients.watching);
         field("total_watched_keys", &clients.watched);
         field("total_blocking_keys", &self.blocking.keys());
-        field("total_blocking_keys_on_nokey", &0);
+        field("total_blocking_keys_on_nokey", &self.blocking.on_removal().len());
     }
 
     fn persistence_section(&self, now: Now, field: &mut Field<'_>) {

@@ -2,10 +2,10 @@
 
 use super::{Call, Visit};
 use crate::node::Node;
-use crate::waiting::{Name, Waiter};
+use crate::waiting::{Held, Name, Waiter};
 use front::{Awaited, Requests, Session};
-use machine::{Now, Out, Span};
-use store::value::Kind;
+use machine::{ConnId, Now, Out, Span};
+use std::collections::BTreeMap;
 use wire::command::Command;
 use wire::reply::Reply;
 
@@ -26,9 +26,13 @@ impl Node {
         }
         let args = call.request.args;
         let mut requests = Requests::default();
-        requests.push(row, args, call.request.bodies);
-        let keys = args.get(block.keys).unwrap_or_default();
-        let keys = keys.iter().map(|key| (Box::from(*key), session.db)).collect();
+        block.with_request(args, |later| {
+            requests.push(row, later, if later == args { call.request.bodies } else { &[] });
+        });
+        let mut keys = BTreeMap::<Name, Vec<_>>::new();
+        for (key, want) in args.get(block.keys).unwrap_or_default().iter().zip(block.wants) {
+            keys.entry((Box::from(*key), session.db)).or_default().push(want);
+        }
         let deadline = self.blocking.take_waited().unwrap_or_else(|| {
             (block.millis > 0).then(|| visit.now.mono + Span::millis(block.millis))
         });
@@ -36,7 +40,7 @@ impl Node {
         let mut nothing = Vec::new();
         Reply::new(&mut nothing, session.protocol).null_array();
         session.waiting.begin_with(Awaited::Elements, args);
-        let waiter = Waiter { requests, keys, kind: block.kind, nothing, deadline };
+        let waiter = Waiter { requests, keys, nothing, deadline };
         self.blocking.add(session.conn, waiter);
         self.derive_listening();
         true
@@ -64,26 +68,33 @@ impl Node {
         let splices = std::mem::take(&mut self.data.splices);
         self.blocking.serve(true);
         while let Some((name, waiting)) = self.blocking.next_ready() {
-            for conn in waiting {
-                let Some(kind) = self.kind_of(&name, now) else { break };
-                if let Some(held) = self.blocking.take(conn, kind) {
-                    self.run_held(&held, Awaited::Elements, now, out);
-                }
+            let mut waiting = waiting.into_iter();
+            while let Some(held) = self.next_served(&name, &mut waiting, now) {
+                self.run_held(&held, Awaited::Elements, now, out);
             }
         }
         self.blocking.serve(false);
         self.data.splices = splices;
     }
 
-    /// What a key holds. If its time has come, it goes.
-    fn kind_of(&mut self, (key, db): &Name, now: Now) -> Option<Kind> {
+    /// The first of these clients for whom a key has an answer. If its time has come, it goes.
+    fn next_served(
+        &mut self,
+        name @ (key, db): &Name,
+        waiting: &mut impl Iterator<Item = ConnId>,
+        now: Now,
+    ) -> Option<Held> {
         let (place, hash) = (self.data.place(*db, key), self.data.keyspace.hash(key));
         let when = (now, self.config.stamp(now));
         let mut data = self.data.at(place, when, &self.config.memory.thresholds);
-        let kind = data.peek(hash, key).map(|entry| entry.view().kind());
+        let value = data.peek(hash, key).map(|entry| entry.view());
+        let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
+            true => waiting.find_map(|conn| self.blocking.take_if_met(conn, name, value)),
+            false => None,
+        };
         if self.data.effects.changes() != 0 {
             self.commit(*db, &[], &[]);
         }
-        kind
+        held
     }
 }

@@ -1,19 +1,20 @@
-//! Clients that wait for elements: BLPOP and its kin.
+//! Clients that wait for elements: BLPOP, XREAD and their kin.
 //!
 //! A command that finds nothing to take is kept with the keys it waits for. When one of these keys
 //! has been written to and holds what the command takes, the command is run anew, as if it had come
 //! now: first come, first served, key by key in the order in which they were written to, right
 //! after the command or the transaction that wrote them. In a cluster, the command's way to this
 //! node is not looked at again: who may wait here is decided when the picture of the cluster
-//! changes.
+//! changes. Only one whose key is gone is routed anew, since the key may have moved.
 
 use super::{Deadline, Held};
 use crate::statistics::Statistics;
 use front::{Awaited, Requests, Sessions};
 use machine::{ConnId, Instant, Out};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use store::command::Want;
 use store::events::{Classes, Event};
-use store::value::Kind;
+use store::value::View;
 
 /// What a client gets that is sent away because we have become a replica.
 pub(super) const DEMOTED: &[u8] =
@@ -30,11 +31,15 @@ pub(crate) struct Blocking {
     /// Who waits for each key, first come first.
     queues: BTreeMap<Name, VecDeque<ConnId>>,
     deadlines: BTreeSet<(Instant, ConnId)>,
+    /// For how many of those who wait for a key its removal is an answer.
+    on_removal: BTreeMap<Name, usize>,
     /// Keys with waiters that have been written to.
     ready: VecDeque<Name>,
     /// The same, to be found by name.
     marked: BTreeSet<Name>,
     serving: bool,
+    /// Of the request that is run anew.
+    key_is_gone: bool,
     /// While a request that has waited before is run anew: until when it may.
     waited: Option<Deadline>,
 }
@@ -42,20 +47,29 @@ pub(crate) struct Blocking {
 /// One of them.
 pub(crate) struct Waiter {
     pub(crate) requests: Requests,
-    pub(crate) keys: BTreeSet<Name>,
-    /// The type of value that it waits for.
-    pub(crate) kind: Kind,
+    /// Its keys, and what it wants of each: several things if it names one several times.
+    pub(crate) keys: BTreeMap<Name, Vec<Want>>,
     /// What it gets when its time is over.
     pub(crate) nothing: Vec<u8>,
     pub(crate) deadline: Deadline,
+}
+
+impl Waiter {
+    fn answered_by_removal(&self) -> impl Iterator<Item = &Name> {
+        let answered = |wants: &[Want]| wants.iter().any(|want| want.is_met(None));
+        self.keys.iter().filter(move |(_, wants)| answered(wants)).map(|(key, _)| key)
+    }
 }
 
 /// Who waits.
 impl Blocking {
     /// A client begins to wait.
     pub(crate) fn add(&mut self, conn: ConnId, waiter: Waiter) {
-        for key in &waiter.keys {
+        for key in waiter.keys.keys() {
             self.queues.entry(key.clone()).or_default().push_back(conn);
+        }
+        for key in waiter.answered_by_removal() {
+            *self.on_removal.entry(key.clone()).or_default() += 1;
         }
         if let Some(at) = waiter.deadline {
             self.deadlines.insert((at, conn));
@@ -65,12 +79,21 @@ impl Blocking {
 
     fn remove(&mut self, conn: ConnId) -> Option<Waiter> {
         let waiter = self.waiters.remove(&conn)?;
-        for key in &waiter.keys {
+        for key in waiter.keys.keys() {
             if let Some(queue) = self.queues.get_mut(key) {
-                queue.retain(|other| *other != conn);
+                // As a rule it is the first, also when thousands are served at once.
+                if let Some(at) = queue.iter().position(|other| *other == conn) {
+                    queue.remove(at);
+                }
                 if queue.is_empty() {
                     self.queues.remove(key);
                 }
+            }
+        }
+        for key in waiter.answered_by_removal() {
+            match self.on_removal.get_mut(key) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(self.on_removal.remove(key)),
             }
         }
         if let Some(at) = waiter.deadline {
@@ -92,6 +115,11 @@ impl Blocking {
     /// For how many keys clients wait.
     pub(crate) fn keys(&self) -> usize {
         self.queues.len()
+    }
+
+    /// The keys whose removal is an answer for somebody.
+    pub(crate) fn on_removal(&self) -> &BTreeMap<Name, usize> {
+        &self.on_removal
     }
 
     /// When the next one's time is over.
@@ -128,6 +156,16 @@ impl Blocking {
         names.cloned().collect::<Vec<_>>().into_iter().for_each(|name| self.mark(name));
     }
 
+    /// Other data has taken the place of ours.
+    pub(crate) fn mark_all(&mut self) {
+        self.queues
+            .keys()
+            .cloned()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|name| self.mark(name));
+    }
+
     fn mark(&mut self, name: Name) {
         if self.marked.insert(name.clone()) {
             self.ready.push_back(name);
@@ -153,24 +191,33 @@ impl Blocking {
         Some((name, queue))
     }
 
-    /// Takes a client's request if it waits for a value of this type.
-    pub(crate) fn take(&mut self, conn: ConnId, kind: Kind) -> Option<Held> {
-        self.waiters.get(&conn).filter(|waiter| waiter.kind == kind)?;
+    /// Takes a client's request if it has an answer now that a key holds this.
+    pub(crate) fn take_if_met(
+        &mut self,
+        conn: ConnId,
+        name: &Name,
+        value: Option<View<'_>>,
+    ) -> Option<Held> {
+        self.waiters.get(&conn)?.keys.get(name)?.iter().find(|want| want.is_met(value))?;
+        self.key_is_gone = value.is_none();
+        self.take(conn)
+    }
+
+    fn take(&mut self, conn: ConnId) -> Option<Held> {
         let Waiter { requests, deadline, .. } = self.remove(conn)?;
         Some(Held { conn, requests, waited: Some(deadline) })
     }
 
     /// Gives up all requests: their clients wait for something else from now on.
     pub(crate) fn take_all(&mut self) -> Vec<Held> {
-        let waiting: Vec<(ConnId, Kind)> =
-            self.waiters.iter().map(|(conn, waiter)| (*conn, waiter.kind)).collect();
-        waiting.into_iter().filter_map(|(conn, kind)| self.take(conn, kind)).collect()
+        let waiting: Vec<ConnId> = self.waiters.keys().copied().collect();
+        waiting.into_iter().filter_map(|conn| self.take(conn)).collect()
     }
 
     /// Whether a request is being run anew because there may be something for it. Where it is run
     /// has been decided.
     pub(crate) fn is_serving(&self) -> bool {
-        self.serving && self.waited.is_some()
+        self.serving && self.waited.is_some() && !self.key_is_gone
     }
 
     /// Until when the request at hand may wait, if it has waited before.

@@ -17,5 +17,6 @@ mod pressure;
 mod restarts;
 mod returns;
 mod scripts;
+mod streams;
 mod swarm;
 mod syncs;

@@ -80,6 +80,7 @@ fn name(kind: Kind) -> &'static [u8] {
         Kind::Set => b"SADD",
         Kind::Zset => b"ZADD",
         Kind::Hash => b"HMSET",
+        Kind::Stream => b"XADD",
     }
 }
 
@@ -151,6 +152,13 @@ impl Adding {
                 None => adding.element(&[field, value], to, out),
             }),
             Large::Zset(zset) => self.members(zset, at, to, out),
+            Large::Stream(stream) => {
+                let end = out.len() + PIECE;
+                stream.tour(at, |part| {
+                    super::stream::put(key, &stream.log, part, out.tail());
+                    out.len() < end
+                })
+            }
         };
         self.end(to, out);
         next

@@ -6,6 +6,7 @@
 pub mod check;
 mod encoder;
 mod manifest;
+mod stream;
 
 pub use encoder::Encoder;
 pub use manifest::{Flaw, Manifest, Part};

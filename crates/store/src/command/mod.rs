@@ -5,6 +5,7 @@
 
 mod args;
 mod arithmetic;
+mod block;
 mod database;
 mod draw;
 mod expiry;
@@ -19,6 +20,7 @@ mod options;
 mod scan;
 mod set;
 mod sort;
+mod stream;
 mod string;
 mod substring;
 mod telling;
@@ -28,6 +30,7 @@ mod walk;
 mod zset;
 
 pub use args::Args;
+pub use block::{Block, Want};
 pub use object::encoding_name;
 
 use crate::access::{Frequency, Stamp};
@@ -36,7 +39,7 @@ use crate::events::Event;
 use crate::keyspace::{Keyspace, Place};
 use crate::table::{Edit, EntryRef, Hash};
 use crate::thresholds::Thresholds;
-use crate::value::{Big, Kind, PAGE, View};
+use crate::value::{Big, PAGE, View};
 use machine::Splice;
 use std::ops::Range;
 use std::sync::Arc;
@@ -72,17 +75,6 @@ pub struct Context<'c> {
     pub splices: &'c mut Vec<Splice>,
     /// Set by a command that would rather wait than give the reply it has written.
     pub block: &'c mut Option<Block>,
-}
-
-/// What a command waits for: that one of its keys holds something to take.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Block {
-    /// Which of the arguments are the keys.
-    pub keys: Range<usize>,
-    /// The type of value that it takes from.
-    pub kind: Kind,
-    /// For how long, in milliseconds; 0: for ever.
-    pub millis: u64,
 }
 
 /// The data as one command sees it.
@@ -176,7 +168,7 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 17] = [
+    let families: [&[(CommandId, Handler)]; 18] = [
         string::HANDLERS,
         substring::HANDLERS,
         arithmetic::HANDLERS,
@@ -194,6 +186,7 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
         zset::HANDLERS,
         list::HANDLERS,
         sort::HANDLERS,
+        stream::HANDLERS,
     ];
     while family < families.len() {
         let mut row = 0;

@@ -49,6 +49,7 @@ pub fn encoding_name(entry: EntryRef<'_>) -> &'static str {
         View::Packed(Packing::Integers, _) => "intset",
         View::Packed(..) => "listpack",
         View::Large(Large::List(_)) => "quicklist",
+        View::Large(Large::Stream(_)) => "stream",
         View::Large(Large::Set(_) | Large::Hash(_)) => "hashtable",
     }
 }

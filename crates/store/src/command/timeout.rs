@@ -2,11 +2,21 @@
 
 use super::long_double::LongDouble;
 
+const OUT_OF_RANGE: &str = "ERR timeout is out of range";
+
 /// Reads a timeout in seconds; gives milliseconds, 0 for no end.
 pub(super) fn parse(word: &[u8], now: u64) -> Result<u64, &'static str> {
-    const OUT_OF_RANGE: &str = "ERR timeout is out of range";
     let seconds = LongDouble::parse(word).ok_or("ERR timeout is not a float or out of range")?;
-    let millis = seconds.times_1000_up().ok_or(OUT_OF_RANGE)?;
+    within_range(seconds.times_1000_up().ok_or(OUT_OF_RANGE)?, now)
+}
+
+/// The same for one in milliseconds.
+pub(super) fn parse_millis(word: &[u8], now: u64) -> Result<u64, &'static str> {
+    let millis = wire::number::parse_i64(word);
+    within_range(millis.ok_or("ERR timeout is not an integer or out of range")?, now)
+}
+
+fn within_range(millis: i64, now: u64) -> Result<u64, &'static str> {
     let millis = u64::try_from(millis).map_err(|_| "ERR timeout is negative")?;
     let end = millis.checked_add(now).filter(|end| *end <= i64::MAX as u64);
     end.map(|_| millis).ok_or(OUT_OF_RANGE)

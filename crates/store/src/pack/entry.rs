@@ -36,7 +36,23 @@ pub enum Element<'a> {
     Bytes(&'a [u8]),
 }
 
-impl Element<'_> {
+impl<'a> Element<'a> {
+    /// The element of a text.
+    #[inline]
+    pub fn of(text: &'a [u8]) -> Self {
+        integer(text).map_or(Element::Bytes(text), Element::Int)
+    }
+
+    /// How many bytes its entry takes.
+    #[inline]
+    pub fn size(self) -> usize {
+        let size = match self {
+            Element::Int(n) => integer_size(n),
+            Element::Bytes(text) => string_head(text.len()) + text.len(),
+        };
+        size + back_size(size)
+    }
+
     /// Length of its text.
     pub fn len(self) -> usize {
         match self {
@@ -122,11 +138,7 @@ fn integer(text: &[u8]) -> Option<i64> {
 
 /// How many bytes an entry of this text takes.
 pub fn size_of_entry(text: &[u8]) -> usize {
-    let size = match integer(text) {
-        Some(n) => integer_size(n),
-        None => string_head(text.len()) + text.len(),
-    };
-    size + back_size(size)
+    Element::of(text).size()
 }
 
 fn integer_size(n: i64) -> usize {
@@ -220,6 +232,18 @@ impl Encoded {
             None => self.add_string(text),
         };
         self.add_back(size);
+    }
+
+    /// The same for an element.
+    #[inline]
+    pub(super) fn add_element(&mut self, element: Element<'_>) {
+        match element {
+            Element::Bytes(text) => self.add(text),
+            Element::Int(n) => {
+                let size = self.add_integer(n);
+                self.add_back(size);
+            }
+        }
     }
 
     /// Adds the whole entry of a string of up to 63 bytes if it fits on the stack; whether it does.

@@ -4,13 +4,16 @@
 //! bytes u32 LE, count u16 LE (65535: more than the field can say), entry*, FF
 //! ```
 
-use super::{Pack, entry};
+use super::{Element, Pack, entry};
 
 /// What a listpack has in front of its entries.
 const HEADER: usize = 6;
 
 /// What stands behind the last entry.
 const END: u8 = 0xFF;
+
+/// Bytes of a listpack beside its entries.
+pub const LISTPACK_AROUND: usize = HEADER + 1;
 
 /// The count that says nothing.
 const UNKNOWN: u16 = u16::MAX;
@@ -40,11 +43,48 @@ pub fn from_listpack(bytes: &[u8]) -> Option<(&[u8], usize)> {
 
 /// Appends a pack as a listpack. Its length must fit in four bytes, as that of any pack does.
 pub fn write_listpack(pack: Pack<'_>, out: &mut Vec<u8>) {
-    let bytes = HEADER + pack.entries().len() + 1;
-    let count = u16::try_from(pack.len()).unwrap_or(UNKNOWN);
-    out.reserve(bytes);
-    out.extend_from_slice(&(bytes as u32).to_le_bytes());
-    out.extend_from_slice(&count.to_le_bytes());
-    out.extend_from_slice(pack.entries());
-    out.push(END);
+    let mut listpack = Listpack::begin(out);
+    listpack.out.extend_from_slice(pack.entries());
+    listpack.count = pack.len();
+    listpack.end();
+}
+
+/// A listpack that is being appended to other bytes.
+pub struct Listpack<'o> {
+    out: &'o mut Vec<u8>,
+    start: usize,
+    count: usize,
+}
+
+impl<'o> Listpack<'o> {
+    /// Without entries so far.
+    pub fn begin(out: &'o mut Vec<u8>) -> Self {
+        let start = out.len();
+        out.extend_from_slice(&[0; HEADER]);
+        Listpack { out, start, count: 0 }
+    }
+
+    /// How many entries it has.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Adds an entry for each element.
+    pub fn extend<'e>(&mut self, elements: impl IntoIterator<Item = Element<'e>>) {
+        for element in elements {
+            let mut entry = entry::Encoded::new();
+            entry.add_element(element);
+            self.out.extend_from_slice(entry.bytes());
+            self.count += 1;
+        }
+    }
+
+    /// Makes it whole.
+    pub fn end(self) {
+        self.out.push(END);
+        let whole = &mut self.out[self.start..];
+        let (bytes, count) = (whole.len() as u32, u16::try_from(self.count).unwrap_or(UNKNOWN));
+        whole[..4].copy_from_slice(&bytes.to_le_bytes());
+        whole[4..HEADER].copy_from_slice(&count.to_le_bytes());
+    }
 }

@@ -18,7 +18,7 @@ mod listpack;
 
 pub use edit::{Buffer, PackMut};
 pub use entry::{Element, Entry, Needle, size_of_entry};
-pub use listpack::{check, from_listpack, write_listpack};
+pub use listpack::{LISTPACK_AROUND, Listpack, check, from_listpack, write_listpack};
 
 use entry::{decode, end_of, start_of};
 

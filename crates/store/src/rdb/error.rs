@@ -106,6 +106,8 @@ impl fmt::Display for Fault {
             Fault::Score => "a score is no number",
             Fault::Node => "a part is of no kind that is known",
             Fault::Empty => "there is no element",
+            Fault::Summary => "its length or last ID is not that of its entries",
+            Fault::Pending => "a group and its consumers differ on what is pending",
             Fault::Expiring => "a field expires, not supported",
         })
     }

@@ -89,7 +89,7 @@ pub(super) mod code {
     pub(in crate::rdb) const HASH_ZIPLIST: u8 = 13;
     /// Nodes are ziplists.
     pub(in crate::rdb) const LIST_QUICKLIST: u8 = 14;
-    /// Only passed over, in all its versions.
+    /// Only read, as is the third form.
     pub(in crate::rdb) const STREAM: u8 = 15;
     pub(in crate::rdb) const HASH_LISTPACK: u8 = 16;
     pub(in crate::rdb) const ZSET_LISTPACK: u8 = 17;

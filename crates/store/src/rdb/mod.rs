@@ -20,6 +20,7 @@ mod load;
 pub mod lzf;
 pub mod payload;
 mod reader;
+mod stream_node;
 mod text;
 mod write;
 mod ziplist;

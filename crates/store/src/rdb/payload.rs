@@ -127,11 +127,7 @@ fn value(rest: &mut &[u8], settings: &Settings) -> Result<Loaded, ErrorKind> {
         return Err(ErrorKind::TrailingBytes);
     }
     match value {
-        Loaded::Empty(_) => Err(ErrorKind::BadCollection {
-            type_name: type_name(code).unwrap_or_default(),
-            fault: Fault::Empty,
-            key: Vec::new(),
-        }),
+        Loaded::Empty(_) => Err(Fault::Empty.of_type(code)),
         value => Ok(value),
     }
 }

@@ -3,11 +3,13 @@
 use super::encoded::Encoded;
 use super::format::{code, node};
 use super::lzf::Compressor;
+use super::stream_node;
 use super::text::{put_big, put_int, put_length, put_text};
 use crate::intset::Intset;
 use crate::list::{List, Part};
 use crate::map::{Item, Map};
 use crate::pack::{Element, Pack, write_listpack};
+use crate::stream::{self, Stream};
 use crate::tree::Chunk;
 use crate::value::{Big, Kind, Large, Packing, View};
 use crate::zset::Zset;
@@ -39,6 +41,7 @@ pub(super) fn type_of(value: View<'_>) -> u8 {
             Kind::Set => code::SET,
             Kind::Zset => code::ZSET_2,
             Kind::Hash => code::HASH,
+            Kind::Stream => code::STREAM_2,
         },
     }
 }
@@ -131,15 +134,15 @@ impl Tools<'_> {
             0
         });
         loop {
-            at = self.some(large, at, out)?;
+            at = self.some(large, at, end, out)?;
             if out.len() >= end {
                 return Some(at);
             }
         }
     }
 
-    /// A few elements from a place on; the place of the next ones.
-    fn some(&mut self, large: &Large, at: u64, out: &mut Encoded) -> Option<u64> {
+    /// A few elements from a place on, or until `out` reaches `end`; the place of the next ones.
+    fn some(&mut self, large: &Large, at: u64, end: usize, out: &mut Encoded) -> Option<u64> {
         match large {
             Large::List(list) => self.part(list, at, out),
             Large::Set(map) => self.leaf(map, at, out, |_, _, _| ()),
@@ -147,6 +150,46 @@ impl Tools<'_> {
                 tools.shared(item.value, item.shared, out);
             }),
             Large::Zset(zset) => self.members(zset, at, out),
+            Large::Stream(stream) => stream.tour(at, |part| {
+                self.part_of_stream(stream, part, out.tail());
+                out.len() < end
+            }),
+        }
+    }
+
+    /// The form is told in `reader::stream`.
+    fn part_of_stream(&mut self, stream: &Stream, part: stream::Part<'_>, out: &mut Vec<u8>) {
+        let numbers = |all: &[u64], out: &mut Vec<u8>| all.iter().for_each(|n| put_length(*n, out));
+        match part {
+            stream::Part::Node(node) => {
+                self.text(&node.mark().to_bytes(), out);
+                self.whole(|scratch| stream_node::write(node, scratch), out);
+            }
+            stream::Part::Summary => {
+                let log = &stream.log;
+                put_length(log.len() as u64, out);
+                for id in [log.last_id, log.first_id(), log.max_deleted] {
+                    numbers(&[id.ms, id.seq], out);
+                }
+                numbers(&[log.added, stream.groups.len() as u64], out);
+            }
+            stream::Part::Group(name, group) => {
+                self.text(name, out);
+                let (last, read) = (group.last_id, group.read_or_unknown() as u64);
+                numbers(&[last.ms, last.seq, read, group.pending().len() as u64], out);
+            }
+            stream::Part::Pending(_, id, pending) => {
+                out.extend_from_slice(&id.to_bytes());
+                out.extend_from_slice(&pending.delivered.to_le_bytes());
+                put_length(pending.count, out);
+            }
+            stream::Part::Consumers(count) => put_length(count as u64, out),
+            stream::Part::Consumer([_, name], consumer) => {
+                self.text(name, out);
+                out.extend_from_slice(&consumer.seen.to_le_bytes());
+                put_length(consumer.pending.len() as u64, out);
+            }
+            stream::Part::Owned(id) => out.extend_from_slice(&id.to_bytes()),
         }
     }
 
@@ -201,5 +244,6 @@ fn count(large: &Large) -> u64 {
         Large::List(list) => list.parts().count() as u64,
         Large::Set(map) | Large::Hash(map) => map.len() as u64,
         Large::Zset(zset) => zset.len() as u64,
+        Large::Stream(stream) => stream.log.node_count() as u64,
     }
 }

@@ -147,10 +147,15 @@ impl<'t, 'k> Edit<'t, 'k> {
     fn capture(&mut self, place: Place) {
         if self.snapshot.is_attentive() {
             self.tell_watchers();
-            if self.snapshot.is_running() {
-                let bucket = self.table.bucket_index(self.hash.0, place);
-                self.table.capture(self.hash.0, bucket, self.snapshot);
-            }
+            self.show_snapshot(place);
+        }
+    }
+
+    #[inline]
+    fn show_snapshot(&mut self, place: Place) {
+        if self.snapshot.is_running() {
+            let bucket = self.table.bucket_index(self.hash.0, place);
+            self.table.capture(self.hash.0, bucket, self.snapshot);
         }
     }
 
@@ -244,8 +249,16 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Changes a large collection; `None` when the key holds none.
     #[inline]
     pub fn change_large<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
+        self.place?;
+        self.touch();
+        self.change_large_unwatched(change)
+    }
+
+    /// The same where Redis does not tell whoever watches the key.
+    #[inline]
+    pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
         let place = self.place?;
-        self.capture(place);
+        self.show_snapshot(place);
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
         let large = unsafe { place.entry().large_mut() }?;
         let before = large.footprint();

@@ -32,7 +32,7 @@ const MAX_HEIGHT: usize = 16;
 /// A few elements in a row, as many as one change may copy.
 pub trait Chunk: Clone {
     /// What tells where in the order a chunk belongs: something of its first element.
-    type Mark: Copy;
+    type Mark: Clone;
 
     /// How many elements it has.
     fn len(&self) -> usize;
@@ -155,6 +155,11 @@ impl<C: Chunk> Tree<C> {
         Some((ahead, chunk))
     }
 
+    /// The chunk that [`Tree::descend`] finds, for who does not count.
+    pub fn find(&self, mut before: impl FnMut(&C::Mark) -> bool) -> Option<&C> {
+        Some(self.root.as_ref()?.descend(|children| node::child_of_mark(children, &mut before)))
+    }
+
     /// Changes the first chunk; `None` when there is none.
     pub fn edit_first<R>(&mut self, change: impl FnOnce(&mut C) -> (R, Change<C>)) -> Option<R> {
         self.edit(|_| 0, change)
@@ -225,6 +230,11 @@ impl<C: Chunk> Tree<C> {
     /// the element's place in its chunk.
     pub fn walk(&self, rank: usize) -> (Walk<'_, C>, usize) {
         Walk::new(self.root.as_ref(), rank)
+    }
+
+    /// A walk that begins at the chunk that [`Tree::descend`] finds.
+    pub fn walk_where(&self, mut before: impl FnMut(&C::Mark) -> bool) -> Walk<'_, C> {
+        Walk::down(self.root.as_ref(), |children| node::child_of_mark(children, &mut before))
     }
 
     /// The chunks in order.

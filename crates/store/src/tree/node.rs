@@ -66,7 +66,7 @@ impl<C: Chunk> Child<C> {
 
     /// An inner node; `None` without children.
     fn inner(children: Vec<Child<C>>, ledger: &mut Ledger) -> Option<Self> {
-        let mark = children.first()?.mark;
+        let mark = children.first()?.mark.clone();
         let count = children.iter().map(|child| child.count).sum();
         let node = Node::Inner(children);
         ledger.bytes += node.own_bytes();
@@ -90,7 +90,7 @@ impl<C: Chunk> Child<C> {
     /// The mark of the first chunk below.
     #[cfg(test)]
     pub(super) fn mark(&self) -> C::Mark {
-        self.mark
+        self.mark.clone()
     }
 
     /// The chunk that a way down leads to.
@@ -245,7 +245,7 @@ fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut
     if let Node::Inner(children) = &*child.node
         && let Some(first) = children.first()
     {
-        child.mark = first.mark;
+        child.mark = first.mark.clone();
     }
     settle(&child.node, ledger);
 }

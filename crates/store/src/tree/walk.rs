@@ -32,14 +32,23 @@ impl<'t, C: Chunk> Walk<'t, C> {
     /// A walk from the chunk with the element of a rank on, and the element's place in it; from the
     /// end for a rank beyond.
     pub(super) fn new(root: Option<&'t Child<C>>, rank: usize) -> (Self, usize) {
-        let beyond = root.is_none_or(|root| rank >= root.count);
-        let at = if beyond { At::End } else { At::Before };
-        let mut walk = Walk { root, path: [(&[], 0); MAX_HEIGHT], height: 0, at };
         let mut left = rank;
+        let walk = Walk::down(root, |children| child_of_rank(children, &mut left));
+        let beyond = root.is_none_or(|root| rank >= root.count);
+        if beyond { (Walk { at: At::End, ..walk }, 0) } else { (walk, left) }
+    }
+
+    /// A walk from the chunk that a way down leads to.
+    #[inline]
+    pub(super) fn down(
+        root: Option<&'t Child<C>>,
+        choose: impl FnMut(&[Child<C>]) -> usize,
+    ) -> Self {
+        let mut walk = Walk { root, path: [(&[], 0); MAX_HEIGHT], height: 0, at: At::Before };
         if let Some(root) = root {
-            walk.go_down(root, |children| child_of_rank(children, &mut left));
+            walk.go_down(root, choose);
         }
-        (walk, if beyond { 0 } else { left })
+        walk
     }
 
     fn go_down(&mut self, from: &'t Child<C>, mut choose: impl FnMut(&[Child<C>]) -> usize) {

@@ -3,6 +3,7 @@
 use super::Kind;
 use crate::list::List;
 use crate::map::Map;
+use crate::stream::Stream;
 use crate::table::Hasher;
 use crate::zset::Zset;
 
@@ -55,6 +56,8 @@ pub enum Large {
     Zset(Box<Zset>),
     /// A hash.
     Hash(Map),
+    /// A stream, however short.
+    Stream(Box<Stream>),
 }
 
 impl Default for Large {
@@ -71,6 +74,7 @@ impl Large {
             Large::Set(_) => Kind::Set,
             Large::Zset(_) => Kind::Zset,
             Large::Hash(_) => Kind::Hash,
+            Large::Stream(_) => Kind::Stream,
         }
     }
 
@@ -80,6 +84,7 @@ impl Large {
             Large::List(list) => list.footprint(),
             Large::Set(map) | Large::Hash(map) => map.footprint(),
             Large::Zset(zset) => zset.footprint(),
+            Large::Stream(stream) => stream.footprint(),
         }
     }
 
@@ -90,6 +95,7 @@ impl Large {
             Large::List(list) => list.free(pause),
             Large::Set(map) | Large::Hash(map) => map.free(pause),
             Large::Zset(zset) => zset.free(pause),
+            Large::Stream(stream) => stream.free(pause),
         }
     }
 
@@ -98,7 +104,7 @@ impl Large {
         match self {
             Large::Set(map) | Large::Hash(map) => map.prefetch(hasher.hash(member)),
             Large::Zset(zset) => zset.prefetch(member),
-            Large::List(_) => {}
+            Large::List(_) | Large::Stream(_) => {}
         }
     }
 
@@ -108,6 +114,7 @@ impl Large {
             Large::List(list) => list.take_copied(),
             Large::Set(map) | Large::Hash(map) => map.take_copied(),
             Large::Zset(zset) => zset.take_copied(),
+            Large::Stream(stream) => stream.take_copied(),
         }
     }
 }

@@ -32,6 +32,8 @@ pub enum Kind {
     Zset = 3,
     /// A hash.
     Hash = 4,
+    /// A stream.
+    Stream = 6,
 }
 
 impl Kind {
@@ -43,6 +45,7 @@ impl Kind {
             Kind::Set => "set",
             Kind::Zset => "zset",
             Kind::Hash => "hash",
+            Kind::Stream => "stream",
         }
     }
 }

@@ -208,7 +208,10 @@ fn all_that_may_stand_before_a_key() {
 #[test]
 fn faults_say_what_they_are() {
     let cases: [(&[u8], ErrorKind); 9] = [
-        (&[15, 1, b's'], ErrorKind::UnsupportedType { type_name: "stream", key: b"s".to_vec() }),
+        (
+            &[7, 1, b's'],
+            ErrorKind::UnsupportedType { type_name: "module value", key: b"s".to_vec() },
+        ),
         (&[8], ErrorKind::UnknownOpcode(8)),
         (&[26], ErrorKind::UnknownOpcode(26)),
         (&[243], ErrorKind::UnknownOpcode(243)),
@@ -227,8 +230,8 @@ fn faults_say_what_they_are() {
     wrong[last] ^= 0x80;
     let want = ErrorKind::Checksum { expected: got, got: got ^ 1 << 63 };
     assert_eq!(fault(&wrong), want);
-    let stream = outcome(&file(10, &[15, 1, b'\n', 0])).unwrap_err().to_string();
-    assert_eq!(stream, "key \"\\n\" is a stream, not supported (at byte 12)");
+    let foreign = outcome(&file(10, &[7, 1, b'\n', 0])).unwrap_err().to_string();
+    assert_eq!(foreign, "key \"\\n\" is a module value, not supported (at byte 12)");
     let hash = [4, 1, b'h', 2, 1, b'f', 1, b'v', 1, b'f', 1, b'w'];
     let hash = outcome(&file(10, &hash)).unwrap_err().to_string();
     let want = "key \"h\" is a hash of which an element comes twice (at byte 21)";

@@ -31,7 +31,7 @@ fn version_12_is_read_but_for_fields_that_expire() {
             "key \"h\" is a hash (with expiring fields) of which a field expires, not supported",
         ),
         (vec![24, 1, b'h'], "key \"h\" is a hash (with expiring fields), not supported"),
-        (vec![21, 1, b'x'], "key \"x\" is a stream (of Redis 7.2), not supported"),
+        (vec![7, 1, b'x'], "key \"x\" is a module value, not supported"),
     ] {
         let error =
             items(&file(12, &[&string[..], &body].concat()), &[3]).expect_err("no type of ours");

@@ -212,7 +212,7 @@ fn damage_before_other_files_is_mended_without_them() {
 fn a_command_that_nobody_knows_is_named_with_its_place() {
     for (lines, name) in [
         (&["SET a 1", "FROB b", "SET c 1"][..], "FROB"),
-        (&["SET a 1", "XADD b * field value", "SET c 1"], "XADD"),
+        (&["SET a 1", "PFADD b element", "SET c 1"], "PFADD"),
         (&["SET a 1", "MULTI", "SET b 1", "FROB b", "EXEC", "SET c 1"], "FROB"),
     ] {
         let home = log_of(&[requests(lines.iter().copied())]);

@@ -56,6 +56,7 @@ mod sentinel;
 mod sentinel_clients;
 mod session;
 mod slow_scripts;
+mod streams;
 mod syncs;
 mod texts;
 mod tools;

@@ -1,5 +1,5 @@
-//! `--collections`: CPU per command on lists, sets, hashes and sorted sets, and of a script; with
-//! `--memory` what collections take.
+//! `--collections`: CPU per command on lists, sets, hashes, sorted sets and streams, and of a
+//! script; with `--memory` what collections take.
 //!
 //! Replies differ in length here, so the generator counts whole replies. What it sends is laid out
 //! before, so that the server has to wait as little as possible.
@@ -20,6 +20,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const DEPTH: usize = 16;
 /// The most of Valkey's CPU that we may take.
 const CPU_TARGET: f64 = 0.8;
+/// The same for streams.
+const STREAM_TARGET: f64 = 0.75;
 /// The most of Valkey's memory.
 const MEMORY_TARGET: f64 = 0.95;
 /// A collection of many elements.
@@ -39,7 +41,7 @@ impl Random {
 }
 
 /// A command to be measured: its words, in which `#` stands for a random number of twelve digits
-/// below `draw`, and `@` for one that counts up.
+/// below `draw`, and `@` for one that counts up. Commands with `;` between them take turns.
 struct Case {
     name: &'static str,
     words: &'static str,
@@ -61,7 +63,7 @@ impl Case {
     }
 }
 
-const CASES: [Case; 21] = [
+const CASES: [Case; 24] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -92,6 +94,28 @@ const CASES: [Case; 21] = [
         200_000,
     )
     .after(&[(SCRIPT, 1)]),
+    case("stream-xadd", "XADD x * sensor 1234 value reading:#", MILLION, 300_000)
+        .after(&[("DEL x", 1)]),
+    case(
+        "stream-xadd-capped",
+        "XADD c MAXLEN ~ 10000 * sensor 1234 value reading:#",
+        MILLION,
+        300_000,
+    ),
+    // The group is ahead by more than all pipelines hold: each XACK finds its entry pending.
+    case(
+        "stream-read-ack",
+        "XREADGROUP GROUP g c:# COUNT 1 STREAMS q > ; XACK q g 1-1@",
+        10,
+        200_000,
+    )
+    .after(&[
+        ("DEL q", 1),
+        ("XGROUP CREATE q g 0 MKSTREAM", 1),
+        ("XSETID q 1-999999999999", 1),
+        ("XADD q 1-* sensor 1234 value reading:#", 120_000),
+        ("XREADGROUP GROUP g first COUNT 1 STREAMS q >", 5000),
+    ]),
     case("hset-1m", "HSET H element:# yyy", MILLION, 300_000),
     case("hget-1m", "HGET H element:#", MILLION, 300_000),
     case("zadd-1m", "ZADD Z # element:#", MILLION, 300_000),
@@ -148,7 +172,7 @@ impl Links {
         while left > 0 {
             let depth = DEPTH.min(left);
             self.bytes.clear();
-            (0..depth).for_each(|_| self.put(words, draw));
+            words.split(';').cycle().take(depth).for_each(|words| self.put(words, draw));
             pipelines.push(Pipeline { bytes: self.bytes.clone(), depth });
             left -= depth;
         }
@@ -311,10 +335,11 @@ pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
     let mut missed = Vec::new();
     let peer = servers.iter().position(|server| server.name == "valkey");
     for (index, case) in cases.iter().enumerate() {
+        let target = if case.name.starts_with("stream") { STREAM_TARGET } else { CPU_TARGET };
         for (at, server) in servers.iter().enumerate() {
             let median = median(&samples[at][index]);
             let ratio = peer.map(|peer| median / self::median(&samples[peer][index]));
-            if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > CPU_TARGET) {
+            if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > target) {
                 missed.push(case.name);
             }
             let ratio = ratio.map_or("-".to_string(), |ratio| format!("{ratio:.2}"));
@@ -363,13 +388,15 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
 }
 
 /// What is filled for `--memory`: a name, words, and how often.
-const FILLS: [(&str, &str, u64); 6] = [
+const FILLS: [(&str, &str, u64); 8] = [
     ("hashes of 5", "HSET hash:@ name alice age 30 city paris role admin score 17", MILLION),
     ("lists of 10", "RPUSH list:@ a1 b2 c3 d4 e5 f6 g7 h8 i9 j10", MILLION),
     ("zsets of 5", "ZADD zset:@ 1 one 2 two 3 three 4 four 5 five", MILLION),
     ("sets of 5", "SADD set:@ red green blue white black", MILLION),
     ("a hash of 1 M", "HSET hash element:@ value:@", MILLION),
     ("a zset of 1 M", "ZADD zset # element:@", MILLION),
+    ("streams of 1", "XADD stream:@ * sensor 1234 value reading:#", MILLION),
+    ("a stream of 5 M", "XADD stream * sensor 1234 value reading:#", 5 * MILLION),
 ];
 
 /// Bytes of memory for each key or element, by the kernel's account and by the server's own.
@@ -377,7 +404,8 @@ pub(crate) fn memory(options: &Options, programs: &[Program]) -> Result<()> {
     let head = ["filled with", "server", "RSS B", "used B", "to valkey"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = Vec::new();
-    for (name, words, count) in FILLS {
+    let only = options.only.as_deref().unwrap_or_default();
+    for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(only)) {
         let servers = server::start_all(programs)?;
         let mut figures = Vec::new();
         for server in &servers {

@@ -42,7 +42,7 @@ pub(crate) struct Options {
     /// Measure bytes per key instead: a million keys of 16 bytes with values of 32
     #[arg(long)]
     pub(crate) memory: bool,
-    /// Measure lists, sets, hashes and sorted sets instead; with --memory what they take
+    /// Measure lists, sets, hashes, sorted sets and streams instead; with --memory their size
     #[arg(long)]
     pub(crate) collections: bool,
     #[command(flatten)]

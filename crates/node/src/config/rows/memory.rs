@@ -90,8 +90,20 @@ pub(super) const ROWS: &[Row] = &[
         Access::Mutable,
         slot!(memory.thresholds.set_value),
     ),
-    ignored("stream-node-max-bytes", Kind::Memory(0, MEMORY), "4096", Access::Mutable),
-    ignored("stream-node-max-entries", Kind::Int(0, i64::MAX), "100", Access::Mutable),
+    obeyed(
+        "stream-node-max-bytes",
+        Kind::Memory(0, MEMORY),
+        "4096",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_bytes),
+    ),
+    obeyed(
+        "stream-node-max-entries",
+        Kind::Int(0, i64::MAX),
+        "100",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_entries),
+    ),
     obeyed(
         "zset-max-listpack-entries",
         Kind::Int(0, i64::MAX),

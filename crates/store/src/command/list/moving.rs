@@ -53,7 +53,7 @@ fn move_or_wait(cx: &mut Context<'_>, request: &Request<'_>, from: Side, to: Sid
         Moved::Refused => {}
         Moved::Nothing => {
             cx.reply.null();
-            *cx.block = Some(Block { keys: 1..2, kind: Kind::List, millis });
+            *cx.block = Some(Block::new(1..2, Kind::List, millis));
         }
         Moved::Yes if time == 3 => cx.data.effects.command(1, &[b"RPOPLPUSH", source, target]),
         Moved::Yes => {

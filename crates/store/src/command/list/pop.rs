@@ -154,7 +154,7 @@ pub(super) fn blmpop(cx: &mut Context<'_>, request: &Request<'_>) {
         Ok((many, millis)) => {
             if !take_first(cx, &many) {
                 cx.reply.null_array();
-                *cx.block = Some(Block { keys: 3..3 + many.keys.len(), kind: Kind::List, millis });
+                *cx.block = Some(Block::new(3..3 + many.keys.len(), Kind::List, millis));
             }
         }
     }
@@ -179,7 +179,7 @@ pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Sid
         }
     }
     cx.reply.null_array();
-    *cx.block = Some(Block { keys: 1..last, kind: Kind::List, millis });
+    *cx.block = Some(Block::new(1..last, Kind::List, millis));
 }
 
 /// Takes elements off the first of the keys that holds any; whether there was an answer.

@@ -143,7 +143,7 @@ fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), S
     let millis = timeout::parse(request.arg(1), cx.data.now)?;
     let wish = Wish::parse(&request.args[2..])?;
     if !pop_many(cx, &wish)? {
-        *cx.block = Some(Block { keys: 3..3 + wish.keys.len(), kind: Kind::Zset, millis });
+        *cx.block = Some(Block::new(3..3 + wish.keys.len(), Kind::Zset, millis));
     }
     Ok(())
 }
@@ -165,7 +165,7 @@ fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let Some((index, mut zset)) = data.change_first(keys)? else {
         reply.null_array();
-        *cx.block = Some(Block { keys: 1..last, kind: Kind::Zset, millis });
+        *cx.block = Some(Block::new(1..last, Kind::Zset, millis));
         return Ok(());
     };
     reply.array(3);

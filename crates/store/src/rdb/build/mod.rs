@@ -9,7 +9,8 @@ mod list;
 mod set;
 mod zset;
 
-use super::format::code;
+use super::error::ErrorKind;
+use super::format::{code, type_name};
 use super::reader::{Loaded, Settings};
 use super::ziplist::{Ziplist, Zipmap};
 use crate::map::Map;
@@ -39,6 +40,18 @@ pub enum Fault {
     Empty,
     /// A field expires by itself, for which there is no type here.
     Expiring,
+    /// A stream's length or last ID is not that of its entries.
+    Summary,
+    /// A group and its consumers do not agree on what is pending.
+    Pending,
+}
+
+impl Fault {
+    /// As the error of a value of this type, whose key is filled in later.
+    pub(super) fn of_type(self, code: u8) -> ErrorKind {
+        let type_name = type_name(code).unwrap_or_default();
+        ErrorKind::BadCollection { type_name, fault: self, key: Vec::new() }
+    }
 }
 
 /// A collection that is growing.

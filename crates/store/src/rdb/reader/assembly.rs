@@ -2,9 +2,11 @@
 
 use super::super::build::{Builder, Fault};
 use super::super::error::ErrorKind;
-use super::super::format::{code, node, type_name};
+use super::super::format::{code, node};
 use super::fields::{Fields, append};
+use super::stream::Arriving;
 use super::{Loaded, Settings, Target};
+use crate::value::Large;
 use wire::number::parse_f64;
 
 /// A value of which some has come.
@@ -40,6 +42,8 @@ enum Step {
     Node {
         plain: bool,
     },
+    /// All of a stream, which has steps of its own.
+    Stream(Box<Arriving>),
 }
 
 /// Lengths that stand for scores without digits.
@@ -70,6 +74,9 @@ impl Assembly {
             | code::ZSET_2
             | code::LIST_QUICKLIST
             | code::LIST_QUICKLIST_2 => Step::Count,
+            code::STREAM | code::STREAM_2 | code::STREAM_3 => {
+                Step::Stream(Box::new(Arriving::new(number)))
+            }
             _ => return None,
         };
         Some(Assembly { code: number, left: 0, builder: None, step })
@@ -77,7 +84,10 @@ impl Assembly {
 
     /// Bytes of memory held for it.
     pub(super) fn held(&self) -> usize {
-        self.builder.as_ref().map_or(0, |builder| builder.held())
+        match &self.step {
+            Step::Stream(stream) => stream.held(),
+            _ => self.builder.as_ref().map_or(0, |builder| builder.held()),
+        }
     }
 
     /// How many bytes have come of a field that is not whole and that it collects itself.
@@ -96,7 +106,11 @@ impl Assembly {
             return fields.text(Target::Value, input);
         }
         loop {
-            let step = match &self.step {
+            let step = match &mut self.step {
+                Step::Stream(stream) => {
+                    let whole = stream.next(fields, input)?;
+                    return Ok(whole.map(|whole| Loaded::Large(Large::Stream(Box::new(whole)))));
+                }
                 Step::First if self.left == 0 => return self.finish(settings).map(Some),
                 Step::Soonest => fields.array::<8>(input).map(|_| Step::Whole),
                 Step::Whole => self.whole(fields, settings, input)?,
@@ -280,7 +294,6 @@ impl Assembly {
     }
 
     fn fault(&self, fault: Fault) -> ErrorKind {
-        let type_name = type_name(self.code).unwrap_or_default();
-        ErrorKind::BadCollection { type_name, fault, key: Vec::new() }
+        fault.of_type(self.code)
     }
 }

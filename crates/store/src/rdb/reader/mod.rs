@@ -4,6 +4,7 @@ mod assembly;
 mod fields;
 mod passing;
 mod stopped;
+mod stream;
 mod text;
 mod whole;
 
@@ -280,7 +281,7 @@ impl Reader {
         }
     }
 
-    /// One for who wants to know whether the data is sound: it reads streams and modules' values to
+    /// One for who wants to know whether the data is sound: it reads modules' values to
     /// their ends as well, without telling more than that there is one, and a collection without
     /// elements is a fault.
     pub fn checking(settings: Settings) -> Self {
@@ -538,9 +539,7 @@ impl Reader {
     ) -> Result<Step, ErrorKind> {
         let value = match value.next(&mut self.fields, &self.settings, input) {
             Ok(Some(Loaded::Empty(_))) if self.passes => {
-                let (type_name, fault) = (type_name(self.code).unwrap_or_default(), Fault::Empty);
-                let error = ErrorKind::BadCollection { type_name, fault, key: Vec::new() };
-                return Err(self.about(key, error));
+                return Err(self.about(key, Fault::Empty.of_type(self.code)));
             }
             Ok(Some(value)) => value,
             Ok(None) => return Ok(self.starved(State::Value(key, value))),
@@ -585,7 +584,7 @@ fn operation(code: u8) -> Result<State, ErrorKind> {
         opcode::SLOT_INFO => State::Lengths(3),
         opcode::FUNCTION => State::Function,
         opcode::FUNCTION_PRE_RELEASE => return Err(ErrorKind::UnsupportedFunction),
-        opcode::MODULE_AUX => State::Passing(None, Passage::beside(code)),
+        opcode::MODULE_AUX => State::Passing(None, Passage::beside()),
         opcode::IDLE => State::Idle,
         opcode::FREQ => State::Freq,
         opcode::AUX => State::AuxName,

@@ -1,0 +1,138 @@
+//! XCLAIM and XAUTOCLAIM: pending entries change hands.
+
+use super::delivery::{self, Delivery};
+use super::words::{self, Refusal};
+use super::{Outcome, key_at, pending, reply_each, reply_entry};
+use crate::command::args::{is, text};
+use crate::command::{Context, Request};
+use crate::stream::Id;
+use wire::number::parse_i64;
+use wire::reply::Reply;
+
+/// XAUTOCLAIM looks at so many pending entries for each that it may take.
+const EFFORT: i64 = 10;
+
+/// Which entries are taken, and what becomes of them.
+#[derive(Default)]
+struct Terms {
+    least_idle: u64,
+    /// Also those that are not pending.
+    force: bool,
+    just_id: bool,
+    delivered: Option<u64>,
+    count: Option<u64>,
+    last_id: Id,
+}
+
+/// What has become of one entry.
+#[derive(PartialEq, Eq)]
+enum Claim {
+    Taken,
+    Left,
+    Deleted,
+}
+
+impl Terms {
+    fn new(least_idle: &[u8], wrong: &'static str) -> Result<Self, &'static str> {
+        let least_idle = parse_i64(least_idle).ok_or(wrong)?.max(0) as u64;
+        Ok(Terms { least_idle, ..Terms::default() })
+    }
+
+    /// The options of XCLAIM.
+    fn read(&mut self, mut rest: &[&[u8]], now: u64) -> Outcome {
+        // Clocks differ: a time that cannot be is taken for now.
+        let past = |time: i64| u64::try_from(time).ok().filter(|time| *time <= now);
+        while let Some(word) = rest.split_off_first() {
+            let name = word.to_ascii_uppercase();
+            let unknown = || Refusal::of(&[b"ERR Unrecognized XCLAIM option '", word, b"'"]);
+            let wrong = || Refusal::of(&[b"ERR Invalid ", &name, b" option argument for XCLAIM"]);
+            let mut value = || rest.split_off_first().ok_or_else(unknown);
+            let mut number = || parse_i64(value()?).ok_or_else(wrong);
+            match &name[..] {
+                b"FORCE" => self.force = true,
+                b"JUSTID" => self.just_id = true,
+                b"IDLE" => self.delivered = past((now as i64).saturating_sub(number()?)),
+                b"TIME" => self.delivered = past(number()?),
+                b"RETRYCOUNT" => self.count = u64::try_from(number()?).ok(),
+                b"LASTID" => self.last_id = words::id(value()?)?,
+                _ => return Err(unknown()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes an entry if it may, and replies with it then.
+    fn claim(&self, id: Id, delivery: &mut Delivery<'_>, reply: &mut Reply<'_>) -> Claim {
+        let Some(entry) = delivery.log.get(id) else {
+            delivery.forget(id);
+            return Claim::Deleted;
+        };
+        let before = match delivery.group.pending().get(&id) {
+            Some(pending) if pending.idle(delivery.now) >= self.least_idle => pending.count,
+            None if self.force => 1,
+            _ => return Claim::Left,
+        };
+        let count = self.count.unwrap_or(before.wrapping_add(u64::from(!self.just_id)));
+        delivery.assign(id, self.delivered.unwrap_or(delivery.now), count);
+        match self.just_id {
+            true => reply.bulk(&id.text()),
+            false => reply_entry(reply, entry),
+        }
+        Claim::Taken
+    }
+}
+
+pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (data, reply) = (&mut cx.data, &mut cx.reply);
+    pending::group(data, request)?;
+    let mut terms = Terms::new(request.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
+    let ids: Vec<Id> = request.args[5..].iter().map_while(|word| Id::parse(word, 0)).collect();
+    terms.read(&request.args[5 + ids.len()..], data.now)?;
+    delivery::visit(data, key_at(request, 1), [request.arg(2), request.arg(3)], |delivery| {
+        delivery.group.last_id = delivery.group.last_id.max(terms.last_id);
+        let start = reply.position();
+        let taken = ids.iter().filter(|id| terms.claim(**id, delivery, reply) == Claim::Taken);
+        let taken = taken.count();
+        reply.insert(start, |reply| reply.array(taken));
+    });
+    Ok(())
+}
+
+pub(super) fn xautoclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (data, reply) = (&mut cx.data, &mut cx.reply);
+    let mut terms =
+        Terms::new(request.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
+    let (from, mut count, mut rest) = (words::start(request.arg(5))?, 100, &request.args[6..]);
+    while let Some(word) = rest.split_off_first() {
+        if is(word, "justid") {
+            terms.just_id = true;
+            continue;
+        }
+        let value = rest.split_off_first().filter(|_| is(word, "count")).ok_or(text::SYNTAX)?;
+        let value = parse_i64(value).filter(|count| (1..=i64::MAX / 16).contains(count));
+        count = value.ok_or("ERR COUNT must be > 0")?;
+    }
+    pending::group(data, request)?;
+    delivery::visit(data, key_at(request, 1), [request.arg(2), request.arg(3)], |delivery| {
+        let first =
+            |delivery: &Delivery<'_>, from| Some(delivery.group.pending().from(from).next()?.0);
+        let (start, mut next) = (reply.position(), first(delivery, from));
+        let (mut taken, mut deleted) = (0, Vec::new());
+        for _ in 0..count * EFFORT {
+            let Some(id) = next.filter(|_| taken + deleted.len() < count as usize) else { break };
+            match terms.claim(id, delivery, reply) {
+                Claim::Taken => taken += 1,
+                Claim::Deleted => deleted.push(id),
+                Claim::Left => {}
+            }
+            next = id.next().and_then(|from| first(delivery, from));
+        }
+        reply.insert(start, |reply| {
+            reply.array(3);
+            reply.bulk(&next.unwrap_or(Id::MIN).text());
+            reply.array(taken);
+        });
+        reply_each(reply, deleted.iter(), |reply, id| reply.bulk(&id.text()));
+    });
+    Ok(())
+}

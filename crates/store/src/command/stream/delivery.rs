@@ -1,0 +1,90 @@
+//! Handing entries to a consumer, and saying so to replicas in words that do not depend on time.
+
+use super::{Key, change_group};
+use crate::command::Data;
+use crate::effects::Effects;
+use crate::events::Event;
+use crate::stream::{Group, Id, Log, Name, Pending};
+
+/// One consumer's visit to its group.
+pub(super) struct Delivery<'d> {
+    pub(super) group: &'d mut Group,
+    pub(super) log: &'d Log,
+    pub(super) now: u64,
+    /// Of the key and the group.
+    names: [&'d [u8]; 2],
+    consumer: Name,
+    effects: &'d mut Effects,
+    /// Whether a claim has told replicas of the consumer, and how far they know the group to be.
+    introduced: bool,
+    told: (Id, Option<u64>),
+}
+
+/// Lets a consumer, which may be new, visit a group that has been found.
+pub(super) fn visit(
+    data: &mut Data<'_>,
+    key: Key<'_>,
+    [name, consumer]: [&[u8]; 2],
+    work: impl FnOnce(&mut Delivery<'_>),
+) {
+    let (now, names) = (data.now, [key.1, name]);
+    let new = change_group(data, (key, name), |group, log, effects| {
+        let ((consumer, new), told) = (group.meet(consumer, now), (group.last_id, group.read));
+        let mut delivery =
+            Delivery { group, log, now, names, consumer, effects, introduced: !new, told };
+        work(&mut delivery);
+        delivery.tell_the_rest();
+        new
+    });
+    if new {
+        data.happened(Event::XGROUP_CREATECONSUMER, key.1);
+    }
+}
+
+impl Delivery<'_> {
+    /// Makes an entry the consumer's, delivered at that time and so often.
+    pub(super) fn assign(&mut self, id: Id, delivered: u64, count: u64) {
+        let pending = Pending { consumer: Name::clone(&self.consumer), delivered, count };
+        self.tell(id, &pending);
+        self.introduced = true;
+        self.group.assign(id, pending, Some(self.now));
+    }
+
+    /// The consumer is shown an entry again that it has.
+    pub(super) fn repeat(&mut self, id: Id, old: Pending) {
+        let pending = Pending { delivered: self.now, count: old.count.wrapping_add(1), ..old };
+        self.tell(id, &pending);
+        self.group.assign(id, pending, None);
+    }
+
+    /// An entry that was deleted is pending no longer. A claim of it does the same elsewhere.
+    pub(super) fn forget(&mut self, id: Id) {
+        if let Some(pending) = self.group.acknowledge(id) {
+            self.tell(id, &pending);
+        }
+    }
+
+    fn tell(&mut self, id: Id, pending: &Pending) {
+        self.told.0 = self.group.last_id;
+        if !self.effects.is_recording() {
+            return self.effects.verbatim(1);
+        }
+        let say = |words: &[&[u8]]| self.effects.command(1, words);
+        pending.as_claim(self.names, id, self.group.last_id, say);
+    }
+
+    fn tell_the_rest(self) {
+        let Delivery { group, effects, names: [key, name], .. } = self;
+        if !self.introduced {
+            effects.command(1, &[b"XGROUP", b"CREATECONSUMER", key, name, &self.consumer]);
+        }
+        // What only follows claims is no change of its own.
+        let changes = u64::from(self.told.0 != group.last_id);
+        if changes > 0 || self.told.1 != group.read && effects.is_recording() {
+            let (last, mut digits) = (group.last_id.text(), itoa::Buffer::new());
+            let read = digits.format(group.read_or_unknown()).as_bytes();
+            effects
+                .command(changes, &[b"XGROUP", b"SETID", key, name, &last, b"ENTRIESREAD", read]);
+        }
+    }
+}

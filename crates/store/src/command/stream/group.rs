@@ -1,0 +1,132 @@
+//! XGROUP.
+
+use super::words::{self, Refusal};
+use super::{Outcome, change, change_group, find, key_at, make};
+use crate::command::args::is;
+use crate::command::{Context, Data, Request};
+use crate::events::Event;
+use crate::stream::{Group, Log};
+
+pub(super) const HELP: &[&str] = &[
+    "XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CREATE <key> <groupname> <id|$> [MKSTREAM] [ENTRIESREAD <count>]",
+    "    Make a group that reads what follows the ID; with MKSTREAM the stream too.",
+    "CREATECONSUMER <key> <groupname> <consumer>",
+    "    Add a consumer to a group.",
+    "DELCONSUMER <key> <groupname> <consumer>",
+    "    Take a consumer out of its group, with what is pending for it.",
+    "DESTROY <key> <groupname>",
+    "    Do away with a group.",
+    "SETID <key> <groupname> <id|$> [ENTRIESREAD <count>]",
+    "    Have a group go on after another ID.",
+    "HELP",
+    "    Print this help.",
+];
+
+const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE \
+    you may want to use the MKSTREAM option to create an empty stream automatically.";
+
+/// The options behind the ID: whether a stream is made, and how many entries count as read.
+fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), Refusal> {
+    let (mut makes, mut read, mut rest) = (false, -1, &args[5..]);
+    while let Some(word) = rest.split_off_first() {
+        if may_make && is(word, "mkstream") {
+            makes = true;
+            continue;
+        }
+        let value = rest.split_off_first().filter(|_| is(word, "entriesread"));
+        read = words::integer(value.ok_or_else(|| Refusal::subcommand(args))?)?;
+        if read < -1 {
+            return Err("ERR value for ENTRIESREAD must be positive or -1".into());
+        }
+    }
+    if args.len() > 8 { Err(Refusal::subcommand(args)) } else { Ok((makes, read.try_into().ok())) }
+}
+
+/// The group of a request, and what it reads.
+fn named<'d>(
+    data: &'d mut Data<'_>,
+    request: &Request<'_>,
+) -> Result<(&'d Group, &'d Log), Refusal> {
+    let (key, name) = (key_at(request, 2), request.arg(3));
+    let stream = find(data, key)?.ok_or(NO_STREAM)?;
+    Ok((stream.groups.get(name).ok_or_else(|| Refusal::no_group(key.1, name))?, &stream.log))
+}
+
+/// Changes that group, as the request would anywhere.
+fn edit<R>(
+    data: &mut Data<'_>,
+    request: &Request<'_>,
+    event: Event,
+    edit: impl FnOnce(&mut Group) -> R,
+) -> R {
+    tell(data, request, event);
+    change_group(data, (key_at(request, 2), request.arg(3)), |group, _, _| edit(group))
+}
+
+fn tell(data: &mut Data<'_>, request: &Request<'_>, event: Event) {
+    data.effects.verbatim(1);
+    data.happened(event, request.arg(2));
+}
+
+pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (data, key, name) = (&mut cx.data, key_at(request, 2), request.arg(3));
+    let (makes, read) = options(request.args, true)?;
+    let stream = find(data, key)?;
+    let last_id = match request.arg(4) {
+        _ if stream.is_none() && !makes => return Err(NO_STREAM.into()),
+        b"$" => stream.map(|stream| stream.log.last_id).unwrap_or_default(),
+        word => words::id(word)?,
+    };
+    match stream.map(|stream| stream.groups.get(name)) {
+        Some(Some(_)) => return Err("BUSYGROUP Consumer Group name already exists".into()),
+        Some(None) => {}
+        None => make(data, key),
+    }
+    change(data, key, |stream, _| stream.groups.insert(name.into(), Group::new(last_id, read)));
+    tell(data, request, Event::XGROUP_CREATE);
+    cx.reply.ok();
+    Ok(())
+}
+
+pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (_, read) = options(request.args, false)?;
+    let (_, log) = named(&mut cx.data, request)?;
+    let id = if request.arg(4) == b"$" { log.last_id } else { words::bound(request.arg(4), 0)? };
+    let set = |group: &mut Group| (group.last_id, group.read) = (id, read);
+    edit(&mut cx.data, request, Event::XGROUP_SETID, set);
+    cx.reply.ok();
+    Ok(())
+}
+
+pub(super) fn destroy(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (data, key, name) = (&mut cx.data, key_at(request, 2), request.arg(3));
+    let there = find(data, key)?.ok_or(NO_STREAM)?.groups.get(name).is_some();
+    if there {
+        change(data, key, |stream, _| stream.groups.remove(name));
+        tell(data, request, Event::XGROUP_DESTROY);
+    }
+    cx.reply.integer(there.into());
+    Ok(())
+}
+
+/// CREATECONSUMER.
+pub(super) fn admit(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (name, now) = (request.arg(4), cx.data.now);
+    let new = named(&mut cx.data, request)?.0.consumers().get(name).is_none();
+    if new {
+        edit(&mut cx.data, request, Event::XGROUP_CREATECONSUMER, |group| group.meet(name, now));
+    }
+    cx.reply.integer(new.into());
+    Ok(())
+}
+
+/// DELCONSUMER.
+pub(super) fn dismiss(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (data, name, mut pending) = (&mut cx.data, request.arg(4), None);
+    if named(data, request)?.0.consumers().get(name).is_some() {
+        pending = edit(data, request, Event::XGROUP_DELCONSUMER, |of| of.remove_consumer(name));
+    }
+    cx.reply.integer(pending.unwrap_or(0) as i64);
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! XINFO.
+
+use super::words::{self, NO_KEY, Refusal};
+use super::{Outcome, key_at, read, reply_each, reply_entry};
+use crate::command::args::is;
+use crate::command::{Context, Request};
+use crate::stream::{Group, Id, Log, Pending, Stream};
+use wire::reply::Reply;
+
+pub(super) const HELP: &[&str] = &[
+    "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CONSUMERS <key> <groupname>",
+    "    Tell of each consumer of a group.",
+    "GROUPS <key>",
+    "    Tell of each group of a stream.",
+    "STREAM <key> [FULL [COUNT <count>]]",
+    "    Tell of a stream; with FULL of its entries and of what is pending too.",
+    "HELP",
+    "    Print this help.",
+];
+
+/// So many entries of each kind FULL shows unless it is told otherwise.
+const SHOWN: usize = 10;
+
+/// Writes the name of a map's next value.
+fn field<'r, 'b>(reply: &'r mut Reply<'b>, name: &str) -> &'r mut Reply<'b> {
+    reply.bulk(name.as_bytes());
+    reply
+}
+
+pub(super) fn stream(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let Stream { log, groups } = read(&mut cx.data, key_at(request, 2))?.ok_or(NO_KEY)?;
+    let full = match &request.args[3..] {
+        [] => None,
+        [full] if is(full, "full") => Some(SHOWN),
+        [full, name, count] if is(full, "full") && is(name, "count") => {
+            Some(usize::try_from(words::integer(count)?).map_or(SHOWN, words::or_all))
+        }
+        _ => return Err(Refusal::subcommand(request.args)),
+    };
+    let reply = &mut cx.reply;
+    reply.map(if full.is_some() { 9 } else { 10 });
+    field(reply, "length").integer(log.len() as i64);
+    field(reply, "radix-tree-keys").integer(log.node_count() as i64);
+    // There is no such tree here: this is the least that it would have.
+    field(reply, "radix-tree-nodes").integer(log.node_count() as i64 + 1);
+    field(reply, "last-generated-id").bulk(&log.last_id.text());
+    field(reply, "max-deleted-entry-id").bulk(&log.max_deleted.text());
+    field(reply, "entries-added").integer(log.added as i64);
+    field(reply, "recorded-first-entry-id").bulk(&log.first_id().text());
+    if let Some(count) = full {
+        reply_each(field(reply, "entries"), log.from(Id::MIN).take(count), reply_entry);
+        field(reply, "groups").array(groups.len());
+        groups.iter().for_each(|(name, group)| group_in_full((name, group), log, count, reply));
+        return Ok(());
+    }
+    field(reply, "groups").integer(groups.len() as i64);
+    for (name, entry) in [("first-entry", log.first()), ("last-entry", log.last())] {
+        match entry {
+            Some(entry) => reply_entry(field(reply, name), entry),
+            None => field(reply, name).null(),
+        }
+    }
+    Ok(())
+}
+
+fn group_in_full((name, group): (&[u8], &Group), log: &Log, count: usize, reply: &mut Reply<'_>) {
+    reply.map(7);
+    field(reply, "name").bulk(name);
+    progress(group, log, reply);
+    field(reply, "pel-count").integer(group.pending().len() as i64);
+    let all = group.pending().iter().take(count);
+    reply_each(field(reply, "pending"), all, |reply, (id, one)| pending(*id, one, true, reply));
+    field(reply, "consumers").array(group.consumers().len());
+    for (name, consumer) in group.consumers().iter() {
+        reply.map(5);
+        field(reply, "name").bulk(name);
+        field(reply, "seen-time").integer(consumer.seen as i64);
+        field(reply, "active-time").integer(consumer.active.map_or(-1, |time| time as i64));
+        field(reply, "pel-count").integer(consumer.pending.len() as i64);
+        let own = group.pending_of(name, Id::MIN).take(count);
+        reply_each(field(reply, "pending"), own, |reply, (id, one)| pending(id, one, false, reply));
+    }
+}
+
+fn pending(id: Id, pending: &Pending, with_consumer: bool, reply: &mut Reply<'_>) {
+    reply.array(3 + usize::from(with_consumer));
+    reply.bulk(&id.text());
+    if with_consumer {
+        reply.bulk(&pending.consumer);
+    }
+    reply.integer(pending.delivered as i64);
+    reply.integer(pending.count as i64);
+}
+
+/// Three fields on how far a group is.
+fn progress(group: &Group, log: &Log, reply: &mut Reply<'_>) {
+    field(reply, "last-delivered-id").bulk(&group.last_id.text());
+    let read = group.read.map(|read| read as i64);
+    for (name, count) in [("entries-read", read), ("lag", group.lag(log))] {
+        match count {
+            Some(count) => field(reply, name).integer(count),
+            None => field(reply, name).null(),
+        }
+    }
+}
+
+pub(super) fn groups(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let Stream { log, groups } = read(&mut cx.data, key_at(request, 2))?.ok_or(NO_KEY)?;
+    reply_each(&mut cx.reply, groups.iter(), |reply, (name, group)| {
+        reply.map(6);
+        field(reply, "name").bulk(name);
+        field(reply, "consumers").integer(group.consumers().len() as i64);
+        field(reply, "pending").integer(group.pending().len() as i64);
+        progress(group, log, reply);
+    });
+    Ok(())
+}
+
+pub(super) fn consumers(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+    let (key, name, now) = (key_at(request, 2), request.arg(3), cx.data.now);
+    let group = read(&mut cx.data, key)?.ok_or(NO_KEY)?.groups.get(name);
+    let group = group.ok_or_else(|| Refusal::no_group(key.1, name))?;
+    let since = |time| now.saturating_sub(time) as i64;
+    reply_each(&mut cx.reply, group.consumers().iter(), |reply, (name, consumer)| {
+        reply.map(4);
+        field(reply, "name").bulk(name);
+        field(reply, "pending").integer(consumer.pending.len() as i64);
+        field(reply, "idle").integer(since(consumer.seen));
+        field(reply, "inactive").integer(consumer.active.map_or(-1, since));
+    });
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! A stream on its way in, cut anywhere. Numbers in brackets came with later versions.
+//!
+//! ```text
+//! stream:   n, (base ID, listpack) * n, length, last ID, [first ID, greatest deleted ID, added],
+//!           n, group * n
+//! group:    name, last ID, [read], n, (ID, time, count) * n, n, consumer * n
+//! consumer: name, time seen, [time active], n, ID * n
+//! ```
+
+use super::super::build::Fault;
+use super::super::error::ErrorKind;
+use super::super::format::code;
+use super::super::stream_node;
+use super::{Fields, Loaded, Target};
+use crate::stream::{Group, Id, Name, Pending, Stream};
+use std::collections::BTreeMap;
+
+/// See the module's documentation.
+pub(super) struct Arriving {
+    code: u8,
+    stream: Stream,
+    record: Record,
+    /// The fields of that record so far: how many, and what they held.
+    taken: usize,
+    numbers: Vec<u64>,
+    texts: Vec<Vec<u8>>,
+    /// What is announced and has not come: nodes or groups, what a group has, a consumer's IDs.
+    left: [u64; 3],
+    group: (Name, Group),
+    consumer: Name,
+    /// What is pending in the group, and no consumer has named yet: when and how often.
+    unowned: BTreeMap<Id, (u64, u64)>,
+}
+
+/// A few fields that are looked at together.
+#[derive(Clone, Copy, Debug)]
+enum Record {
+    Nodes,
+    Node,
+    Summary,
+    Group,
+    Pending,
+    Consumers,
+    Consumer,
+    Owned,
+}
+
+#[derive(Clone, Copy)]
+enum Field {
+    Text,
+    Number,
+    Time,
+    /// Half of an ID in binary form.
+    Half,
+}
+
+impl Record {
+    fn fields(self, code: u8) -> &'static [Field] {
+        use Field::{Half, Number, Text, Time};
+        match (self, code) {
+            (Record::Nodes | Record::Consumers, _) => &[Number],
+            (Record::Node, _) => &[Text, Text],
+            (Record::Summary, code::STREAM) => &[Number; 4],
+            (Record::Summary, _) => &[Number; 9],
+            (Record::Group, code::STREAM) => &[Text, Number, Number, Number],
+            (Record::Group, _) => &[Text, Number, Number, Number, Number],
+            (Record::Pending, _) => &[Half, Half, Time, Number],
+            (Record::Consumer, code::STREAM_3) => &[Text, Time, Time, Number],
+            (Record::Consumer, _) => &[Text, Time, Number],
+            (Record::Owned, _) => &[Half, Half],
+        }
+    }
+}
+
+impl Arriving {
+    pub(super) fn new(code: u8) -> Self {
+        Arriving {
+            code,
+            stream: Stream::default(),
+            record: Record::Nodes,
+            taken: 0,
+            numbers: Vec::new(),
+            texts: Vec::new(),
+            left: [0; 3],
+            group: Default::default(),
+            consumer: Name::default(),
+            unowned: BTreeMap::new(),
+        }
+    }
+
+    /// Bytes of memory held for it.
+    pub(super) fn held(&self) -> usize {
+        let pending = self.unowned.len() + self.group.1.pending().len();
+        self.stream.footprint() + pending * size_of::<(Id, Pending)>()
+    }
+
+    /// Goes on, until the input ends or the stream is whole.
+    pub(super) fn next(
+        &mut self,
+        fields: &mut Fields,
+        input: &mut &[u8],
+    ) -> Result<Option<Stream>, ErrorKind> {
+        loop {
+            for field in &self.record.fields(self.code)[self.taken..] {
+                let number = |number| self.numbers.push(number);
+                let taken = match field {
+                    Field::Number => fields.number(input)?.map(number),
+                    Field::Time => fields.array(input).map(u64::from_le_bytes).map(number),
+                    Field::Half => fields.array(input).map(u64::from_be_bytes).map(number),
+                    Field::Text => {
+                        let text = fields.text(Target::Bytes, input)?.map(Loaded::into_bytes);
+                        text.map(|text| self.texts.push(text))
+                    }
+                };
+                let Some(()) = taken else { return Ok(None) };
+                self.taken += 1;
+            }
+            let next = self.take().and_then(|()| self.following());
+            match next.map_err(|fault| fault.of_type(self.code))? {
+                Some(record) => (self.record, self.taken) = (record, 0),
+                None => return Ok(Some(std::mem::take(&mut self.stream))),
+            }
+            self.numbers.clear();
+            self.texts.clear();
+        }
+    }
+
+    /// Takes in a record that is whole.
+    fn take(&mut self) -> Result<(), Fault> {
+        let (numbers, log, group) = (&self.numbers, &mut self.stream.log, &mut self.group.1);
+        let id = |at: usize| Id { ms: numbers[at], seq: numbers[at + 1] };
+        let known = |at: usize| Some(numbers[at]).filter(|number| *number != u64::MAX);
+        let announced = numbers.last().copied().unwrap_or(0);
+        match self.record {
+            Record::Nodes => self.left[0] = announced,
+            Record::Node => {
+                let base = self.texts[0][..].try_into().map_err(|_| Fault::Form)?;
+                stream_node::read(Id::from_bytes(base), &self.texts[1], log).ok_or(Fault::Form)?;
+            }
+            Record::Summary if numbers[0] != log.len() as u64 || id(1) < log.last_id => {
+                return Err(Fault::Summary);
+            }
+            Record::Summary => {
+                (log.last_id, log.added, self.left[0]) = (id(1), numbers[0], announced);
+                if self.code != code::STREAM {
+                    (log.max_deleted, log.added) = (id(5), numbers[7]);
+                }
+            }
+            Record::Group => {
+                let read =
+                    if self.code == code::STREAM { log.added_through(id(0)) } else { known(2) };
+                self.group = (self.texts[0][..].into(), Group::new(id(0), read));
+                self.left[1] = announced;
+            }
+            Record::Pending if self.unowned.contains_key(&id(0)) => return Err(Fault::Twice),
+            Record::Pending => drop(self.unowned.insert(id(0), (numbers[2], numbers[3]))),
+            Record::Consumers => self.left[1] = announced,
+            Record::Consumer if group.consumers().get(&self.texts[0][..]).is_some() => {
+                return Err(Fault::Twice);
+            }
+            Record::Consumer => {
+                let active = known(usize::from(self.code == code::STREAM_3));
+                self.consumer = group.add_consumer(&self.texts[0], numbers[0], active);
+                self.left[2] = announced;
+            }
+            Record::Owned => {
+                let (delivered, count) = self.unowned.remove(&id(0)).ok_or(Fault::Pending)?;
+                let consumer = Name::clone(&self.consumer);
+                group.assign(id(0), Pending { consumer, delivered, count }, None);
+            }
+        }
+        Ok(())
+    }
+
+    /// The record after the one at hand.
+    fn following(&mut self) -> Result<Option<Record>, Fault> {
+        let mut another = |level: usize, record| {
+            self.left[level] = self.left[level].checked_sub(1)?;
+            Some(record)
+        };
+        Ok(match self.record {
+            Record::Nodes | Record::Node => another(0, Record::Node).or(Some(Record::Summary)),
+            Record::Summary => another(0, Record::Group),
+            Record::Group | Record::Pending => {
+                another(1, Record::Pending).or(Some(Record::Consumers))
+            }
+            Record::Consumers | Record::Consumer | Record::Owned => {
+                let within = another(2, Record::Owned).or_else(|| another(1, Record::Consumer));
+                if within.is_some() {
+                    return Ok(within);
+                }
+                if !self.unowned.is_empty() {
+                    return Err(Fault::Pending);
+                }
+                let (name, group) = std::mem::take(&mut self.group);
+                if self.stream.groups.insert(name, group).is_some() {
+                    return Err(Fault::Twice);
+                }
+                another(0, Record::Group)
+            }
+        })
+    }
+}
+
+impl std::fmt::Debug for Arriving {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:?}, at {:?}", self.stream, self.record)
+    }
+}

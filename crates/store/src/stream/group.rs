@@ -1,0 +1,204 @@
+//! Consumer groups: how far they have read, and what was delivered and not acknowledged.
+
+use super::ordered::{Held, Ordered};
+use super::{Id, Log};
+use std::sync::Arc;
+
+/// Of a group or a consumer.
+pub type Name = Arc<[u8]>;
+
+/// See the module's documentation. Each pending entry is known to the group and to its consumer.
+#[derive(Clone, Default)]
+pub struct Group {
+    /// Entries after this one are new to it.
+    pub last_id: Id,
+    /// How many of all entries ever are not, if that is known.
+    pub read: Option<u64>,
+    pending: Ordered<Id, Pending>,
+    consumers: Ordered<Name, Consumer>,
+}
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Clone)]
+pub struct Pending {
+    /// To whom, the last time.
+    pub consumer: Name,
+    /// When, in Unix milliseconds.
+    pub delivered: u64,
+    /// How often.
+    pub count: u64,
+}
+
+/// A member of a group.
+#[derive(Clone, Default)]
+pub struct Consumer {
+    /// When it last asked for entries, in Unix milliseconds.
+    pub seen: u64,
+    /// When it last got one.
+    pub active: Option<u64>,
+    /// What it has not acknowledged.
+    pub pending: Ordered<Id, ()>,
+}
+
+impl Pending {
+    /// For how many milliseconds it has been with its consumer.
+    pub fn idle(&self, now: u64) -> u64 {
+        now.saturating_sub(self.delivered)
+    }
+
+    /// Gives `say` the XCLAIM that makes it so elsewhere, and brings the group up to `last_id`.
+    pub(crate) fn as_claim(
+        &self,
+        [key, group]: [&[u8]; 2],
+        id: Id,
+        last_id: Id,
+        say: impl FnOnce(&[&[u8]]),
+    ) {
+        let [mut time, mut count] = [itoa::Buffer::new(); 2];
+        let time = time.format(self.delivered as i64).as_bytes();
+        let count = count.format(self.count as i64).as_bytes();
+        let (name, id, last) = (&self.consumer, &id.text(), &last_id.text());
+        say(&[
+            b"XCLAIM",
+            key,
+            group,
+            name,
+            b"0",
+            id,
+            b"TIME",
+            time,
+            b"RETRYCOUNT",
+            count,
+            b"FORCE",
+            b"JUSTID",
+            b"LASTID",
+            last,
+        ]);
+    }
+}
+
+impl Group {
+    /// One without consumers.
+    pub fn new(last_id: Id, read: Option<u64>) -> Self {
+        Group { last_id, read, ..Group::default() }
+    }
+
+    /// [`Group::read`] as commands and files have it.
+    pub(crate) fn read_or_unknown(&self) -> i64 {
+        self.read.and_then(|read| read.try_into().ok()).unwrap_or(-1)
+    }
+
+    /// The pending entries of all consumers.
+    pub fn pending(&self) -> &Ordered<Id, Pending> {
+        &self.pending
+    }
+
+    /// Its consumers.
+    pub fn consumers(&self) -> &Ordered<Name, Consumer> {
+        &self.consumers
+    }
+
+    /// The pending entries of one consumer, from an ID on.
+    pub fn pending_of(&self, name: &[u8], from: Id) -> impl Iterator<Item = (Id, &Pending)> {
+        let own = self.consumers.get(name).into_iter().flat_map(move |own| own.pending.from(from));
+        own.filter_map(|(id, ())| Some((*id, self.pending.get(id)?)))
+    }
+
+    /// A consumer shows up: its name for [`Pending`], and whether it is new.
+    pub fn meet(&mut self, name: &[u8], now: u64) -> (Name, bool) {
+        let known = self.consumers.edit(name, |name, consumer| {
+            consumer.seen = now;
+            (Arc::clone(name), false)
+        });
+        known.unwrap_or_else(|| (self.add_consumer(name, now, None), true))
+    }
+
+    /// Adds a consumer that is not there.
+    pub fn add_consumer(&mut self, name: &[u8], seen: u64, active: Option<u64>) -> Name {
+        let name = Name::from(name);
+        self.consumers.insert(Arc::clone(&name), Consumer { seen, active, ..Consumer::default() });
+        name
+    }
+
+    /// Removes a consumer with its pending entries; how many these were.
+    pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
+        let consumer = self.consumers.remove(name)?;
+        consumer.pending.iter().for_each(|(id, ())| drop(self.pending.remove(id)));
+        Some(consumer.pending.len())
+    }
+
+    /// Makes an entry pending for a consumer that is there, whoever had it. `active` is the time,
+    /// if that counts as the consumer's getting something.
+    pub fn assign(&mut self, id: Id, pending: Pending, active: Option<u64>) {
+        let gained = self.consumers.edit(&*pending.consumer, |_, consumer| {
+            consumer.active = active.or(consumer.active);
+            consumer.pending.insert(id, ()).is_none()
+        });
+        if let Some(old) = self.pending.insert(id, pending).filter(|_| gained == Some(true)) {
+            self.consumers.edit(&*old.consumer, |_, consumer| consumer.pending.remove(&id));
+        }
+    }
+
+    /// An entry is pending no longer; what it was.
+    pub fn acknowledge(&mut self, id: Id) -> Option<Pending> {
+        let old = self.pending.remove(&id)?;
+        self.consumers.edit(&*old.consumer, |_, consumer| consumer.pending.remove(&id));
+        Some(old)
+    }
+
+    /// It has read the next entry.
+    pub fn advance(&mut self, id: Id, log: &Log) {
+        let missed_none = self.last_id >= log.first_id() && !log.has_gaps_from(self.last_id);
+        let counted = self.read.filter(|_| missed_none).map(|read| read.wrapping_add(1));
+        (self.last_id, self.read) = (id, counted.or_else(|| log.added_through(id)));
+    }
+
+    /// How many entries it has still to read, if that is known.
+    pub fn lag(&self, log: &Log) -> Option<i64> {
+        let counted = self.read.filter(|_| log.added > 0 && !log.has_gaps_from(self.last_id));
+        let read = counted.or_else(|| log.added_through(self.last_id))?;
+        Some(log.added.wrapping_sub(read) as i64)
+    }
+}
+
+impl Held for () {}
+impl Held for Id {}
+impl Held for Pending {}
+
+impl Held for Name {
+    fn footprint(&self) -> usize {
+        2 * size_of::<usize>() + self.len()
+    }
+
+    fn free(self, _: &mut dyn FnMut()) -> usize {
+        if Arc::strong_count(&self) == 1 { self.footprint() } else { 0 }
+    }
+}
+
+impl Held for Consumer {
+    fn footprint(&self) -> usize {
+        self.pending.footprint()
+    }
+
+    fn take_copied(&mut self) -> usize {
+        self.pending.take_copied()
+    }
+
+    fn free(self, pause: &mut dyn FnMut()) -> usize {
+        self.pending.free(pause)
+    }
+}
+
+impl Held for Group {
+    fn footprint(&self) -> usize {
+        self.pending.footprint() + self.consumers.footprint()
+    }
+
+    fn take_copied(&mut self) -> usize {
+        self.pending.take_copied() + self.consumers.take_copied()
+    }
+
+    fn free(self, pause: &mut dyn FnMut()) -> usize {
+        self.pending.free(pause) + self.consumers.free(pause)
+    }
+}

@@ -1,0 +1,111 @@
+//! What names an entry.
+
+use wire::number::parse_u64;
+
+/// Milliseconds as a rule, and a number that tells entries of one millisecond apart.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub struct Id {
+    /// The first part.
+    pub ms: u64,
+    /// The second.
+    pub seq: u64,
+}
+
+/// An ID as clients see it.
+pub struct Text {
+    bytes: [u8; 41],
+    len: usize,
+}
+
+/// Redis reads no longer ID, however many zeros it begins with.
+const LONGEST: usize = 127;
+
+impl Id {
+    /// Before all entries: none has it.
+    pub const MIN: Id = Id { ms: 0, seq: 0 };
+    /// The last there can be.
+    pub const MAX: Id = Id { ms: u64::MAX, seq: u64::MAX };
+
+    /// Reads `ms-seq`, or `ms` alone, which gets this `seq`.
+    pub fn parse(text: &[u8], seq: u64) -> Option<Id> {
+        let mut parts = text.splitn(2, |byte| *byte == b'-');
+        let ms = part(parts.next().filter(|_| text.len() <= LONGEST)?)?;
+        Some(Id { ms, seq: parts.next().map_or(Some(seq), part)? })
+    }
+
+    /// The one right after it.
+    pub fn next(self) -> Option<Id> {
+        self.number().checked_add(1).map(Id::numbered)
+    }
+
+    /// The one right before it.
+    pub fn previous(self) -> Option<Id> {
+        self.number().checked_sub(1).map(Id::numbered)
+    }
+
+    /// As files have it.
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.number().to_be_bytes()
+    }
+
+    /// The opposite of [`Id::to_bytes`].
+    pub fn from_bytes(bytes: [u8; 16]) -> Id {
+        Id::numbered(u128::from_be_bytes(bytes))
+    }
+
+    /// `ms-seq`.
+    #[inline]
+    pub fn text(self) -> Text {
+        let (mut digits, mut bytes) = (itoa::Buffer::new(), [b'-'; 41]);
+        let ms = digits.format(self.ms).as_bytes();
+        bytes[..ms.len()].copy_from_slice(ms);
+        let at = ms.len() + 1;
+        let seq = digits.format(self.seq).as_bytes();
+        bytes[at..at + seq.len()].copy_from_slice(seq);
+        Text { bytes, len: at + seq.len() }
+    }
+
+    fn number(self) -> u128 {
+        u128::from(self.ms) << 64 | u128::from(self.seq)
+    }
+
+    fn numbered(number: u128) -> Id {
+        Id { ms: (number >> 64) as u64, seq: number as u64 }
+    }
+}
+
+/// As with C's `strtoull`, blanks, a plus and zeros may come first.
+fn part(text: &[u8]) -> Option<u64> {
+    parse_u64(text).or_else(|| std::str::from_utf8(text.trim_ascii_start()).ok()?.parse().ok())
+}
+
+impl std::ops::Deref for Text {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..self.len]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_read_as_redis_reads_them() {
+        for (text, ms, seq) in [("5", 5, 9), ("5-0", 5, 0), ("007-+01", 7, 1), (" 1-2", 1, 2)] {
+            assert_eq!(Id::parse(text.as_bytes(), 9), Some(Id { ms, seq }), "{text}");
+        }
+        for text in ["", "-", "+", "1-", "-1", "1--1", "1-2-3", "1 ", "18446744073709551616"] {
+            assert_eq!(Id::parse(text.as_bytes(), 0), None, "{text}");
+        }
+        assert_eq!(Id::parse(&Id::MAX.text(), 0), Some(Id::MAX));
+    }
+
+    #[test]
+    fn neighbours_carry() {
+        let (last, first) = (Id { ms: 1, seq: u64::MAX }, Id { ms: 2, seq: 0 });
+        assert_eq!((last.next(), first.previous()), (Some(first), Some(last)));
+        assert_eq!((Id::MAX.next(), Id::MIN.previous()), (None, None));
+    }
+}

@@ -1,0 +1,201 @@
+//! A run of entries, which mostly have the same fields.
+//!
+//! ```text
+//! node:  field* entry*
+//! entry: (bytes of the body * 2 + 1 if it has fields of its own), ms - base.ms, seq, body
+//! body:  value*, or (field value)*
+//! ```
+//!
+//! Numbers and elements are those of `varint`; within the base's millisecond `seq` counts from the
+//! base's. That takes less than Redis's listpacks, an entry is passed over in one step, and what is
+//! deleted is gone. But a node ends where Redis's would, since trimming with `~` shows that.
+
+use super::varint::{self, Elements};
+use super::{Id, NodeLimits};
+use crate::pack::{Element, LISTPACK_AROUND};
+use crate::tree::Chunk;
+use smallvec::SmallVec;
+use std::ops::Range;
+
+/// See the module's documentation.
+#[derive(Clone)]
+pub struct Node {
+    bytes: Vec<u8>,
+    /// Of the first and the last entry that it ever had.
+    base: Id,
+    pub(super) newest: Id,
+    /// Where the entries begin.
+    start: usize,
+    len: u32,
+    /// How many entries Redis's listpack would have, deleted ones too, and how many bytes.
+    added: u32,
+    weight: usize,
+}
+
+/// An entry, borrowed from its node.
+#[derive(Clone, Copy)]
+pub struct Entry<'a> {
+    /// Its ID.
+    pub id: Id,
+    /// The node's fields, unless it has its own.
+    fields: Option<Elements<'a>>,
+    body: Elements<'a>,
+}
+
+impl<'a> Entry<'a> {
+    /// Whether its fields are those of its node.
+    pub fn is_usual(&self) -> bool {
+        self.fields.is_some()
+    }
+
+    /// How many fields it has.
+    #[inline]
+    pub fn width(&self) -> usize {
+        self.fields.map_or_else(|| self.body.count() / 2, Iterator::count)
+    }
+
+    /// Each field with its value.
+    #[inline]
+    pub fn pairs(&self) -> impl Iterator<Item = [Element<'a>; 2]> + use<'a> {
+        let Entry { mut fields, mut body, .. } = *self;
+        std::iter::from_fn(move || {
+            Some([fields.as_mut().unwrap_or(&mut body).next()?, body.next()?])
+        })
+    }
+}
+
+impl Node {
+    /// One for entries from `base` on, which have these fields as a rule.
+    pub fn new<'a>(base: Id, fields: impl ExactSizeIterator<Item = Element<'a>> + Clone) -> Self {
+        let mut bytes = Vec::new();
+        fields.clone().for_each(|field| varint::put_element(field, &mut bytes));
+        let head = [1, 0, fields.len() as i64, 0].map(Element::Int);
+        let weight = LISTPACK_AROUND + fields.chain(head).map(Element::size).sum::<usize>();
+        Node { start: bytes.len(), bytes, base, newest: base, len: 0, added: 0, weight }
+    }
+
+    /// Whether an entry whose words have so many bytes belongs into another node.
+    #[inline]
+    pub(super) fn is_full(&self, bytes: usize, limits: NodeLimits) -> bool {
+        (self.weight + bytes) as u64 >= limits.bytes || u64::from(self.added) >= limits.entries
+    }
+
+    /// Adds an entry after all that it has; `words` are fields and values in turn.
+    pub(super) fn push(&mut self, id: Id, words: &[&[u8]]) {
+        let usual = self.has_fields_of(words);
+        let body = words[usize::from(usual)..].iter().step_by(1 + usize::from(usual));
+        let body: SmallVec<[_; 8]> = body.map(|word| Element::of(word)).collect();
+        self.push_body(id, &body, usual);
+    }
+
+    /// The same for an entry of which it is known whether it has the `usual` fields.
+    pub fn push_body(&mut self, id: Id, body: &[Element<'_>], usual: bool) {
+        let body = body.iter().copied();
+        let len: usize = body.clone().map(varint::size_of_element).sum();
+        let (ms, seq) = self.offset(id);
+        let head = [len as u64 * 2 + u64::from(!usual), ms, if ms == 0 { seq } else { id.seq }];
+        let more = head.into_iter().map(varint::size).sum::<usize>() + len;
+        if self.spare() < more {
+            // Most streams stay short: they get little more than they need.
+            self.bytes.reserve_exact(more.max(self.bytes.len() / 2));
+        }
+        head.into_iter().for_each(|number| varint::put(number, &mut self.bytes));
+        body.clone().for_each(|element| varint::put_element(element, &mut self.bytes));
+        let own = (!usual).then_some(body.len() as u64 / 2);
+        let around = [0, ms, seq, body.len() as u64 + 3 + u64::from(!usual)].into_iter().chain(own);
+        let around = around.map(|number| Element::Int(number as i64));
+        self.weight += around.chain(body).map(Element::size).sum::<usize>();
+        (self.len, self.added, self.newest) = (self.len + 1, self.added + 1, id);
+    }
+
+    fn has_fields_of(&self, words: &[&[u8]]) -> bool {
+        let mut fields = self.fields();
+        let same = |word: &&[u8]| fields.next().is_some_and(|field| field == **word);
+        words.iter().step_by(2).all(same) && fields.next().is_none()
+    }
+
+    /// How far each part of an ID is from the base's, as files tell it.
+    pub fn offset(&self, id: Id) -> (u64, u64) {
+        (id.ms - self.base.ms, id.seq.wrapping_sub(self.base.seq))
+    }
+
+    /// Bytes that it has for more entries.
+    pub(super) fn spare(&self) -> usize {
+        self.bytes.capacity() - self.bytes.len()
+    }
+
+    /// No more entries are expected.
+    pub(super) fn seal(&mut self) {
+        self.bytes.shrink_to_fit();
+    }
+
+    /// The fields that its entries have as a rule.
+    pub fn fields(&self) -> impl Iterator<Item = Element<'_>> {
+        self.entries().fields
+    }
+
+    /// Its entries in order.
+    #[inline]
+    pub fn entries(&self) -> Entries<'_> {
+        let (fields, rest) = self.bytes.split_at(self.start);
+        Entries { base: self.base, fields: Elements(fields), rest }
+    }
+}
+
+/// Goes over a node's entries.
+pub struct Entries<'a> {
+    base: Id,
+    fields: Elements<'a>,
+    rest: &'a [u8],
+}
+
+impl<'a> Iterator for Entries<'a> {
+    type Item = Entry<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Entry<'a>> {
+        self.rest.first()?;
+        let rest = &mut self.rest;
+        let (head, ms, seq) = (varint::take(rest), varint::take(rest), varint::take(rest));
+        let id = Id { ms: self.base.ms + ms, seq: if ms == 0 { self.base.seq + seq } else { seq } };
+        let body = Elements(rest.split_off(..head as usize / 2)?);
+        Some(Entry { id, fields: (head & 1 == 0).then_some(self.fields), body })
+    }
+}
+
+impl Chunk for Node {
+    type Mark = Id;
+
+    fn len(&self) -> usize {
+        self.len as usize
+    }
+
+    fn mark(&self) -> Id {
+        self.base
+    }
+
+    fn footprint(&self) -> usize {
+        self.bytes.capacity()
+    }
+
+    fn remove(&mut self, range: Range<usize>) {
+        let mut entries = self.entries();
+        let mut pass = |count| {
+            entries.by_ref().take(count).for_each(drop);
+            self.bytes.len() - entries.rest.len()
+        };
+        let bytes = pass(range.start)..pass(range.len());
+        self.bytes.drain(bytes);
+        self.len -= range.len() as u32;
+        if self.spare() > 3 * self.bytes.len() {
+            self.seal();
+        }
+    }
+
+    /// Never: where nodes end is seen by clients.
+    fn can_absorb(&self, _: &Self) -> bool {
+        false
+    }
+
+    fn absorb(&mut self, _: &Self) {}
+}

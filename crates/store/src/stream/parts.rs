@@ -1,0 +1,81 @@
+//! A whole stream as a row of small parts, in the order of a file: for who writes it in pieces.
+
+use super::{Consumer, Group, Id, Node, Pending, Stream};
+use crate::tree::Chunk;
+
+/// See the module's documentation. Names are the group's, then the consumer's.
+#[derive(Clone, Copy)]
+pub(crate) enum Part<'s> {
+    Node(&'s Node),
+    /// All nodes have come; groups follow.
+    Summary,
+    Group(&'s [u8], &'s Group),
+    Pending(&'s [u8], Id, &'s Pending),
+    /// All that is pending in a group has come; so many consumers follow.
+    Consumers(usize),
+    Consumer([&'s [u8]; 2], &'s Consumer),
+    /// An entry is pending for the consumer before.
+    Owned(Id),
+}
+
+/// Counts places: a node takes one for each entry, any other part one.
+struct Tour<F> {
+    from: usize,
+    at: usize,
+    visit: F,
+}
+
+impl Stream {
+    /// Visits the parts from a place on, as long as `visit` wants more; the place at which to go
+    /// on, unless the end was seen.
+    pub(crate) fn tour(&self, from: u64, visit: impl FnMut(Part<'_>) -> bool) -> Option<u64> {
+        let mut tour = Tour { from: from as usize, at: 0, visit };
+        tour.stream(self).is_none().then_some(tour.at as u64)
+    }
+}
+
+impl<F: FnMut(Part<'_>) -> bool> Tour<F> {
+    fn stream(&mut self, stream: &Stream) -> Option<()> {
+        for node in stream.log.nodes.walk(self.skip(stream.log.len())).0 {
+            self.at += node.len() - 1;
+            self.part(Part::Node(node))?;
+        }
+        self.part(Part::Summary)?;
+        stream.groups.iter().try_for_each(|(name, group)| self.group(name, group))
+    }
+
+    fn group(&mut self, name: &[u8], group: &Group) -> Option<()> {
+        let (pending, consumers) = (group.pending(), group.consumers());
+        let end = self.at + 2 + 2 * pending.len() + consumers.len();
+        if end <= self.from {
+            self.at = end;
+            return Some(());
+        }
+        self.part(Part::Group(name, group))?;
+        for (id, pending) in pending.skipping(self.skip(pending.len())) {
+            self.part(Part::Pending(name, *id, pending))?;
+        }
+        self.part(Part::Consumers(consumers.len()))?;
+        for (own, consumer) in consumers.iter() {
+            self.part(Part::Consumer([name, own], consumer))?;
+            let skipped = self.skip(consumer.pending.len());
+            if skipped < consumer.pending.len() {
+                let mut rest = consumer.pending.skipping(skipped);
+                rest.try_for_each(|(id, ())| self.part(Part::Owned(*id)))?;
+            }
+        }
+        Some(())
+    }
+
+    /// Passes over those of so many places that were visited before; how many they are.
+    fn skip(&mut self, places: usize) -> usize {
+        let skipped = self.from.saturating_sub(self.at).min(places);
+        self.at += skipped;
+        skipped
+    }
+
+    fn part(&mut self, part: Part<'_>) -> Option<()> {
+        self.at += 1;
+        (self.at <= self.from || (self.visit)(part)).then_some(())
+    }
+}

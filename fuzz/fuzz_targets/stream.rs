@@ -1,0 +1,87 @@
+//! A saved stream, bent: it is refused, or can be read, changed and saved again.
+#![no_main]
+
+use arbitrary::Arbitrary;
+use libfuzzer_sys::fuzz_target;
+use store::keyspace::Keyspace;
+use store::rdb::{Limits, Loaded, Settings, payload};
+use store::stream::{Group, Id, NodeLimits, Pending, Stream};
+use store::thresholds::Thresholds;
+use store::value::{Large, View};
+
+#[derive(Arbitrary, Debug)]
+enum Step {
+    Add { later: u8, seq: u64, first: [Vec<u8>; 2], more: Vec<[Vec<u8>; 2]> },
+    Delete(u8),
+    Trim(u8),
+    Deliver { group: u8, consumer: u8, rank: u8 },
+    Acknowledge { group: u8, rank: u8 },
+}
+
+#[derive(Arbitrary, Debug)]
+struct Input {
+    steps: Vec<Step>,
+    /// Where, how many bytes go, and what comes in their place.
+    changes: Vec<(u16, u8, Vec<u8>)>,
+}
+
+fn apply(step: &Step, Stream { log, groups }: &mut Stream, limits: NodeLimits) {
+    let nth = |rank: &u8| log.from(Id::MIN).nth(usize::from(*rank)).map_or(Id::MAX, |it| it.id);
+    match step {
+        Step::Add { later, seq, first, more } => {
+            let id = Id { ms: log.last_id.ms.saturating_add(u64::from(*later)), seq: *seq };
+            let words = first.iter().chain(more.iter().flatten()).map(Vec::as_slice);
+            if id > log.last_id {
+                log.push(id, &words.collect::<Vec<_>>(), limits);
+            }
+        }
+        Step::Delete(rank) => drop(log.delete(nth(rank))),
+        Step::Trim(count) => log.trim(usize::from(*count)),
+        Step::Deliver { group: name, consumer, rank } => {
+            let mut group: Group = groups.remove(&[*name][..]).unwrap_or_default();
+            let (consumer, _) = group.meet(&[*consumer], 1);
+            group.advance(nth(rank), log);
+            group.assign(nth(rank), Pending { consumer, delivered: 1, count: 1 }, None);
+            groups.insert([*name].into(), group);
+        }
+        Step::Acknowledge { group, rank } => {
+            groups.edit(&[*group][..], |_, group| group.acknowledge(nth(rank)));
+        }
+    }
+}
+
+fn saved(stream: &Stream) -> Vec<u8> {
+    payload::encode(View::Large(&Large::Stream(Box::new(stream.clone()))), None).to_vec()
+}
+
+/// Its entries, which must be the same from either end.
+fn entries(stream: &Stream) -> Vec<(Id, Vec<Vec<u8>>)> {
+    let all = stream.log.from(Id::MIN);
+    let all = all.map(|entry| (entry.id, entry.pairs().flatten().map(|it| it.to_vec()).collect()));
+    let all: Vec<_> = all.collect();
+    assert!(stream.log.back_from(Id::MAX).map(|it| it.id).eq(all.iter().rev().map(|it| it.0)));
+    assert!(all.len() == stream.log.len() && all.iter().all(|it| stream.log.get(it.0).is_some()));
+    all
+}
+
+fuzz_target!(|input: Input| {
+    let thresholds = Thresholds { stream_entries: 3, skip_checksums: true, ..Default::default() };
+    let settings = Settings::new(&Keyspace::new(1, false, [1; 16]), &thresholds);
+    let settings = Settings { limits: Limits { string: 1 << 20 }, ..settings };
+    let read = |bytes: &[u8]| match payload::decode(bytes, &settings) {
+        Ok(Loaded::Large(Large::Stream(stream))) => Some(*stream),
+        _ => None,
+    };
+    let changed = |mut stream| {
+        input.steps.iter().for_each(|step| apply(step, &mut stream, NodeLimits::of(&thresholds)));
+        let again = read(&saved(&stream)).expect("what is given is taken");
+        assert_eq!(entries(&again), entries(&stream));
+        stream
+    };
+    let mut bytes = saved(&changed(Stream::default()));
+    for (at, gone, new) in &input.changes {
+        let at = usize::from(*at) % bytes.len().max(1);
+        bytes.splice(at..bytes.len().min(at + usize::from(*gone % 10)), new.iter().copied());
+    }
+    read(&bytes).map(changed);
+});
