@@ -1,7 +1,10 @@
 //! `holdfast proxy`: one address for clients that know only one.
 
+mod announced;
+
 use crate::control::{self, look_up};
 use crate::forwarding::{self, FORWARDER, SENTINEL};
+use announced::Announced;
 use client::{Credentials, Target};
 use machine::{Address, Level, ListenOn, Machine};
 use node::config::Config;
@@ -9,7 +12,7 @@ use proxy::pools::{Place, Pool, Settings};
 use proxy::{Front, Quest, Relay, RelaySetup, Scout, Seeds, Servers};
 use shell::{Driver, LogSink, Post, SPARE_FILES};
 use std::fmt::Display;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -24,6 +27,7 @@ const SIGNALS: Address = Address(1);
 pub(crate) struct Options {
     /// Pools of servers, in the form of nutcracker.yml
     #[arg(required_unless_present_any = ["cluster", "sentinel"])]
+    #[arg(conflicts_with_all = ["port", "bind", "user", "pass"])]
     file: Option<PathBuf>,
     /// Nodes of a cluster, all of which clients reach here: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "file")]
@@ -59,11 +63,11 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
     }
     let Some(file) = &options.file else {
         let serving = Serving { fronts: vec![cluster(options)?], statistics: None, file: None };
-        return serve(serving, options.clients, log());
+        return serve(serving, options.clients, log(), || {});
     };
-    let fronts = pools(settings(file)?)?;
-    let serving = Serving { fronts, statistics: None, file: Some(file.clone()) };
-    serve(serving, options.clients, log())
+    let fronts = pools(settings(file)?, &mut log())?;
+    let serving = Serving { fronts, statistics: None, file: Some((file.clone(), log())) };
+    serve(serving, options.clients, log(), || {})
 }
 
 /// What a proxy serves.
@@ -71,14 +75,22 @@ pub(crate) struct Serving {
     pub(crate) fronts: Vec<Front>,
     /// Where it tells what it has counted.
     pub(crate) statistics: Option<ListenOn>,
-    /// The file that says all this, to be read again at SIGHUP.
-    pub(crate) file: Option<PathBuf>,
+    /// The file that says all this, to be read again at SIGHUP, and where remarks on it go.
+    pub(crate) file: Option<(PathBuf, LogSink)>,
 }
 
 /// Serves at most so many clients at a time, until it is told to stop; whether it ended well.
-pub(crate) fn serve(serving: Serving, clients: u32, log: LogSink) -> Result<bool, String> {
+/// `ready` is called when it listens everywhere.
+pub(crate) fn serve(
+    serving: Serving,
+    clients: u32,
+    log: LogSink,
+    ready: impl FnMut() + Send + 'static,
+) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let relay = Relay::new(RelaySetup {
+    // Connections to servers take files too, and nobody knows how many there will be.
+    shell::raise_open_files(shell::most_open_files()).map_err(|error| error.to_string())?;
+    let relay = Announced::new(RelaySetup {
         fronts: serving.fronts,
         clients: room(clients, 1)?,
         version: node::REDIS_VERSION,
@@ -88,30 +100,42 @@ pub(crate) fn serve(serving: Serving, clients: u32, log: LogSink) -> Result<bool
     let post = Post::new();
     let options = shell::Options {
         log,
+        ready: Box::new(ready),
         signals: true,
         post: post.clone(),
         address: RELAY,
         ..shell::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
-    if let Some(file) = serving.file {
-        read_again(file, post).map_err(|error| error.to_string())?;
+    if let Some((file, log)) = serving.file {
+        read_again(file, log, post).map_err(|error| error.to_string())?;
     }
     Ok(driver.run().map_err(|error| error.to_string())? == 0)
 }
 
 /// Reads the settings again whenever SIGHUP comes. A wrong file changes nothing.
-fn read_again(file: PathBuf, post: Post) -> std::io::Result<()> {
+fn read_again(file: PathBuf, mut log: LogSink, post: Post) -> std::io::Result<()> {
+    at_signal(signal_hook::consts::SIGHUP, move || {
+        let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
+        // The relay says what has become of it.
+        post.send(SIGNALS, RELAY, Box::new(fronts));
+    })
+}
+
+/// Has a thread do something each time that a signal comes. For SIGHUP the driver must be there
+/// already: making it has that signal ignored.
+pub(crate) fn at_signal(
+    signal: i32,
+    mut act: impl FnMut() + Send + 'static,
+) -> std::io::Result<()> {
     let (mut signals, handler) = UnixStream::pair()?;
-    signal_hook::low_level::pipe::register(signal_hook::consts::SIGHUP, handler)?;
-    let read = move || settings(&file).and_then(pools);
+    signal_hook::low_level::pipe::register(signal, handler)?;
     let wait = move || {
-        while signals.read(&mut [0; 64]).is_ok() {
-            // The relay says what has become of it: only it has the log.
-            post.send(SIGNALS, RELAY, Box::new(read()));
+        while signals.read_exact(&mut [0]).is_ok() {
+            act();
         }
     };
-    thread::Builder::new().name("settings".into()).spawn(wait).map(drop)
+    thread::Builder::new().name("signal".into()).spawn(wait).map(drop)
 }
 
 /// The proxy of a node of a cluster, where its settings ask for one: on a thread of its own.
@@ -194,7 +218,8 @@ fn drive(machine: impl Machine, options: shell::Options) -> Result<i32, String> 
 fn log() -> LogSink {
     Box::new(|level: Level, text: &str| {
         if level >= Level::Notice {
-            println!("{text}");
+            // A reader that has left must not end the proxy.
+            let _ = writeln!(std::io::stdout(), "{text}");
         }
     })
 }
@@ -229,8 +254,9 @@ pub(crate) fn settings(file: &Path) -> Result<Settings, String> {
     Settings::read(&text).map_err(|wrong| said(&wrong))
 }
 
-/// Where clients reach them.
-pub(crate) fn pools(settings: Settings) -> Result<Vec<Front>, String> {
+/// Where clients reach them. Remarks on them go to the log.
+pub(crate) fn pools(settings: Settings, log: &mut LogSink) -> Result<Vec<Front>, String> {
+    settings.remarks().for_each(|remark| log(Level::Warning, &remark));
     settings.pools.into_iter().map(front).collect()
 }
 

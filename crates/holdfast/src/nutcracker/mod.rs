@@ -1,20 +1,23 @@
 //! The program `nutcracker`: options, texts and files of twemproxy, so that its scripts go on.
 
 mod arguments;
+mod background;
+mod log;
+mod signals;
 mod texts;
 
 use crate::control::look_up;
 use crate::process::PidFile;
 use crate::relay::{self, Serving};
 use arguments::{Arguments, Task};
+use log::Log;
 use machine::{Level, ListenOn};
 use proxy::pools::Settings;
-use shell::{LogSink, RedisLog, Role};
 use std::ffi::OsString;
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
 
 /// The settings, unless an option names others.
 const FILE: &str = "/etc/nutcracker/nutcracker.yml";
@@ -24,8 +27,6 @@ const LOG: &str = "/var/log/nutcracker/nutcracker.log";
 const PID_FILE: &str = "/run/nutcracker/nutcracker.pid";
 /// As many as the system lets this process have files: nutcracker counts none.
 const MOST_CLIENTS: u32 = 1_000_000;
-/// Set for a process that is in the background already.
-const DETACHED: &str = "NUTCRACKER_DETACHED";
 
 /// Runs the program with the words behind its name.
 pub(crate) fn main(words: &[OsString]) -> ExitCode {
@@ -40,24 +41,27 @@ pub(crate) fn main(words: &[OsString]) -> ExitCode {
         Task::Help => said(&[texts::VERSION, "\n\n", texts::USAGE]),
         Task::Version => said(&[texts::VERSION, "\n"]),
         Task::DescribeStats => said(&[texts::VERSION, "\n\n", texts::STATS]),
-        Task::TestFile => settings(&arguments).map(|(file, _)| {
+        Task::TestFile => settings(&arguments).map(|(file, settings)| {
+            settings.remarks().for_each(|remark| eprintln!("nutcracker: {remark}"));
             eprintln!("nutcracker: configuration file '{}' syntax is ok", file.display());
+            true
         }),
-        Task::Serve => serve(arguments, words),
+        Task::Serve => start(arguments, words),
     };
     match done {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(why) => {
-            eprintln!("nutcracker: {why}");
+            background::tell(&format!("nutcracker: {why}"));
             ExitCode::FAILURE
         }
     }
 }
 
 /// Prints where nutcracker does.
-fn said(parts: &[&str]) -> Result<(), String> {
+fn said(parts: &[&str]) -> Result<bool, String> {
     eprint!("{}", parts.concat());
-    Ok(())
+    Ok(true)
 }
 
 /// The file of settings, and what it says.
@@ -76,69 +80,56 @@ fn usual(path: &str) -> Option<PathBuf> {
     path.parent().is_some_and(Path::is_dir).then_some(path)
 }
 
-fn serve(mut arguments: Arguments, words: &[OsString]) -> Result<(), String> {
+/// Serves, here or in the background. False: it has failed, and has said why.
+fn start(mut arguments: Arguments, words: &[OsString]) -> Result<bool, String> {
     if arguments.in_background {
+        if !background::is_detached() {
+            return background::detach(words).map_err(|error| error.to_string());
+        }
+        background::settle();
         arguments.log = arguments.log.or_else(|| usual(LOG));
         arguments.pid_file = arguments.pid_file.or_else(|| usual(PID_FILE));
     }
-    let arguments = &arguments;
+    let log = Log::open(arguments.log.as_deref(), arguments.verbosity)?;
+    Ok(serve(&arguments, &log).unwrap_or_else(|why| {
+        log.write(Level::Warning, &why);
+        false
+    }))
+}
+
+fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
     let (file, settings) = settings(arguments)?;
-    let mut log = log(arguments)?;
-    if std::env::var_os(DETACHED).is_some() {
-        // For `killall` and the like; without it the proxy serves as well.
-        let _ = std::fs::write("/proc/self/comm", "nutcracker");
-        let _ = rustix::process::setsid();
-    } else if arguments.in_background {
-        return detach(words).map_err(|error| error.to_string());
-    }
-    let named = |path: &PathBuf| {
-        PidFile::at(path).map_err(|error| format!("pid file '{}': {error}", path.display()))
-    };
-    let _pid_file = arguments.pid_file.as_ref().map(named).transpose().inspect_err(|why| {
-        log(Level::Warning, why);
-    })?;
-    for name in &settings.passed_over {
-        let text =
-            format!("Pool '{name}' is for memcached, and not served: it has no 'redis: true'");
-        log(Level::Warning, &text);
-    }
     let stats = &arguments.stats;
     let ip = look_up(&stats.address)
         .ok_or_else(|| format!("'{}' is no address to tell stats at", stats.address))?;
     let serving = Serving {
-        fronts: relay::pools(settings)?,
+        fronts: relay::pools(settings, &mut log.sink())?,
         statistics: Some(ListenOn::Tcp(SocketAddr::new(ip, stats.port))),
-        file: Some(file.to_path_buf()),
+        file: Some((file.to_path_buf(), log.sink())),
     };
-    match relay::serve(serving, MOST_CLIENTS, log)? {
-        true => Ok(()),
-        false => Err(String::from("the proxy has ended")),
-    }
+    // It outlives the ports: who sees it go may start the next proxy.
+    let pid_file = Arc::new(OnceLock::new());
+    let (kept, path, own) = (pid_file.clone(), arguments.pid_file.clone(), log.clone());
+    let ready = move || match take_office(path.as_deref(), &own) {
+        Ok(written) => drop(kept.set(written)),
+        Err(why) => {
+            own.write(Level::Warning, &why);
+            std::process::exit(1);
+        }
+    };
+    relay::serve(serving, MOST_CLIENTS, log.sink(), ready)
 }
 
-/// Starts this program again in the background.
-fn detach(words: &[OsString]) -> std::io::Result<()> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.arg0("nutcracker").args(words).env(DETACHED, "1");
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    Ok(())
-}
-
-fn log(arguments: &Arguments) -> Result<LogSink, String> {
-    let least = match arguments.verbosity {
-        0..=4 => Level::Warning,
-        5 => Level::Notice,
-        6 => Level::Verbose,
-        _ => Level::Debug,
+/// All ports are ours. Only now is the pid file written: a second proxy that is started by mistake
+/// leaves that of the first alone, and whoever reads it may send any signal.
+fn take_office(pid_file: Option<&Path>, log: &Log) -> Result<Option<PidFile>, String> {
+    signals::take(log).map_err(|error| error.to_string())?;
+    let write = |path: &Path| {
+        let written = PidFile::at(path);
+        written.map_err(|error| format!("opening pid file '{}' failed: {error}", path.display()))
     };
-    let Some(path) = &arguments.log else {
-        return Ok(Box::new(move |level, text| {
-            if level >= least {
-                eprintln!("{text}");
-            }
-        }));
-    };
-    let log = RedisLog::file(Path::new(path), Role::new('P'), least);
-    let log = log.map_err(|error| format!("opening log file '{}': {error}", path.display()))?;
-    Ok(log.into_sink())
+    let written = pid_file.map(write).transpose()?;
+    log.started();
+    background::release();
+    Ok(written)
 }

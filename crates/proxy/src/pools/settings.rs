@@ -122,6 +122,22 @@ impl Settings {
         settings.pools.sort_by(|a, b| pool::order(&a.name, &b.name));
         Ok(settings)
     }
+
+    /// A sentence for each pool that is not served as nutcracker would serve it.
+    pub fn remarks(&self) -> impl Iterator<Item = String> {
+        let why = "is for memcached, and not served: it has no \"redis: true\"";
+        let passed_over = move |name: &String| format!("Pool {} {why}", quoted(name));
+        // Whoever comes from nutcracker would find his keys gone.
+        let moved = self.pools.iter().filter(|pool| pool.redis_auth.is_some() && pool.redis_db > 0);
+        self.passed_over.iter().map(passed_over).chain(moved.map(|pool| {
+            let (name, db) = (quoted(&pool.name), pool.redis_db);
+            format!(
+                "Pool {name} uses database {db}. Beside \"redis_auth\", nutcracker 0.5 uses \
+                 database 0 whatever the file says: for keys that it has written, leave \
+                 \"redis_db\" out"
+            )
+        }))
+    }
 }
 
 /// Refuses a pool that has its name, or its place, from an earlier one.
@@ -285,6 +301,15 @@ gamma:
         assert_eq!(settings.passed_over, ["beta"]);
         assert!(read(&other).unwrap_err().starts_with("has no pool with \"redis: true\""));
         assert!(read(&format!("{}{PLAIN}", other.replace("6379", "x"))).is_err());
+    }
+
+    #[test]
+    fn a_database_that_nutcracker_does_not_use_is_remarked_on() {
+        let remarks = |new| read(&with("hash: fnv1a_64", new)).unwrap().remarks().collect();
+        let [both, auth, db]: [String; 3] =
+            ["redis_auth: x\n  redis_db: 3", "redis_auth: x", "redis_db: 3"].map(remarks);
+        assert!(both.starts_with("Pool \"alpha\" uses database 3."), "{both}");
+        assert_eq!([auth, db], ["", ""]);
     }
 
     #[test]

@@ -1,0 +1,81 @@
+//! The log, with nutcracker's levels, which may change while it runs.
+
+use super::background;
+use machine::Level;
+use shell::{LogSink, RedisLog, Role};
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+const MOST_VERBOSE: u32 = 11;
+
+/// One log for all threads.
+#[derive(Clone)]
+pub(super) struct Log(Arc<Mutex<State>>);
+
+struct State {
+    /// None: standard error.
+    file: Option<RedisLog>,
+    verbosity: u32,
+    /// Whoever has started the proxy is told of warnings as well.
+    starting: bool,
+}
+
+impl Log {
+    /// Opens it; a crash is reported there too.
+    pub(super) fn open(path: Option<&Path>, verbosity: u32) -> Result<Self, String> {
+        let open = |path: &Path| {
+            let file = RedisLog::file(path, Role::new('P'), Level::Debug);
+            file.map_err(|error| format!("opening log file '{}' failed: {error}", path.display()))
+        };
+        let file = path.map(open).transpose()?;
+        let reported = shell::crash::log_at(path).and_then(|()| shell::crash::report(true));
+        reported.map_err(|error| error.to_string())?;
+        let state = State { file, verbosity: verbosity.min(MOST_VERBOSE), starting: true };
+        Ok(Log(Arc::new(Mutex::new(state))))
+    }
+
+    pub(super) fn write(&self, level: Level, text: &str) {
+        let mut state = self.state();
+        let least = match state.verbosity {
+            0..=4 => Level::Warning,
+            5 => Level::Notice,
+            6 => Level::Verbose,
+            _ => Level::Debug,
+        };
+        if level < least {
+            return;
+        }
+        let is_told = state.starting && level == Level::Warning;
+        if is_told {
+            background::tell(&format!("nutcracker: {text}"));
+        }
+        match &mut state.file {
+            Some(file) => file.write(level, text),
+            None if is_told => {}
+            // A reader that has left must not end the proxy.
+            None => drop(writeln!(io::stderr(), "{text}")),
+        }
+    }
+
+    /// The proxy serves: from now on lines go to the log alone.
+    pub(super) fn started(&self) {
+        self.state().starting = false;
+    }
+
+    /// Logs more, or less; the level from now on.
+    pub(super) fn turn(&self, by: i32) -> u32 {
+        let mut state = self.state();
+        state.verbosity = state.verbosity.saturating_add_signed(by).min(MOST_VERBOSE);
+        state.verbosity
+    }
+
+    pub(super) fn sink(&self) -> LogSink {
+        let log = self.clone();
+        Box::new(move |level, text| log.write(level, text))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
