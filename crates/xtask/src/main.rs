@@ -12,6 +12,7 @@ mod soak;
 mod test;
 mod tidy;
 mod tree;
+mod twemproxy;
 
 use std::process::ExitCode;
 

@@ -20,9 +20,12 @@ mod losses;
 mod members;
 mod moves;
 mod no_fork;
+mod nutcracker;
+mod one_address;
 mod orphans;
 mod place;
 mod play;
+mod pools;
 mod prove;
 mod segfault;
 mod sentinels;
@@ -106,6 +109,9 @@ const SCENES: &[Scene] = &[
     sentinels::ADDRESS,
     clients::SCENE,
     supervised::SCENE,
+    nutcracker::SCENE,
+    pools::SCENE,
+    one_address::SCENE,
 ];
 
 struct Row {

@@ -23,6 +23,8 @@
 //!
 //! `disks`: servers on disks that fill up or cannot be written to, in [`disks`]; as root only.
 //!
+//! `proxy`: ten thousand clients of a proxy, and one that takes no replies, in [`proxied`].
+//!
 //! `--pairs`: chains of our server, Redis and Valkey, in [`pairs`].
 //!
 //! `--mixed` and `--failover`: clusters under `holdfast check`, in [`mixed`].
@@ -33,6 +35,8 @@
 //! Redis's.
 //!
 //! `--layouts`: what the layouts of `examples/sentinel` survive, in [`layouts`]; as root only.
+//!
+//! `--twemproxy`: twemproxy's own tests, on nutcracker and on our proxy, in [`twemproxy`].
 //!
 //! `--hours`: the property tests once, then the simulator, with seeds that nobody has played.
 
@@ -51,10 +55,12 @@ mod member;
 mod mixed;
 mod pairs;
 mod programs;
+mod proxied;
 mod returns;
 mod rewrites;
 mod sentinels;
 mod talk;
+mod twemproxy;
 mod writer;
 
 use crate::bench::{Client, Program, Server, on_server_core};
@@ -72,7 +78,7 @@ use std::time::{Duration, Instant};
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// The case: `full-sync`, `clients`, `collections`, `disks`, `fix`, `kills`, `loads`,
-    /// `moves`, `returns` or `rewrites`
+    /// `moves`, `proxy`, `returns` or `rewrites`
     #[arg(long, default_value = "full-sync")]
     case: String,
     /// A built `holdfast`
@@ -95,8 +101,8 @@ pub(crate) struct Options {
     clients: usize,
     #[command(flatten)]
     instead: Instead,
-    /// With `--pairs`, `--mixed`, `--failover`, `--programs`, `--sentinels`, `--case fix` or
-    /// `moves`: only what has this in its name
+    /// With `--pairs`, `--mixed`, `--failover`, `--programs`, `--sentinels`, `--twemproxy`,
+    /// `--case fix` or `moves`: only what has this in its name
     #[arg(long, value_name = "PART", default_value = "")]
     only: String,
     /// With `--case disks`, `fix`, `kills` or `moves`: what is drawn follows from it
@@ -131,6 +137,9 @@ struct Instead {
     /// What each layout of servers and Sentinels survives, and how fast an address moves
     #[arg(long)]
     layouts: bool,
+    /// twemproxy's own tests for Redis, on nutcracker and on our proxy
+    #[arg(long)]
+    twemproxy: bool,
     /// The property tests, then the simulator for so many hours, with new seeds
     #[arg(long)]
     hours: Option<f64>,
@@ -165,6 +174,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.instead.layouts {
         return layouts::run(&options.ours, &options.only);
     }
+    if options.instead.twemproxy {
+        return twemproxy::run(options);
+    }
     if let Some(hours) = options.instead.hours {
         return simulate(hours);
     }
@@ -175,6 +187,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         "loads" => loads::run(options),
         "moves" => mixed::moves::run(options),
         "kills" => kills::run(options),
+        "proxy" => proxied::run(options),
         "returns" => returns::run(options),
         "rewrites" => rewrites::run(options),
         "disks" => disks::run(options),

@@ -20,6 +20,7 @@ const NAMES: &[&str] = &[
     "redis-trib.rb",
     "redis-trib",
     "create-cluster",
+    "nutcracker",
     "holdfast",
 ];
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -88,16 +89,22 @@ impl Stage {
         command
     }
 
+    /// The `PATH` by which the names lead to the programs of this side.
+    pub(crate) fn search_path(&self) -> OsString {
+        let mut path = OsString::new();
+        if self.side == Side::Ours {
+            path.push(self.folder.join("bin"));
+            path.push(":");
+        }
+        path.push(std::env::var_os("PATH").unwrap_or_default());
+        path
+    }
+
     /// A shell on a terminal, where the names lead to the programs of this side.
     pub(crate) fn shell(&self) -> Result<Pty> {
         let mut command = Command::new("sh");
         command.current_dir(&self.folder).env("PS1", "$ ");
-        if self.side == Side::Ours {
-            let mut path = OsString::from(self.folder.join("bin"));
-            path.push(":");
-            path.push(std::env::var_os("PATH").unwrap_or_default());
-            command.env("PATH", path);
-        }
+        command.env("PATH", self.search_path());
         command.arg("-i");
         Pty::spawn(command)
     }
@@ -122,12 +129,7 @@ impl Stage {
         command.args(["-c", line]).current_dir(&self.folder).stdin(Stdio::null());
         // Without colours.
         command.env("TERM", "dumb");
-        if self.side == Side::Ours {
-            let mut path = OsString::from(self.folder.join("bin"));
-            path.push(":");
-            path.push(std::env::var_os("PATH").unwrap_or_default());
-            command.env("PATH", path);
-        }
+        command.env("PATH", self.search_path());
         let output = command.output()?;
         let text = [output.stdout, output.stderr].concat();
         let code = output.status.code().unwrap_or(-1);
@@ -324,7 +326,7 @@ pub(crate) fn covered() -> Result<()> {
 }
 
 /// The scenes are played at the tutorials' ports; whoever has one must let go of it first.
-fn free(port: u16) -> Result<()> {
+pub(crate) fn free(port: u16) -> Result<()> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .with_context(|| format!("port {port}, which the tutorial uses, is not free"))?;
     Ok(())

@@ -107,7 +107,8 @@ fn answered(stream: &mut TcpStream, command: &str) -> Result<()> {
     Ok(())
 }
 
-fn raise_open_files(wanted: u64) -> Result<()> {
+/// Lets this process have so many files.
+pub(super) fn raise_open_files(wanted: u64) -> Result<()> {
     let limit = getrlimit(Resource::Nofile);
     if limit.current.is_some_and(|current| current < wanted) {
         setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum: limit.maximum })?;
