@@ -16,8 +16,8 @@ use wire::value::{Value, decode};
 pub(crate) struct Connection {
     stream: Stream,
     input: Vec<u8>,
-    /// How far the reply at the front of the input has been looked through: a long one comes in many
-    /// pieces, and is decoded once.
+    /// How far the reply at the front of the input has been looked through: a long one comes in
+    /// many pieces, and is decoded once.
     extent: Extent,
 }
 

@@ -103,8 +103,6 @@ pub struct Relay {
     sweep: Option<Instant>,
     /// When we last looked for servers that do not answer.
     looked: Instant,
-    /// A server has more on its way than it should.
-    heavy: bool,
     pen: Pen,
     counted: Counted,
 }
@@ -187,7 +185,6 @@ impl Relay {
             deferred: Deferred::default(),
             sweep: None,
             looked: Instant(0),
-            heavy: false,
             pen: Pen::default(),
             counted: Counted::default(),
             setup,

@@ -110,8 +110,7 @@ const SLOW: &[&str] = &[
     // WAITAOF came after Redis 7.0.
     "valkey/unit/wait",
 ];
-/// Those of `runtest-cluster`, twenty nodes each. Left out: what is not known to pass (04), and
-/// what Redis has disabled itself (20, 21).
+/// Those of `runtest-cluster`, twenty nodes each. Left out: what Redis has disabled (20, 21).
 const CLUSTER: &[&str] = &[
     "cluster/00-base",
     "cluster/01-faildet",

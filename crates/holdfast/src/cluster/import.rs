@@ -18,8 +18,8 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, String> {
     let from = from(desk.options)?;
     if from.contains(',') || std::path::Path::new(from).is_file() {
         return Err(String::from(
-            "[ERR] Option '--cluster-proxy' is required for a pool of servers: where do its clients \
-             connect?",
+            "[ERR] Option '--cluster-proxy' is required for a pool of servers: where do its \
+             clients connect?",
         ));
     }
     let from = address(from).map_err(|_| {

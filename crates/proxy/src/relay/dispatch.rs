@@ -15,9 +15,6 @@ pub(super) struct Sending<'r> {
     pub(super) request: &'r [u8],
 }
 
-/// With more than this on its way to a server, in bytes, whoever adds to it waits for his replies.
-const MOST_KEPT: usize = 64 << 20;
-
 impl Relay {
     /// Takes a request in, of which `raw` is the whole; false: it has to wait until the client's
     /// earlier ones are answered.
@@ -140,7 +137,6 @@ impl Relay {
             link
         });
         self.links.push(link, expected, request);
-        self.heavy |= self.links.get_mut(link).is_some_and(|link| link.kept.len() > MOST_KEPT);
     }
 
     /// A request that is not simply about one key.

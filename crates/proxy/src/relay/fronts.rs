@@ -15,6 +15,8 @@ pub(super) struct Listener {
     on: ListenOn,
     /// Whether it must be there.
     must: bool,
+    /// If it comes of a change of the settings: where its front listened before.
+    before: Option<Vec<(ListenOn, bool)>>,
 }
 
 impl Relay {
@@ -76,7 +78,10 @@ impl Relay {
             self.counted.listeners += 1;
             let token = Token(self.counted.listeners);
             out.act(Action::Listen { token, on: on.clone(), backlog: front.backlog });
-            self.listeners.insert(token, Listener { front: number, on: on.clone(), must: *must });
+            self.listeners.insert(
+                token,
+                Listener { front: number, on: on.clone(), must: *must, before: None },
+            );
         }
     }
 
@@ -112,7 +117,7 @@ impl Relay {
                 return out.log(Level::Warning, text);
             }
         };
-        let old = self.setup.fronts.clone();
+        let (old, known) = (self.setup.fronts.clone(), self.counted.listeners);
         let gone = |front: &Front| !fronts.iter().any(|new| new.name() == front.name());
         for (front, number) in old.iter().zip(0..) {
             if gone(front) {
@@ -124,6 +129,10 @@ impl Relay {
                 None => self.open(front, out),
                 Some(number) => self.replace(number as u16, front, out),
             }
+        }
+        for (_, new) in self.listeners.range_mut(Token(known + 1)..) {
+            let old = old.get(usize::from(new.front));
+            new.before = Some(old.map(|front| front.listen.clone()).unwrap_or_default());
         }
         out.log(Level::Notice, format_args!("The settings were read anew"));
     }
@@ -182,11 +191,19 @@ impl Relay {
                 ListenOn::Unix { path, .. } => path,
             };
             out.log(Level::Warning, format_args!("Listening on {on} failed: {why}"));
-            // Whoever serves already goes on with what he has.
-            if self.sessions.last_id() == 0 {
-                out.act(Action::Exit { status: 1 });
+            match listener.before {
+                Some(before) => self.listen_as_before(listener.front, before, out),
+                None => out.act(Action::Exit { status: 1 }),
             }
         }
+    }
+
+    /// Whoever serves already goes on with what he had, and nothing of it ends him.
+    fn listen_as_before(&mut self, number: u16, before: Vec<(ListenOn, bool)>, out: &mut Out) {
+        self.setup.fronts[usize::from(number)].listen = before;
+        self.listen(number, &self.setup.fronts[usize::from(number)].clone(), out);
+        let own = self.listeners.values_mut().filter(|listener| listener.front == number);
+        own.for_each(|listener| listener.before = Some(Vec::new()));
     }
 }
 

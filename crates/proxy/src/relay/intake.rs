@@ -75,7 +75,8 @@ impl Relay {
                             visit.session.decoder.rewind();
                             return raw.as_ptr() as usize - bytes.as_ptr() as usize;
                         }
-                        visit.client.waits |= std::mem::take(&mut self.heavy);
+                        visit.client.waits |=
+                            std::mem::take(&mut self.links.heavy) && !visit.client.line.is_empty();
                     }
                     at += consumed;
                 }

@@ -153,9 +153,10 @@ fn integer(value: i64) -> Vec<u8> {
 }
 
 fn array<'a>(count: usize, elements: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut whole = format!("*{count}\r\n").into_bytes();
-    elements.for_each(|element| whole.extend_from_slice(element));
-    whole
+    let head = format!("*{count}\r\n");
+    let mut all = vec![head.as_bytes()];
+    elements.for_each(|element| all.push(element));
+    all.concat()
 }
 
 /// The elements of a list, each as it was sent.

@@ -104,8 +104,11 @@ impl Line {
             }
             _ => return,
         }
-        while let Some(Answer::Here(reply)) = self.answers.front() {
-            to.extend_from_slice(reply);
+        while let Some(Answer::Here(reply)) = self.answers.front_mut() {
+            match to.is_empty() && to.capacity() < reply.len() {
+                true => std::mem::swap(to, reply),
+                false => to.extend_from_slice(reply),
+            }
             self.pass();
         }
     }

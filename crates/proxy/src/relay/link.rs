@@ -110,6 +110,8 @@ pub(crate) struct Link {
     pub(crate) kept: Kept,
     /// So much of it waits for the turn's end, to be sent in one piece.
     pub(crate) unsent: usize,
+    /// When bytes last came.
+    pub(crate) heard: Instant,
     /// Something has been answered over it.
     pub(crate) proven: bool,
     /// How many replies have come before the one that counts.

@@ -3,9 +3,12 @@
 use super::link::{Expected, Link, Stage, Traffic};
 use super::login::{Login, LoginId};
 use client::{Reach, Target};
-use machine::{ConnId, Out, Token};
+use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, VecDeque};
 use wire::extent::Extent;
+
+/// With more than this on its way to a server, in bytes, whoever adds to it waits for his replies.
+const MOST_KEPT: usize = 64 << 20;
 
 /// Names a connection to a server: its place, and which of those that had the place it is. So
 /// whoever has kept the name of one that is gone reaches nobody.
@@ -29,6 +32,8 @@ pub(crate) struct Links {
     /// With requests to be sent at the turn's end.
     unsent: Vec<LinkId>,
     count: u64,
+    /// A server has more on its way than it should.
+    pub(crate) heavy: bool,
 }
 
 impl Links {
@@ -64,9 +69,10 @@ impl Links {
     /// Gives a connection a request.
     #[inline]
     pub(crate) fn push(&mut self, id: LinkId, expected: Expected, request: &[u8]) {
-        if let Some(link) = self.get_mut(id)
-            && link.push(expected, request)
-        {
+        let Some(link) = self.get_mut(id) else { return };
+        let (first, kept) = (link.push(expected, request), link.kept.len());
+        self.heavy |= kept > MOST_KEPT;
+        if first {
             self.unsent.push(id);
         }
     }
@@ -98,6 +104,7 @@ impl Links {
             expected: VecDeque::new(),
             kept: super::kept::Kept::default(),
             unsent: 0,
+            heard: Instant(0),
             proven: false,
             passed: 0,
             traffic: Traffic::default(),
@@ -185,12 +192,13 @@ impl Links {
         self.all.iter().flatten().map(|(_, link)| &**link)
     }
 
-    /// Those that owe an answer: to which server, and to what first.
-    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, Expected)> {
+    /// Those that owe an answer: to which server, to what first, and since when they are silent.
+    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (Expected, Instant))> {
         self.all.iter().zip(0..).filter_map(|(link, at)| {
             let (life, link) = link.as_ref()?;
             let id = LinkId { at, life: *life };
-            Some((id, link.server, *link.expected.front()?))
+            let first = *link.expected.front()?;
+            Some((id, link.server, (first, first.sent.max(link.heard))))
         })
     }
 

@@ -104,7 +104,7 @@ impl Relay {
             return visit.refuse(match self.behind[usize::from(front)] {
                 Behind::Cluster(_) => "ERR A cluster serves this port already",
                 Behind::Pool(_) => {
-                    "ERR This pool names no cluster: add 'cluster: HOST:PORT' to it, and send SIGHUP"
+                    "ERR This pool names no cluster: add 'cluster: HOST:PORT' to it and send SIGHUP"
                 }
             });
         };

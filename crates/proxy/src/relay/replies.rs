@@ -31,6 +31,7 @@ impl Relay {
                 at = bytes.len();
                 break;
             };
+            link.heard = now.mono;
             match link.extent.find(&bytes[at..]) {
                 Ok(None) => break,
                 Ok(Some(len)) => {

@@ -3,7 +3,6 @@
 use super::Relay;
 use super::behind::Behind;
 use super::link::Expected;
-use super::links::LinkId;
 use machine::{Instant, NetError, Now, Out, Span};
 
 /// How often they are looked for at least.
@@ -27,9 +26,9 @@ impl Relay {
             return;
         }
         self.looked = now.mono;
-        let oldest: Vec<(LinkId, u32, Expected)> = self.links.oldest().collect();
-        for (id, server, expected) in oldest {
-            match self.judge(server, &expected, now.mono) {
+        let oldest: Vec<_> = self.links.oldest().collect();
+        for (id, server, (expected, since)) in oldest {
+            match self.judge(server, &expected, now.mono.since(since)) {
                 Verdict::Fine => {}
                 Verdict::Doubtful => {
                     let front = self.servers[server as usize].1;
@@ -42,8 +41,7 @@ impl Relay {
         }
     }
 
-    fn judge(&self, server: u32, expected: &Expected, now: Instant) -> Verdict {
-        let silent = now.since(expected.sent);
+    fn judge(&self, server: u32, expected: &Expected, silent: Span) -> Verdict {
         match &self.behind[usize::from(self.servers[server as usize].1)] {
             Behind::Cluster(cluster) if silent > GRACE && !cluster.servers.contains(&server) => {
                 Verdict::Over

@@ -71,7 +71,8 @@ fn each_form_is_read_however_it_is_cut() {
              max-deleted-entry-id {deleted}-0 entries-added :{added} recorded-first-entry-id 6-0 \
              entries [[6-0 [f v]] [7-0 [own w]]] groups [[name g last-delivered-id 6-0 \
              entries-read :{read} lag :1 pel-count :1 pending [[6-0 c :100 :4]] consumers \
-             [[name c seen-time :200 active-time :{active} pel-count :1 pending [[6-0 :100 :4]]]]]]]"
+             [[name c seen-time :200 active-time :{active} pel-count :1 pending \
+             [[6-0 :100 :4]]]]]]]"
         );
         for cut in 1..40 {
             let mut store = load(&file(Said { code, ..SOUND }), cut).expect("it is sound");

@@ -298,6 +298,10 @@ fn settings_are_read_again_and_nobody_is_disconnected() {
     pool.process().signal(Signal::HUP);
     until("it complains", || pool.home.printed().contains("stay as they are").then_some(()));
     assert_eq!(client.line("GET a"), "old");
+    write(&pool, &settings_of(&old, new.port));
+    pool.process().signal(Signal::HUP);
+    until("the port is taken", || pool.home.printed().contains("failed").then_some(()));
+    until("it listens as before", || std::net::TcpStream::connect(("127.0.0.1", pool.port)).ok());
     write(&pool, &settings_of(&new, pool.port));
     pool.process().signal(Signal::HUP);
     until("it asks the other server", || (client.line("GET a") == "new").then_some(()));

@@ -124,7 +124,7 @@ impl Primary {
             let (key, why) = (key.escape_ascii(), String::from_utf8_lossy(&why));
             let advice = match why.split(' ').next() {
                 Some("BUSYKEY") => {
-                    "\n*** Empty the cluster if an earlier import has left it; --replace overwrites."
+                    "\n*** Empty the cluster if an earlier import left it; --replace overwrites."
                 }
                 Some("MOVED" | "ASK") => "\n*** Slots must stay where they are during an import.",
                 _ => "",
