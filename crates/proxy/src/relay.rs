@@ -151,6 +151,19 @@ impl Visit<'_> {
         self.client.line.is_empty()
     }
 
+    /// Whether a request for these slots may follow the earlier ones. If not, the client waits.
+    #[inline]
+    fn may_follow(&mut self, slots: &[u16]) -> bool {
+        let line = &mut self.client.line;
+        if line.fenced.is_empty() {
+            return true;
+        }
+        if line.is_empty() {
+            line.fenced.clear();
+        }
+        !slots.iter().any(|slot| line.fenced.contains(slot)) || self.is_answered()
+    }
+
     /// Keeps a request, in case it has to be tried again.
     fn hold(&mut self, args: &[&[u8]]) {
         self.client.held = Some(args.iter().map(|arg| (*arg).into()).collect());

@@ -101,6 +101,14 @@ pub struct Server {
     pub weight: u32,
 }
 
+impl Pool {
+    /// All that decides where a key is, as a text to compare.
+    pub fn layout(&self) -> String {
+        let servers: Vec<_> = self.servers.iter().map(|one| (&one.name, one.weight)).collect();
+        format!("{:?}", (self.hash, self.hash_tag, self.distribution, self.redis_db, servers))
+    }
+}
+
 impl Settings {
     /// Reads the bytes of a file.
     pub fn read(file: &[u8]) -> Result<Self, Wrong> {

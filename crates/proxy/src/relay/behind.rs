@@ -122,6 +122,11 @@ impl Members {
         }
     }
 
+    /// Whether any server is left out.
+    pub(crate) fn lacks_servers(&self) -> bool {
+        self.again.is_some()
+    }
+
     /// A server has answered.
     pub(crate) fn works(&mut self, server: u32) {
         if let Some(index) = self.index(server) {

@@ -188,18 +188,20 @@ pub(crate) enum Redirect {
 /// What stands before the reason when EXEC is refused.
 const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
-/// How servers begin refusals that pass. The first word would not do: scripts that have written use
-/// such words, too, and so does the end of a stream for those who wait for it.
-const PASSING: [&str; 9] = [
-    "TRYAGAIN Multiple keys request",
+/// Refusals that pass, word for word: a script that has written may end with similar ones.
+const PASSING: [&str; 11] = [
+    "TRYAGAIN Multiple keys request during rehashing of slot",
     "CLUSTERDOWN The cluster is down",
+    "CLUSTERDOWN The cluster is down and only accepts read commands",
     "CLUSTERDOWN Hash slot not served",
-    "LOADING Redis is loading",
-    "LOADING Valkey is loading",
-    "LOADING this primary does not know",
-    "MASTERDOWN Link with",
-    "READONLY You can't write",
-    "UNBLOCKED force unblock",
+    "LOADING Redis is loading the dataset in memory",
+    "LOADING Valkey is loading the dataset in memory",
+    "LOADING this primary does not know yet whether its data is current",
+    "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+    "READONLY You can't write against a read only replica.",
+    "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+    // Redis 7.0 says so, too, when the key has moved.
+    "UNBLOCKED the stream key no longer exists",
 ];
 
 /// Reads an error; none: it is the client's.
@@ -216,9 +218,7 @@ pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
             let moved = kind == "MOVED";
             Some(if moved { Redirect::Moved(slot, target) } else { Redirect::Ask(target) })
         }
-        // A script that ends with one of these has run up to there.
-        _ if text.contains(" script: ") => None,
-        _ => PASSING.iter().any(|words| text.starts_with(words)).then_some(Redirect::Later),
+        _ => PASSING.contains(&text).then_some(Redirect::Later),
     }
 }
 
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(read("-CLUSTERDOWN The cluster is down"), Some(Redirect::Later));
         assert_eq!(read("-WRONGTYPE Operation against a key"), None);
         assert_eq!(read("-TRYAGAIN says a script that has counted"), None);
-        assert_eq!(read("-UNBLOCKED the stream key no longer exists"), None);
+        assert_eq!(read("-READONLY You can't write to this document"), None);
         let discarded = format!("{DISCARDED}CLUSTERDOWN The cluster is down");
         assert_eq!(read(&discarded), Some(Redirect::Later));
     }

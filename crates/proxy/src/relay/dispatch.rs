@@ -40,6 +40,7 @@ impl Relay {
         }
         let behind = &self.behind[usize::from(visit.client.front)];
         match behind.spot(key, visit.client.line.birth) {
+            Some(spot) if !visit.may_follow(&[spot]) => return false,
             Some(spot) => self.pass_on(&Sending { spot, writes, request: raw }, visit),
             None => self.no_server(visit),
         }
@@ -56,6 +57,13 @@ impl Relay {
         }
         visit.client.version = version;
         true
+    }
+
+    /// A request with several keys of this spot is sent.
+    pub(super) fn fence(&self, spot: u16, visit: &mut Visit<'_>) {
+        if let Behind::Cluster(_) = self.behind[usize::from(visit.client.front)] {
+            visit.client.line.fenced.insert(spot);
+        }
     }
 
     /// Sends a request to the server of a spot, which answers it.
@@ -188,7 +196,10 @@ impl Relay {
             return false;
         }
         if keys.is_empty() {
-            return self.everywhere(row, args, raw, visit);
+            // Such as FLUSHALL, which concerns every slot.
+            let fenced = visit.client.line.fenced.first().copied();
+            let follows = visit.may_follow(fenced.as_slice());
+            return follows && self.everywhere(row, args, raw, visit);
         }
         self.of_keys(row, args, &keys, raw, visit)
     }

@@ -148,6 +148,11 @@ pub(super) fn refusal(row: &Command) -> Option<String> {
         | CommandId::Module => "it is for one server. Connect to that",
         _ => return None,
     };
-    let name = row.full_name().to_string().to_ascii_uppercase().replace('|', " ");
+    let name = spoken(row);
     Some(format!("ERR {name} is not possible through a proxy: {why}"))
+}
+
+/// A command's name as people write it.
+pub(super) fn spoken(row: &Command) -> String {
+    row.full_name().to_string().to_ascii_uppercase().replace('|', " ")
 }

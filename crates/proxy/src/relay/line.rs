@@ -2,7 +2,7 @@
 
 use super::join::Join;
 use machine::{ConnId, Instant, Out};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Where an answer belongs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,11 +30,14 @@ pub(crate) struct Line {
     answers: VecDeque<Answer>,
     /// The last request that could not be taken in, and when it was first offered.
     deferred: Option<(u32, Instant)>,
+    /// Slots for which a request with several keys has been sent since the line was last empty.
+    /// While a slot moves, such a one may be refused and sent again, and must not be overtaken.
+    pub(crate) fenced: BTreeSet<u16>,
 }
 
 impl Line {
     pub(crate) fn new(birth: u32) -> Self {
-        Line { birth, first: 0, answers: VecDeque::new(), deferred: None }
+        Line { birth, first: 0, answers: VecDeque::new(), deferred: None, fenced: BTreeSet::new() }
     }
 
     /// Whether everything has been answered.

@@ -29,12 +29,14 @@ enum Stage {
     Held { by: Place, told: bool, until: Instant },
     /// Clients wait for the cluster's verdict: when it is asked for, or none while it is.
     Asking(Option<Instant>),
-    /// The cluster serves.
-    Moved,
+    /// The cluster serves. While the settings name servers, to which a proxy that starts would
+    /// return, the mark is set again at this time: FLUSHALL or eviction may have taken it.
+    Moved(Option<Instant>),
 }
 
 /// Whoever holds clients for longer is taken for dead.
 const LONGEST_HOLD: Span = Span::secs(30);
+const RENEWAL: Span = Span::millis(200);
 /// A request that may wait, and has had no answer for so long, does wait.
 const BLOCKED: Span = Span::millis(100);
 
@@ -42,8 +44,8 @@ impl Move {
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self.stage {
             Stage::Held { until, .. } => Some(until),
-            Stage::Asking(due) => due,
-            Stage::Before | Stage::Moved => None,
+            Stage::Asking(due) | Stage::Moved(due) => due,
+            Stage::Before => None,
         }
     }
 }
@@ -52,7 +54,7 @@ impl Relay {
     /// The front that serves who comes in at this one, and whether he has to wait.
     pub(super) fn leads_to(&self, front: u16) -> (u16, bool) {
         match self.moves.get(&front) {
-            Some(Move { stage: Stage::Moved, to, .. }) => (*to, false),
+            Some(Move { stage: Stage::Moved(_), to, .. }) => (*to, false),
             Some(Move { stage, .. }) => (front, *stage != Stage::Before),
             None => (front, false),
         }
@@ -84,7 +86,7 @@ impl Relay {
         let credentials = Login::of_pool(pool).credentials;
         self.set_seeds(self.moves[&front].to, Seeds { nodes: pool.cluster.clone(), credentials });
         if pool.servers.is_empty() {
-            self.conclude(front, Stage::Moved, out);
+            self.conclude(front, Stage::Moved(None), out);
         }
     }
 
@@ -100,26 +102,31 @@ impl Relay {
     #[cold]
     pub(super) fn proxy_command(&mut self, args: &[&[u8]], visit: &mut Visit<'_>) {
         let front = visit.client.front;
+        let Behind::Pool(members) = &self.behind[usize::from(front)] else {
+            return visit.refuse("ERR A cluster serves this port already");
+        };
         let Some(moving) = self.moves.get_mut(&front) else {
-            return visit.refuse(match self.behind[usize::from(front)] {
-                Behind::Cluster(_) => "ERR A cluster serves this port already",
-                Behind::Pool(_) => {
-                    "ERR This pool names no cluster: add 'cluster: HOST:PORT' to it and send SIGHUP"
-                }
-            });
+            let advice = "add 'cluster: HOST:PORT' to it, and send SIGHUP";
+            return visit.refuse(&format!("ERR This pool names no cluster: {advice}"));
         };
         let word = if let [_, word] = args { word.to_ascii_lowercase() } else { Vec::new() };
         let (conn, birth, now) = (visit.session.conn, visit.client.line.birth, visit.now.mono);
         let mut place = || Place { conn, birth, number: visit.client.line.expect(), part: 0 };
         match &word[..] {
             b"pool" => {
-                visit.say(format!("${}\r\n{}\r\n", moving.name.len(), moving.name).as_bytes());
+                let (pool, mut said) = (&members.pool, Vec::new());
+                let (servers, db) = (pool.servers.len().to_string(), pool.redis_db.to_string());
+                encode(&[&pool.name, &servers, &db, &pool.layout()], &mut said);
+                visit.say(&said);
             }
             // What the cluster has: the proof that it is the same one, and lets us in.
             b"ticket" => {
                 let (ticket, mut request) = (Marks::of(&moving.name).ticket, Vec::new());
                 encode(&["GET", &ticket], &mut request);
                 self.ask_cluster(front, Whom::Client(place()), (&request, 0), now, visit.out);
+            }
+            b"hold" if members.lacks_servers() => {
+                visit.refuse("ERR A server of the pool is left out, and others have its keys");
             }
             b"hold" => {
                 moving.stage = Stage::Held { by: place(), told: false, until: now + LONGEST_HOLD };
@@ -169,6 +176,12 @@ impl Relay {
                 Stage::Asking(Some(due)) if due <= now.mono => {
                     self.ask_verdict(front, now.mono, out);
                 }
+                Stage::Moved(Some(due)) if due <= now.mono => {
+                    let (marks, mut request) = (Marks::of(&self.moves[&front].name), Vec::new());
+                    encode(&["SET", &marks.moved, "again", "NX"], &mut request);
+                    self.set_stage(front, Stage::Moved(Some(now.mono + RENEWAL)));
+                    self.ask_cluster(front, Whom::Move(front), (&request, 0), now.mono, out);
+                }
                 _ => {}
             }
         }
@@ -202,7 +215,7 @@ impl Relay {
         };
         match reply {
             b":0\r\n" => self.conclude(front, Stage::Before, out),
-            b":1\r\n" => self.conclude(front, Stage::Moved, out),
+            b":1\r\n" => self.conclude(front, Stage::Moved(Some(now + RENEWAL)), out),
             _ => {
                 if let Behind::Cluster(cluster) = &mut self.behind[usize::from(*to)] {
                     cluster.doubt(now);
@@ -218,7 +231,7 @@ impl Relay {
 
     fn conclude(&mut self, front: u16, stage: Stage, out: &mut Out) {
         self.set_stage(front, stage);
-        let who = if stage == Stage::Moved { "its cluster serves" } else { "its servers serve" };
+        let who = if stage == Stage::Before { "its servers serve" } else { "its cluster serves" };
         out.log(Level::Notice, format_args!("{}: {who}", self.moves[&front].name));
         self.lead_clients(front, self.leads_to(front).0, out);
     }

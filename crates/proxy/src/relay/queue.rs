@@ -110,7 +110,7 @@ impl Relay {
         let behind = &self.behind[usize::from(visit.client.front)];
         let for_several = everywhere::is_for_all(row) && behind.spots().len() != 1;
         if changes_connection || for_several || row.flags.has(flag::PUBSUB) && !is_publish(row) {
-            let name = row.name.to_ascii_uppercase();
+            let name = everywhere::spoken(row);
             return Err(format!("ERR {name} is not possible in a transaction through a proxy"));
         }
         let Some(queue) = &mut visit.client.queue else { return Ok(()) };
@@ -151,7 +151,9 @@ impl Relay {
             visit.say(b"*0\r\n");
             return true;
         }
-        if watched.is_some() && !visit.is_answered() || !self.is_in_order(visit) {
+        let spot = queue.spot;
+        let follows = self.is_in_order(visit) && visit.may_follow(spot.as_slice());
+        if !follows || watched.is_some() && !visit.is_answered() {
             return false;
         }
         let Some(mut queue) = visit.end_queue() else { return true };
@@ -168,6 +170,7 @@ impl Relay {
         }
         let spot = queue.spot.unwrap_or_else(|| self.any(visit));
         let sending = Sending { spot, writes: queue.writes, request: &queue.bytes };
+        self.fence(spot, visit);
         self.pass_on_behind(&sending, queue.count + 1, visit);
         true
     }

@@ -12,6 +12,9 @@ use machine::{ConnId, Instant, Level, Now, Out, Token};
 const POOL_REFUSED: &[u8] =
     b"-NOAUTH Authentication required: the servers refuse the pool's redis_auth\r\n";
 
+const NO_MULTI: &[u8] =
+    b"-NOPERM The server has refused MULTI: the commands may have run one by one\r\n";
+
 impl Relay {
     /// A connection to a server stands.
     pub(super) fn connected(&mut self, conn: ConnId, token: Token, out: &mut Out) {
@@ -92,9 +95,12 @@ impl Relay {
         }
         link.passed = 0;
         let omen = link.omen.take();
-        if is_error(reply) && self.goes_elsewhere(id, omen.as_deref().unwrap_or(reply), now, out) {
+        let mut errors = omen.as_deref().into_iter().chain([reply]);
+        if is_error(reply) && errors.any(|error| self.goes_elsewhere(id, error, now, out)) {
             return;
         }
+        let apart = omen.is_some() && reply.starts_with(b"-ERR EXEC without MULTI");
+        let reply = if apart { NO_MULTI } else { reply };
         let Some(link) = self.links.get_mut(id) else { return };
         let whom = link.expected.front().map(|expected| expected.whom);
         link.pass();

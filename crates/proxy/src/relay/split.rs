@@ -28,6 +28,9 @@ impl Relay {
             self.no_server(visit);
             return true;
         };
+        if !visit.may_follow(&spots) {
+            return false;
+        }
         let writes = row.flags.has(flag::WRITE) || !row.flags.has(flag::READONLY);
         if may_wait(row, args) {
             if spots.iter().any(|spot| *spot != spots[0]) {
@@ -38,6 +41,9 @@ impl Relay {
             return self.pass_alone(&sending, Alone::Blocks, visit);
         }
         if spots.iter().all(|spot| *spot == spots[0]) {
+            if spots.len() > 1 {
+                self.fence(spots[0], visit);
+            }
             self.pass_on(&Sending { spot: spots[0], writes, request: raw }, visit);
         } else if can_be_split(row) {
             self.split(row, args, &spots, visit);
@@ -77,6 +83,9 @@ impl Relay {
         let writes = row.flags.has(flag::WRITE);
         let mut request = Vec::new();
         for (spot, (part, words)) in parts {
+            if words.len() > step {
+                self.fence(spot, visit);
+            }
             request.clear();
             put_count(words.len() + 1, &mut request);
             put_word(args[0], &mut request);

@@ -15,7 +15,8 @@ fn moving(lines: &str) -> (Rig, Client, Client) {
 #[test]
 fn clients_are_held_and_go_on_in_the_cluster() {
     let (mut rig, client, mover) = moving("");
-    assert_eq!(rig.ask(&mover, "PROXY POOL; PROXY TICKET"), "p; 3");
+    assert!(rig.ask(&mover, "PROXY POOL").starts_with("p 2 0 "));
+    assert_eq!(rig.ask(&mover, "PROXY TICKET"), "3");
     [1, 2].into_iter().for_each(|server| rig.answers(server, "INCR", ""));
     assert_eq!(rig.ask(&client, "GET a; INCR a"), "pool");
     assert_eq!(rig.ask(&mover, "PROXY HOLD"), "", "a write is on its way");
@@ -27,6 +28,8 @@ fn clients_are_held_and_go_on_in_the_cluster() {
     mover.borrow_mut().leave = true;
     assert_eq!([rig.after(100, &client), rig.after(0, &newcomer)], ["3", "3"]);
     assert_eq!(client.borrow().connections, 1);
+    rig.after(1000, &client);
+    assert!(rig.heard(3, "SET {holdfast}:moved:p") > 1, "the mark may be flushed or evicted");
 }
 
 #[test]

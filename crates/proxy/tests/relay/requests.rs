@@ -13,7 +13,7 @@ fn who_was_blocked_for_long_follows_his_slot() {
     let questions = rig.heard(1, "CLUSTER") + rig.heard(2, "CLUSTER");
     assert!(questions < 10, "his silence raised {questions} doubts");
     rig.owner(2);
-    rig.answers_late(1, "-UNBLOCKED force unblock from blocking operation");
+    rig.answers_late(1, "-CLUSTERDOWN The cluster is down");
     rig.answers(1, "BLPOP", "-MOVED 15495 :2");
     assert_eq!(rig.after(300, &client), "2");
 }
@@ -107,4 +107,33 @@ fn what_cannot_be_done_in_parts_is_refused() {
     let mut rig = Rig::pool("");
     let client = rig.client();
     assert!(rig.ask(&client, "MULTI; FLUSHALL; EXEC").contains("-EXECABORT"));
+}
+
+#[test]
+fn what_is_sent_again_is_not_overtaken() {
+    for first in ["MSET a 1 {a}2 1", "MSET b 1 a 1 {a}2 1", "MULTI; MSET a 1 {a}2 1; EXEC"] {
+        for second in ["SET a 2", "DEL b a", "FLUSHALL"] {
+            let mut rig = Rig::cluster();
+            let client = rig.client();
+            let again = "-TRYAGAIN Multiple keys request during rehashing of slot";
+            ["MSET a", "EXEC"].into_iter().for_each(|head| rig.answers(1, head, again));
+            rig.ask(&client, &format!("{first}; GET other; {second}"));
+            assert_eq!((rig.heard(1, "GET"), rig.heard(1, &second[..3])), (1, 0), "{first}");
+            ["MSET a", "EXEC"].into_iter().for_each(|head| rig.answers(1, head, "+OK"));
+            rig.after(100, &client);
+            assert!(rig.heard(1, &second[..3]) > 0, "{first}; {second}");
+        }
+    }
+}
+
+#[test]
+fn who_may_not_say_asking_waits_for_the_end_of_the_move() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "GET", "-ASK 15495 :2");
+    rig.answers(2, "ASKING", "-NOPERM no");
+    rig.answers(2, "GET", "-MOVED 15495 :1");
+    assert_eq!(rig.ask(&client, "GET a"), "");
+    rig.answers(2, "GET", "+here");
+    assert_eq!(rig.after(100, &client), "here");
 }

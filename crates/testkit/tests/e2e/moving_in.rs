@@ -84,6 +84,13 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
     let mut check = home.spawn(command);
     until("all counters are there", || (client.integer("DBSIZE") == 4003).then_some(()));
     let (file, stop) = (proxies[0].home.file("nutcracker.yml"), AtomicBool::new(false));
+    let other = pool(&ports[..2], &lines);
+    for (from, proxy, why) in [
+        (addresses(&servers[..1]), &proxies[0], "give --from its file"),
+        (file.display().to_string(), &other, "do not place keys as"),
+    ] {
+        assert!(import(&up, &from, &[proxy]).expect_err("keys would be missed").contains(why));
+    }
     let (said, rounds) = std::thread::scope(|scope| {
         let worker = scope.spawn(|| work(proxies[1].client(), &stop));
         let said = import(&up, &file.to_string_lossy(), &proxies.each_ref());

@@ -56,16 +56,16 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, String> {
     let unswitched = |error| format!("[ERR] {error}\n*** The pool's servers go on serving.");
     switch.rehearse().map_err(unswitched)?;
     let tally = copy(&mut sources, options.transfer.replace, &desk.talk).map_err(unswitched)?;
+    let (keys, strays) = (tally.keys.into_inner(), tally.strays.into_inner());
+    if strays > 0 {
+        desk.talk.line(format!("*** Left behind: {strays} keys where the pool does not look."));
+    }
     catch_up(&mut sources, &desk.talk).map_err(unswitched)?;
     let began = Instant::now();
     let held = switch.hold().map_err(unswitched)?;
     each(&mut sources, Source::finish).map_err(unswitched)?;
     switch.commit(held)?;
     let waited = began.elapsed().as_millis() as u64;
-    let (keys, strays) = (tally.keys.into_inner(), tally.strays.into_inner());
-    if strays > 0 {
-        desk.talk.line(format!("*** Left behind: {strays} keys where the pool does not look."));
-    }
     desk.talk.line(format!("[OK] The cluster serves pool {pool}. Clients waited {waited} ms."));
     desk.talk.line("*** Now take 'servers' out of the pool in each proxy's file, and send SIGHUP.");
     desk.result(|| json!({ "imported": keys, "left": strays, "held_ms": waited }));

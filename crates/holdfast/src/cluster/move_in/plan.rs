@@ -3,9 +3,11 @@
 use super::peer::Peer;
 use crate::cluster::arguments::{Options, address};
 use crate::cluster::import;
+use crate::connection::text;
 use client::{Credentials, Target};
 use proxy::pools::{Distribution, Place, Pool, Ring};
 use std::path::Path;
+use wire::value::Value;
 
 /// See the module's documentation.
 pub(super) struct Plan {
@@ -27,20 +29,28 @@ impl Plan {
         let (from, access) = (import::from(options)?, &options.access);
         let proxies = places(options.transfer.proxies.iter().map(String::as_str))?;
         let proxy_login = credentials(None, access.password.clone());
+        let [name, servers, db, layout] = served(&proxies, proxy_login.as_ref())?;
         let mut plan = Plan {
-            pool: name(&proxies, proxy_login.as_ref())?,
+            pool: name,
             servers: Vec::new(),
             login: credentials(access.from_user.clone(), access.from_password.clone()),
-            db: 0,
+            db: db.parse().map_err(|_| format!("[ERR] The proxies name a database '{db}'."))?,
             ring: None,
             proxies,
             proxy_login,
         };
         if from.contains(':') && !Path::new(from).is_file() {
+            // A pool's only server may be another proxy, of whose servers we know nothing.
+            if servers != "1" {
+                return Err(format!("[ERR] The pool has {servers} servers: give --from its file."));
+            }
             plan.servers = places(from.split(','))?;
         } else {
             let pool = pool_in(from, &plan.pool)?;
-            (plan.ring, plan.db) = (Some(Ring::new(&pool)), pool.redis_db);
+            if pool.layout() != layout {
+                return Err(format!("[ERR] The proxies do not place keys as {from} says."));
+            }
+            plan.ring = Some(Ring::new(&pool));
             plan.login = plan.login.or(credentials(None, pool.redis_auth));
             plan.servers = pool.servers.into_iter().map(|server| server.place).collect();
         }
@@ -73,25 +83,30 @@ fn places<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Place>, String
     Ok(places)
 }
 
-/// What all proxies call the pool.
-fn name(proxies: &[Place], login: Option<&Credentials>) -> Result<String, String> {
+/// What all proxies say of the pool: its name, how many servers it has, its database and layout.
+fn served(proxies: &[Place], login: Option<&Credentials>) -> Result<[String; 4], String> {
     let ask = |place| {
-        Peer::open(place, login)?.say(&["PROXY", "POOL"]).map_err(|why| {
-            let foreign = why.contains("unknown command") || why.contains("closed the connection");
-            let advice = match foreign {
-                true => "\n*** Only Holdfast's proxy can switch: put it in that place first.",
-                false if why.contains("NOAUTH") => "\n*** Give the pool's password with -a.",
-                false => "",
-            };
-            format!("[ERR] {why}{advice}")
-        })
+        let mut proxy = Peer::open(place, login)?;
+        let words = match proxy.call(&["PROXY", "POOL"])? {
+            Value::Array(words) => words,
+            other => vec![other],
+        };
+        let words: Result<Vec<_>, _> = words.into_iter().map(text).collect();
+        let words = words.and_then(|all| all.try_into().map_err(|_| "unknown command".into()));
+        words.map_err(|why| proxy.blame(why))
     };
-    let mut names = proxies.iter().map(ask).collect::<Result<Vec<_>, _>>()?;
-    names.dedup();
-    match &names[..] {
-        [name] => Ok(name.clone()),
-        _ => Err(format!("[ERR] The proxies serve different pools: {}", names.join(", "))),
-    }
+    let mut all = proxies.iter().map(ask).collect::<Result<Vec<_>, String>>().map_err(|why| {
+        let foreign = why.contains("unknown command") || why.contains("closed the connection");
+        let advice = match foreign {
+            true => "\n*** Only Holdfast's proxy can switch: put it in that place first.",
+            false if why.contains("NOAUTH") => "\n*** Give the pool's password with -a.",
+            false => "",
+        };
+        format!("[ERR] {why}{advice}")
+    })?;
+    all.dedup();
+    let differ = "[ERR] The proxies differ in the pool's name, or in where they place keys.";
+    all.pop().filter(|_| all.is_empty()).ok_or_else(|| differ.into())
 }
 
 fn pool_in(file: &str, name: &str) -> Result<Pool, String> {

@@ -89,7 +89,9 @@ impl<'p> Source<'p> {
         let keys = self.changed()?;
         match self.copy(&keys)? {
             0 => Ok(()),
-            _ => Err(self.server.blame("somebody writes to it past the proxies that were named")),
+            _ => Err(self
+                .server
+                .blame("it is still written to: was a proxy left out, or restarted?")),
         }
     }
 
