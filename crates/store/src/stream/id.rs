@@ -74,9 +74,12 @@ impl Id {
     }
 }
 
-/// As with C's `strtoull`, blanks, a plus and zeros may come first.
+/// As with C's `strtoull`, blanks, a sign and zeros may come first.
 fn part(text: &[u8]) -> Option<u64> {
-    parse_u64(text).or_else(|| std::str::from_utf8(text.trim_ascii_start()).ok()?.parse().ok())
+    parse_u64(text).or_else(|| {
+        let number: i128 = std::str::from_utf8(text.trim_ascii_start()).ok()?.parse().ok()?;
+        number.try_into().ok()
+    })
 }
 
 impl std::ops::Deref for Text {
@@ -93,7 +96,7 @@ mod tests {
 
     #[test]
     fn ids_are_read_as_redis_reads_them() {
-        for (text, ms, seq) in [("5", 5, 9), ("5-0", 5, 0), ("007-+01", 7, 1), (" 1-2", 1, 2)] {
+        for (text, ms, seq) in [("5", 5, 9), ("5--0", 5, 0), ("007-+01", 7, 1), (" 1-2", 1, 2)] {
             assert_eq!(Id::parse(text.as_bytes(), 9), Some(Id { ms, seq }), "{text}");
         }
         for text in ["", "-", "+", "1-", "-1", "1--1", "1-2-3", "1 ", "18446744073709551616"] {

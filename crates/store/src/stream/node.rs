@@ -187,7 +187,7 @@ impl Chunk for Node {
         let bytes = pass(range.start)..pass(range.len());
         self.bytes.drain(bytes);
         self.len -= range.len() as u32;
-        if self.spare() > 3 * self.bytes.len() {
+        if self.spare() > self.bytes.len() {
             self.seal();
         }
     }

@@ -22,14 +22,20 @@ pub(crate) enum Part<'s> {
 struct Tour<F> {
     from: usize,
     at: usize,
+    /// Steps that it took to get to `from`, less [`STEPS`] for each part that was visited since.
+    debt: usize,
     visit: F,
 }
+
+/// Groups and consumers are passed over one by one. So that a crowd of them does not take quadratic
+/// time, a tour visits at least one part for so many of these steps.
+const STEPS: usize = 16;
 
 impl Stream {
     /// Visits the parts from a place on, as long as `visit` wants more; the place at which to go
     /// on, unless the end was seen.
     pub(crate) fn tour(&self, from: u64, visit: impl FnMut(Part<'_>) -> bool) -> Option<u64> {
-        let mut tour = Tour { from: from as usize, at: 0, visit };
+        let mut tour = Tour { from: from as usize, at: 0, debt: 0, visit };
         tour.stream(self).is_none().then_some(tour.at as u64)
     }
 }
@@ -48,7 +54,7 @@ impl<F: FnMut(Part<'_>) -> bool> Tour<F> {
         let (pending, consumers) = (group.pending(), group.consumers());
         let end = self.at + 2 + 2 * pending.len() + consumers.len();
         if end <= self.from {
-            self.at = end;
+            (self.at, self.debt) = (end, self.debt + 1);
             return Some(());
         }
         self.part(Part::Group(name, group))?;
@@ -76,6 +82,30 @@ impl<F: FnMut(Part<'_>) -> bool> Tour<F> {
 
     fn part(&mut self, part: Part<'_>) -> Option<()> {
         self.at += 1;
-        (self.at <= self.from || (self.visit)(part)).then_some(())
+        if self.at <= self.from {
+            self.debt += 1;
+            return Some(());
+        }
+        self.debt = self.debt.saturating_sub(STEPS);
+        ((self.visit)(part) || self.debt > 0).then_some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowd_of_consumers_takes_few_tours() {
+        let (mut stream, mut group) = (Stream::default(), Group::default());
+        (0..20_000u32).for_each(|n| drop(group.meet(&n.to_be_bytes(), 0)));
+        stream.groups.insert(b"g"[..].into(), group);
+        let mut parts = 0;
+        let mut least = |_: Part<'_>| {
+            parts += 1;
+            false
+        };
+        let tours = std::iter::successors(Some(0), |at| stream.tour(*at, &mut least)).count();
+        assert!(parts == 20_003 && tours < 200, "{parts} parts in {tours} tours");
     }
 }
