@@ -109,6 +109,8 @@ const SLOW: &[&str] = &[
     "unit/cluster",
     // WAITAOF came after Redis 7.0.
     "valkey/unit/wait",
+    // Groups have changed since.
+    "valkey/unit/type/stream-cgroups",
 ];
 /// Those of `runtest-cluster`, twenty nodes each. Left out: what Redis has disabled (20, 21).
 const CLUSTER: &[&str] = &[
