@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::fs;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,7 +13,9 @@ pub(crate) fn kept(
     packages: &[&str],
     install: impl FnOnce(&Path) -> Command,
 ) -> Result<PathBuf> {
-    let home = cache.join(packages.join("+").replace('/', "-"));
+    // All their names together are longer than that of a folder may be.
+    let digest = BuildHasherDefault::<DefaultHasher>::default().hash_one(packages);
+    let home = cache.join(format!("packages-{digest:016x}"));
     if !home.exists() {
         fs::create_dir_all(cache)?;
         // It gets its name when it is complete.
