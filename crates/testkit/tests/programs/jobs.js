@@ -1,8 +1,9 @@
-// Jobs of Bull or Bee-Queue: some fail at first, some are to be done later, and some before others.
+// Jobs of Bull, BullMQ or Bee-Queue: some fail at first, some are to be done later, and some before
+// others.
 //
 // Every acknowledged job is done, and has the right result. It is done twice only when a server
-// died meanwhile. In a cluster all keys of Bull have a prefix with a hash tag, as its documentation
-// says; Bee-Queue knows no clusters.
+// died meanwhile. In a cluster all keys of Bull and BullMQ have a prefix with a hash tag, as their
+// documentation says; Bee-Queue knows no clusters.
 
 "use strict";
 
@@ -54,6 +55,45 @@ class Bull {
     const done = Boolean(await job?.isCompleted());
     if (done) this.results.set(id, job.returnvalue);
     return done;
+  }
+}
+
+/** A queue of BullMQ, and who reads the stream of its events. */
+class BullMQ {
+  constructor(name) {
+    const { Queue, QueueEvents, Worker } = require("bullmq");
+    const options = (more) => ({
+      prefix: `${TAGS[0]}bull`,
+      connection: connect({ redisOptions: { maxRetriesPerRequest: null } }),
+      ...more,
+    });
+    this.queue = new Queue(name, options()).on("error", pass);
+    this.worker = (handler, more) => new Worker(name, handler, options(more)).on("error", pass);
+    this.results = new Map();
+    // From the first event on: jobs may be done before it has begun to read.
+    const events = new QueueEvents(name, options({ lastEventId: "0" })).on("error", pass);
+    events.on("completed", ({ jobId, returnvalue }) => {
+      const id = jobId.replace("job-", "");
+      // A job may be carried out again after a death, but it is completed once.
+      figures.twice += Number(this.results.has(id));
+      this.results.set(id, returnvalue);
+    });
+  }
+
+  async add(id, { fails = 0, delay, priority }) {
+    // It keeps plain numbers for the IDs that it gives itself.
+    const options = { attempts: fails + 1, backoff: 50, delay, priority, jobId: `job-${id}` };
+    await this.queue.add("square", { id }, options);
+  }
+
+  work(concurrency, handler) {
+    const options = { concurrency, lockDuration: STALLED_MS, stalledInterval: STALLED_MS };
+    this.worker((job) => handler(job.data.id), options);
+  }
+
+  /** Whether a job is done, and the stream has told its result: unlike a message, it must. */
+  async isDone(id) {
+    return this.results.has(id) && (await this.queue.getJobState(`job-${id}`)) === "completed";
   }
 }
 
@@ -171,15 +211,15 @@ async function disordered(queue) {
 }
 
 async function main() {
-  const Queue = { bull: Bull, bee: Bee }[process.argv[4]];
+  const Queue = { bull: Bull, bullmq: BullMQ, bee: Bee }[process.argv[4]];
   const queue = new Queue("jobs");
   queue.work(CONCURRENCY, carryOut);
-  const before = Queue === Bull ? await disordered(new Bull("before")) : 0;
+  const before = Queue === Bee ? 0 : await disordered(new Queue("before"));
   const clients = Array.from({ length: CLIENTS }, () => askForMore(queue));
   const back_ms = await workThroughADeath(clients, ROUNDS, () =>
     Promise.all(Array.from({ length: WAITING }, () => ask(queue, LONG_MS))),
   );
-  const after = Queue === Bull ? await disordered(new Bull("after")) : 0;
+  const after = Queue === Bee ? 0 : await disordered(new Queue("after"));
 
   const undone = new Set(jobs.keys());
   await within(PATIENCE, async () => {

@@ -3,22 +3,23 @@
 //
 // A broadcast reaches every client exactly once, one to a room only who is in it, and
 // fetchSockets() finds the clients of all servers. 'plain' takes the usual adapter, 'sharded' the
-// one that uses channels of shards. The clients of Redis are those of ioredis: with node-redis the
-// adapter counts the servers at primaries only, and after a failover some have subscribed at a
-// replica.
+// one that uses channels of shards, 'streams' the one that reads a stream. The clients of Redis are
+// those of ioredis: with node-redis the adapter counts the servers at primaries only, and after a
+// failover some have subscribed at a replica.
 
 "use strict";
 
 const { once } = require("node:events");
 const http = require("node:http");
 const { createAdapter, createShardedAdapter } = require("@socket.io/redis-adapter");
+const streams = require("@socket.io/redis-streams-adapter");
 const { Server } = require("socket.io");
 const { io } = require("socket.io-client");
 const { atTheFirst, connect } = require("./by_ioredis");
 const { Publisher, Receiver, Traffic } = require("./messages");
 const { TAGS, fail, finish, pass, until } = require("./starter");
 
-const SHARDED = process.argv[4] === "sharded";
+const ADAPTER = process.argv[4];
 const SERVERS = 3;
 // Of each server; every second one is in the room.
 const CLIENTS = 4;
@@ -30,7 +31,10 @@ process.on("unhandledRejection", pass);
 
 /** An adapter whose messages come by the server that will be killed. */
 async function adapt() {
-  if (SHARDED) {
+  if (ADAPTER === "streams") {
+    return streams.createAdapter(connect(), { streamName: `${TAGS[0]}chat` });
+  }
+  if (ADAPTER === "sharded") {
     const subscriber = connect({ shardedSubscribers: true });
     return createShardedAdapter(connect(), subscriber, { channelPrefix: `${TAGS[0]}chat` });
   }

@@ -1,5 +1,5 @@
-"""Tasks of Celery, Huey or Dramatiq, which know no clusters: some fail at first, and some are to be
-done later.
+"""Tasks of Celery, Huey, Dramatiq or RQ, each on one server: some fail at first, and some are to
+be done later.
 
 Every acknowledged task is done, and its result is right. Only those that were on their way to a
 worker when the server died may be gone, since these libraries take them off its list first: they
@@ -8,7 +8,9 @@ are asked for again. Many more wait at the server then.
 
 import collections
 import contextlib
+import datetime
 import logging
+import math
 import os
 import subprocess
 import sys
@@ -64,6 +66,20 @@ def carry_out(number, fails, due, takes):
     return number * number
 
 
+def supervise_a_worker():
+    """Runs a worker in a process of its own, again when it ends, and notes what it tells."""
+    command = [sys.executable, "-B", "-W", "ignore", *sys.argv, "worker"]
+    while True:
+        worker = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        for line in worker.stdout:
+            note(*map(int, line.split()))
+
+
+def tell_supervisor(number, due):
+    """Tells that a task is carried out: in one piece, whatever other threads write."""
+    os.write(1, b"%d %d\n" % (number, time.time() < due))
+
+
 class OfCelery:
     """Celery, with Redis as the broker and for the results. Its worker is a process of its own,
     which its supervisor starts again when it ends."""
@@ -91,8 +107,7 @@ class OfCelery:
         @self.app.task(bind=True, max_retries=FAILURES)
         def square(self, number, fails, due, takes):
             time.sleep(takes)
-            # In one piece, whatever other threads write.
-            os.write(1, b"%d %d\n" % (number, time.time() < due))
+            tell_supervisor(number, due)
             if self.request.retries < fails:
                 raise self.retry(countdown=0.05)
             return number * number
@@ -100,20 +115,9 @@ class OfCelery:
         self.task = square
 
     def start(self):
-        threading.Thread(target=self.supervise, daemon=True).start()
-
-    def supervise(self):
-        command = [sys.executable, "-B", "-W", "ignore", *sys.argv, "worker"]
-        while True:
-            worker = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-            )
-            for line in worker.stdout:
-                note(*map(int, line.split()))
+        threading.Thread(target=supervise_a_worker, daemon=True).start()
 
     def work(self):
-        """Is a worker, as long as its supervisor lives."""
-        threading.Thread(target=lambda: os._exit(len(sys.stdin.read())), daemon=True).start()
         options = ["--pool=threads", "--concurrency=%d" % CONCURRENCY, "--loglevel=CRITICAL"]
         self.app.worker_main(["--quiet", "worker", *options])
 
@@ -212,6 +216,61 @@ class OfDramatiq:
             return None
 
 
+class OfRQ:
+    """RQ, which keeps the results of each task in a stream. Its workers fork for every task."""
+
+    passing = (RedisError,)
+
+    def __init__(self):
+        import rq
+
+        self.rq, self.queue = rq, rq.Queue(connection=Redis(port=PORT))
+
+    def start(self):
+        for body in [self.schedule] + CONCURRENCY * [supervise_a_worker]:
+            threading.Thread(target=body, daemon=True).start()
+
+    def schedule(self):
+        """A worker's own scheduler ends with its server, and leaves a lock behind for a minute."""
+        from rq.scheduler import RQScheduler
+
+        scheduler = RQScheduler([self.queue], self.queue.connection)
+        scheduler.acquire_locks()
+        while True:
+            with contextlib.suppress(RedisError):
+                scheduler.enqueue_scheduled_jobs()
+            time.sleep(0.1)
+
+    def work(self):
+        with contextlib.suppress(RedisError):
+            self.rq.Worker([self.queue], connection=self.queue.connection).work()
+
+    @staticmethod
+    def square(number, fails, due, takes):
+        from rq import get_current_job
+
+        time.sleep(takes)
+        tell_supervisor(number, due)
+        if FAILURES - get_current_job().retries_left < fails:
+            raise NotYet
+        return number * number
+
+    def ask(self, args, delay):
+        task, options = "__main__.OfRQ.square", {"args": args, "retry": self.rq.Retry(FAILURES)}
+        if not delay:
+            return self.queue.enqueue(task, **options)
+        # It knows whole seconds only, and rounds down.
+        due = datetime.datetime.fromtimestamp(math.ceil(time.time() + delay), datetime.UTC)
+        return self.queue.enqueue_at(due, task, **options)
+
+    @staticmethod
+    def result(asked):
+        # Who waits for one task reads its stream with BLOCK; many, which take long, are looked at.
+        *_, takes = asked.args
+        latest = asked.latest_result(timeout=0 if takes else 1)
+        return latest.return_value if latest else None
+
+
 class Task:
     """A task, and what came of it."""
 
@@ -279,8 +338,10 @@ def client(tasks, number):
 def main():
     # Libraries tell there what is counted here.
     logging.disable()
-    tasks = {"celery": OfCelery, "huey": OfHuey, "dramatiq": OfDramatiq}[sys.argv[3]]()
+    tasks = {"celery": OfCelery, "huey": OfHuey, "dramatiq": OfDramatiq, "rq": OfRQ}[sys.argv[3]]()
     if "worker" in sys.argv:
+        # It ends with its supervisor.
+        threading.Thread(target=lambda: os._exit(len(os.read(0, 1))), daemon=True).start()
         return tasks.work()
     tasks.start()
     waiting = [Task(tasks, -number, LONG) for number in range(1, WAITING + 1)]

@@ -1,23 +1,25 @@
 //! The programs, what they need, and what they tell.
 
 /// What those in JavaScript take from npm.
-pub(super) const NODE_PACKAGES: [&str; 12] = [
+pub(super) const NODE_PACKAGES: [&str; 14] = [
     "ioredis@6.2.0",
     "redis@6.4.0",
     "socket.io@4.8.4",
     "socket.io-client@4.8.4",
     "@socket.io/redis-adapter@8.3.0",
+    "@socket.io/redis-streams-adapter@0.3.1",
     "redlock@4.2.0",
     "rate-limiter-flexible@11.6.2",
     "rate-limit-redis@6.0.1",
     "express-rate-limit@8.7.6",
     "express@5.3.0",
     "bull@4.16.5",
+    "bullmq@6.9.0",
     "bee-queue@2.0.0",
 ];
 
 /// What those in Python take from PyPI.
-pub(super) const PYTHON_PACKAGES: [&str; 11] = [
+pub(super) const PYTHON_PACKAGES: [&str; 12] = [
     "redis==7.4.1",
     "redlock-py==1.0.8",
     "pottery==3.0.1",
@@ -26,6 +28,7 @@ pub(super) const PYTHON_PACKAGES: [&str; 11] = [
     "celery==5.7.0",
     "huey==3.5.4",
     "dramatiq==2.2.1",
+    "rq==3.1.0",
     "django==5.2.20",
     "django-redis==7.0.0",
     "channels-redis==4.3.0",
@@ -94,9 +97,10 @@ const fn single(
     Program { name, command, figures, clusters: false }
 }
 
-pub(super) static ALL: [Program; 22] = [
+pub(super) static ALL: [Program; 25] = [
     anywhere("socket.io", &["rooms.js", "plain"], MESSAGES),
     anywhere("socket.io, sharded", &["rooms.js", "sharded"], MESSAGES),
+    anywhere("socket.io, streams", &["rooms.js", "streams"], MESSAGES),
     anywhere("ioredis subscribers", &["subscribers.js"], MESSAGES),
     anywhere("redis-py subscribers", &["subscribers.py"], MESSAGES),
     single("Django Channels", &["chat.py"], MESSAGES),
@@ -110,10 +114,12 @@ pub(super) static ALL: [Program; 22] = [
     anywhere("rate-limit-redis", &["limits.js", "express"], LIMITS),
     anywhere("Flask-Limiter", &["visitors.py"], LIMITS),
     anywhere("Bull", &["jobs.js", "bull"], JOBS),
+    anywhere("BullMQ", &["jobs.js", "bullmq"], JOBS),
     single("Bee-Queue", &["jobs.js", "bee"], JOBS),
     single("Celery", &["tasks.py", "celery"], JOBS),
     single("Huey", &["tasks.py", "huey"], JOBS),
     single("Dramatiq", &["tasks.py", "dramatiq"], JOBS),
+    single("RQ", &["tasks.py", "rq"], JOBS),
     single("Sidekiq", &["jobs.rb"], JOBS),
     single("django-redis", &["site_cache.py"], COUNTS),
     single("PHP sessions", &["php_sessions.py"], COUNTS),

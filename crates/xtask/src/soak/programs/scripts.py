@@ -27,6 +27,10 @@ APART = 5000
 PATIENCE = 5
 # What is left of a key that ends about now.
 SHORT_MS = {-2, *range(500)}
+# The ID that a server has given to an entry of a stream.
+ENTRY_ID = re.compile(rb"(\d{13})-\d+")
+# Lua's own errors have other words here (docs/scripts.md): the line and the verb must agree.
+ATTEMPT = re.compile(r"(user_script:\d+: attempt to \w+) .*?(?= script: )")
 CALLS_REDIS = re.compile(r"\bredis\.p?call\b")
 CALL = re.compile(r"""\b(?:redis\.p?call|rcall)\s*\(\s*["'](\w+)["']\s*,\s*([\w.\[\]]+)""")
 
@@ -36,15 +40,17 @@ TYPES = {
     "list": "blpop brpop lindex linsert llen lmove lpop lpush lrange lrem lset ltrim rpop rpoplpush "
     "rpush",
     "set": "sadd scard sismember smembers smove spop srem sscan",
+    "stream": "xadd xdel xlen xrange xtrim",
     "string": "decr decrby get getset incr incrby incrbyfloat psetex set setex setnx",
     "zset": "zadd zcard zcount zincrby zpopmax zpopmin zrange zrangebyscore zrank zrem "
     "zremrangebyrank zremrangebyscore zrevrange zrevrangebyscore zscore",
 }
 # What comments call keys, and of which type these are; the first that fits.
 NAMED_KEYS = {
-    r"job ?id key|job key": "hash",
-    r"meta-|\bid\b|rate limiter key|drained|event": "string",
-    r"priority|repeat|delayed|completed|failed|index|set key": "zset",
+    r"stream|events": "stream",
+    r"job ?id key|job key|meta(?!-)": "hash",
+    r"counter|meta-|\bid\b|rate limiter key|drained|event": "string",
+    r"priorit|marker|repeat|delayed|completed|failed|index|set key": "zset",
     r"wait|active|paused|logs": "list",
     r"stalled": "set",
     r"job": "hash",
@@ -230,6 +236,9 @@ def fill_key(pipe, key, kind, now_ms):
         pipe.sadd(key, "1", "2", "3")
     elif kind == "zset":
         pipe.zadd(key, {"1": 1, "2": 2, "3": now_ms})
+    elif kind == "stream":
+        for entry in "123":
+            pipe.xadd(key, {"event": entry}, id=entry)
     elif kind == "string":
         pipe.set(key, "1", px=60000)
 
@@ -242,7 +251,7 @@ def reply(server, words):
     try:
         return server.execute_command(*words)
     except redis.ResponseError as error:
-        return Refusal(error)
+        return Refusal(ATTEMPT.sub(r"\1", str(error)))
     except redis.TimeoutError:
         sys.exit("there is no end to %s" % words)
 
@@ -279,7 +288,9 @@ def contents(servers):
 
 
 def number(value):
-    """Its value, if it is a number or says one."""
+    """Its value, if it is a number or says one; of an entry's ID, the time."""
+    if isinstance(value, bytes) and (found := ENTRY_ID.fullmatch(value)):
+        return float(found[1])
     try:
         return float(value)
     except (TypeError, ValueError):
