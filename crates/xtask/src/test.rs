@@ -88,7 +88,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 
 /// Takes what processor time the others leave, and so disturbs no test of a real server: its own
 /// time is virtual. Also where its output goes.
-fn simulations() -> Result<([Step; 5], PathBuf)> {
+fn simulations() -> Result<([Step; 6], PathBuf)> {
     let path = tree::target_folder().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
@@ -104,6 +104,7 @@ fn simulations() -> Result<([Step; 5], PathBuf)> {
         seeds("simulation", &["--seed", "1", "--count", "500"])?,
         seeds("listeners", &["--listeners", "--seed", "1", "--count", "100"])?,
         seeds("proxies", &["--proxies", "--seed", "1", "--count", "100"])?,
+        seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
         seeds("sentinels", &["--sentinels", "--seed", "1", "--count", "200"])?,
     ];

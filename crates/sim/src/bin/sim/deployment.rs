@@ -5,6 +5,7 @@ use crate::mover::Mover;
 use crate::promises::Promises;
 use crate::raiser::{Habits, Journal, Raiser};
 use crate::server::{PORT, Settings, View, ip, new_ip};
+use crate::streams::Account;
 use cluster::topology::Topology;
 use machine::{Address, Signal, Span};
 use sim::desk::{Clerk, Desk, request, show};
@@ -70,6 +71,8 @@ pub(crate) struct Deployment {
     pub(crate) mover: Option<Mover>,
     /// Of clients that listen, speak and cache, if there are any.
     pub(crate) record: Option<Rc<RefCell<Record>>>,
+    /// Of the clients of each stream, if there are any.
+    pub(crate) streams: Vec<Rc<RefCell<Account>>>,
     /// Rises with each thing a node is told.
     told: Rc<Cell<u64>>,
     looked: u64,
@@ -100,6 +103,7 @@ impl Deployment {
             promises: Promises::default(),
             mover: None,
             record: None,
+            streams: Vec::new(),
             told,
             looked: 0,
             next_watch: 0,
@@ -187,6 +191,14 @@ impl Deployment {
             Some(reply) if show(&reply) == "OK" => Ok(()),
             Some(reply) => Err(format!("{words} at {server}: {}", show(&reply))),
             None => Err(format!("{words} at {server}: no answer")),
+        }
+    }
+
+    /// A command that must be answered, and not with an error.
+    pub(crate) fn answer(&mut self, server: usize, words: &str) -> Outcome<Value> {
+        match self.ask(server, words) {
+            Some(error @ Value::Error(_)) => Err(format!("{words} at {server}: {}", show(&error))),
+            reply => reply.ok_or_else(|| format!("{words} at {server}: no answer")),
         }
     }
 

@@ -18,6 +18,7 @@ mod scenario;
 mod sentinels;
 mod server;
 mod story;
+mod streams;
 mod swarm;
 
 use options::Options;

@@ -13,6 +13,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --outages        servers with append-only files lose power, processes and disks
   --listeners      clusters also have clients that listen, speak and cache
   --proxies        clusters also have clients that know only a proxy
+  --streams        clusters also have clients that add to streams and wait for entries
   --sentinels      a primary and its replicas, watched by Sentinels, under faults
   --transcript     print what happened, with virtual times
   --threads N      1 or 2 (the default)
@@ -33,6 +34,8 @@ pub(crate) enum Mode {
     Proxies,
     /// A primary with replicas that Sentinels watch.
     Sentinels,
+    /// Clusters under faults, with producers and readers of streams.
+    Streams,
 }
 
 impl Mode {
@@ -44,6 +47,7 @@ impl Mode {
             Mode::Outages => " --outages",
             Mode::Proxies => " --proxies",
             Mode::Sentinels => " --sentinels",
+            Mode::Streams => " --streams",
         }
     }
 }
@@ -86,6 +90,7 @@ impl Options {
                 "--listeners" => options.mode = Mode::Listeners,
                 "--proxies" => options.mode = Mode::Proxies,
                 "--sentinels" => options.mode = Mode::Sentinels,
+                "--streams" => options.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
                 "--seed" => (options.first, alone) = (number(value()?)?, true),
                 "--seed-from" => options.first = seed_from(value()?)?,

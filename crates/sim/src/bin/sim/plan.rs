@@ -21,6 +21,8 @@ pub(crate) struct Plan {
     pub(crate) audience: bool,
     /// There are clients behind proxies.
     pub(crate) proxies: bool,
+    /// Clients add to streams and read them.
+    pub(crate) streams: bool,
     pub(crate) faults: Vec<Fault>,
 }
 
@@ -81,7 +83,7 @@ impl Plan {
         let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
         // Drawn apart, so that older seeds meet the faults that they met.
         let moves = Chance::new(seed ^ 0x736c_6f74).one_in(3);
-        Plan { seed, shape, single, moves, audience: false, proxies: false, faults }
+        Plan { seed, shape, single, moves, audience: false, proxies: false, streams: false, faults }
     }
 }
 
@@ -183,6 +185,9 @@ impl fmt::Display for Plan {
         }
         if self.proxies {
             writeln!(f, "clients know only a proxy")?;
+        }
+        if self.streams {
+            writeln!(f, "clients add to streams and read them")?;
         }
         if self.single {
             writeln!(f, "single faults, each into a whole cluster:")?;

@@ -80,7 +80,7 @@ pub(crate) struct Journal {
     pub(crate) looks: Vec<Look>,
     /// What clients behind proxies were answered: nobody knows by whom.
     pub(crate) plain: Vec<Ack>,
-    /// What the first of them to complain has complained of.
+    /// The first complaint of one of them, or of a client of a stream.
     pub(crate) complaint: Option<String>,
     pub(crate) kept: Vec<Kept>,
     /// How often each counter may have been raised at most.

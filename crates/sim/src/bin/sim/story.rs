@@ -4,7 +4,8 @@ use crate::audience::Tally;
 use crate::deployment::{Deployment, Health, Outcome};
 use crate::plan::{Fault, Kind, Plan};
 use crate::promises::{
-    caches_are_right, every_slot_is_served, everybody_hears, replicas_are_equal,
+    caches_are_right, every_slot_is_served, everybody_hears, readers_are_served,
+    replicas_are_equal, streams_are_equal,
 };
 use machine::Span;
 use sim::HostId;
@@ -23,6 +24,8 @@ pub(crate) struct Figures {
     pub(crate) lasted: Span,
     /// What clients were told without asking.
     pub(crate) tally: Tally,
+    /// Entries that readers of streams were given.
+    pub(crate) delivered: u64,
 }
 
 impl Figures {
@@ -38,6 +41,7 @@ impl Figures {
             healing,
             lasted: Span(deployment.world.time()),
             tally: deployment.record.as_ref().map_or_else(Tally::default, |r| r.borrow().tally),
+            delivered: deployment.streams.iter().map(|s| s.borrow().deliveries.count).sum(),
         }
     }
 }
@@ -84,6 +88,9 @@ impl Story {
         if plan.proxies {
             self.deployment.open_proxies();
         }
+        if plan.streams {
+            self.deployment.open_streams(plan.seed);
+        }
         self.deployment.run(Span::secs(2))?;
         for fault in &plan.faults {
             self.pass(fault.pause)?;
@@ -103,6 +110,8 @@ impl Story {
         replicas_are_equal(&mut self.deployment)?;
         everybody_hears(&mut self.deployment)?;
         caches_are_right(&mut self.deployment)?;
+        readers_are_served(&mut self.deployment)?;
+        streams_are_equal(&mut self.deployment)?;
         Ok(Figures::of(&self.deployment, healing))
     }
 
@@ -197,7 +206,10 @@ impl Story {
                 let node = d.servers[server].node;
                 d.world.resume(node);
             }
-            Kind::Crash => d.power_on(server),
+            Kind::Crash => {
+                d.power_on(server);
+                d.keep_alive(server);
+            }
             Kind::SlowDisk => {
                 let host = d.servers[server].host;
                 d.world.slow_disk(host, 1);

@@ -42,6 +42,7 @@ struct Total {
     most_lost: (u64, u64),
     virtual_secs: u64,
     tally: Tally,
+    delivered: u64,
 }
 
 /// Plays what was asked for.
@@ -127,7 +128,7 @@ fn play_seed(seed: u64, mode: Mode) -> (String, World, Outcome<Figures>) {
         return (plan.to_string(), story.into_world(), outcome);
     }
     let (audience, proxies) = (mode == Mode::Listeners, mode == Mode::Proxies);
-    let plan = Plan { audience, proxies, ..Plan::new(seed) };
+    let plan = Plan { audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
     let mut story = Story::new(&plan);
     let outcome = story.play(&plan);
     (plan.to_string(), story.deployment.world, outcome)
@@ -182,6 +183,7 @@ impl Total {
         self.longest_ms = self.longest_ms.max(figures.healing.as_millis());
         self.virtual_secs += figures.lasted.0 / 1_000_000_000;
         self.tally.add(&figures.tally);
+        self.delivered += figures.delivered;
     }
 
     fn line(&self) -> String {
@@ -200,6 +202,9 @@ impl Total {
         );
         if self.tally.heard > 0 {
             line.push_str(&format!(", {}", self.tally));
+        }
+        if self.delivered > 0 {
+            line.push_str(&format!(", {} entries delivered", self.delivered));
         }
         line
     }

@@ -58,7 +58,7 @@ impl Deployment {
     }
 
     /// Starts a client on one of the clients' hosts.
-    fn seat(&mut self, number: usize, client: impl Machine + 'static) {
+    pub(crate) fn seat(&mut self, number: usize, client: impl Machine + 'static) {
         let host = self.clients[number % self.clients.len()];
         let mut client = Some(client);
         self.world

@@ -3,12 +3,15 @@
 mod acknowledged;
 mod caches;
 mod channels;
+mod deliveries;
 mod equality;
 mod files;
+mod groups;
 mod offsets;
 mod order;
 mod owners;
 mod reach;
+mod readers;
 mod seen;
 mod service;
 mod shards;
@@ -16,9 +19,12 @@ mod writers;
 
 pub(crate) use acknowledged::Acknowledged;
 pub(crate) use caches::caches_are_right;
+pub(crate) use deliveries::Deliveries;
 pub(crate) use equality::replicas_are_equal;
 pub(crate) use files::files_are_closed;
+pub(crate) use groups::streams_are_equal;
 pub(crate) use reach::everybody_hears;
+pub(crate) use readers::readers_are_served;
 pub(crate) use service::every_slot_is_served;
 
 use crate::audience::Record;

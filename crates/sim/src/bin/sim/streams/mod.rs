@@ -1,0 +1,67 @@
+//! Clients that add to streams and read them among the faults of a story.
+//!
+//! As with listeners, their chance is their own, and stories have them only where they are asked
+//! for.
+
+mod client;
+mod replies;
+mod role;
+
+pub(crate) use replies::{Id, id, ids, items};
+
+use crate::deployment::Deployment;
+use crate::promises::Deliveries;
+use client::Client;
+use role::{Kind, Role};
+use sim::Chance;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// So many streams are in use.
+pub(crate) const STREAMS: usize = 4;
+/// The groups of each.
+pub(crate) const GROUPS: [&str; 2] = ["pair", "alone"];
+/// Who reads each.
+const READERS: [Kind; 4] =
+    [Kind::Reader, Kind::Consumer(GROUPS[0]), Kind::Consumer(GROUPS[0]), Kind::Consumer(GROUPS[1])];
+
+/// A stream's name. It lies in a slot of counters, which operators move.
+pub(crate) fn key(stream: usize) -> String {
+    format!("stream:{{t{stream}}}")
+}
+
+/// What the clients of one stream have done, for the checkers.
+#[derive(Default)]
+pub(crate) struct Account {
+    pub(crate) deliveries: Deliveries,
+    /// At which server each of its readers is blocked, if it is.
+    pub(crate) blocked: BTreeMap<usize, Option<usize>>,
+}
+
+impl Deployment {
+    /// Lets clients add to streams and read them from now on.
+    pub(crate) fn open_streams(&mut self, seed: u64) {
+        let mut chance = Chance::new(seed ^ 0x7374_7265_616d);
+        for stream in 0..STREAMS {
+            let account: Rc<RefCell<Account>> = Rc::default();
+            account.borrow_mut().deliveries.strict = self.promises.acknowledged.strict;
+            for (number, kind) in READERS.into_iter().chain([Kind::Producer]).enumerate() {
+                let role = Role::new(kind, key(stream), number, &account);
+                let client = Client::new(role, self.servers.len(), &mut chance, &self.journal);
+                self.seat(stream + number, client);
+            }
+            self.streams.push(account);
+        }
+    }
+
+    /// Does what TCP's keepalive would, which the network lacks: a blocked reader sends nothing,
+    /// and would never learn that this server's machine has crashed.
+    pub(crate) fn keep_alive(&mut self, server: usize) {
+        if !self.streams.is_empty() {
+            for client in &self.clients {
+                self.world.reset(self.servers[server].host, *client);
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! What a client of a stream asks next, and what it makes of the answer.
+
+use super::{Account, Id, id, ids, items};
+use crate::deployment::Outcome;
+use sim::Chance;
+use sim::desk::show;
+use std::cell::RefCell;
+use std::rc::Rc;
+use wire::value::Value;
+
+/// About so many entries are kept: more than a reader falls behind where nothing may be lost.
+const KEPT: usize = 200;
+/// What has been pending for so long is taken from its consumer.
+const IDLE_MS: u64 = 500;
+
+/// What a client is there for.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Producer,
+    Reader,
+    /// Of this group.
+    Consumer(&'static str),
+}
+
+/// What is asked until it has an answer; consumers name their group.
+#[derive(Clone, Copy)]
+enum Step {
+    Add,
+    Read,
+    Create(&'static str),
+    Take(&'static str),
+    Claim(&'static str),
+    Acknowledge(&'static str),
+}
+
+/// See the module's documentation.
+pub(super) struct Role {
+    key: String,
+    number: usize,
+    step: Step,
+    /// What a consumer got last.
+    held: Vec<Id>,
+    account: Rc<RefCell<Account>>,
+}
+
+impl Role {
+    pub(super) fn new(
+        kind: Kind,
+        key: String,
+        number: usize,
+        account: &Rc<RefCell<Account>>,
+    ) -> Self {
+        let step = match kind {
+            Kind::Producer => Step::Add,
+            Kind::Reader => Step::Read,
+            Kind::Consumer(group) => Step::Create(group),
+        };
+        Role { key, number, step, held: Vec::new(), account: Rc::clone(account) }
+    }
+
+    pub(super) fn produces(&self) -> bool {
+        matches!(self.step, Step::Add)
+    }
+
+    /// Whether the answer may take for ever: a timeout would hide a reader that was forgotten.
+    pub(super) fn blocks(&self) -> bool {
+        matches!(self.step, Step::Read | Step::Take(_))
+    }
+
+    /// Tells the checkers where it is blocked.
+    pub(super) fn blocked_at(&self, server: Option<usize>) {
+        if !self.produces() {
+            self.account.borrow_mut().blocked.insert(self.number, server);
+        }
+    }
+
+    pub(super) fn request(&self) -> String {
+        let Role { key, number, .. } = self;
+        let account = self.account.borrow();
+        match self.step {
+            Step::Add => format!("XADD {key} MAXLEN ~ {KEPT} * n {}", account.deliveries.count),
+            Step::Read => {
+                format!("XREAD COUNT 20 BLOCK 0 STREAMS {key} {}", account.deliveries.last_read())
+            }
+            Step::Create(group) => format!("XGROUP CREATE {key} {group} 0 MKSTREAM"),
+            Step::Take(group) => {
+                format!("XREADGROUP GROUP {group} c{number} COUNT 20 BLOCK 0 STREAMS {key} >")
+            }
+            Step::Claim(group) => format!("XAUTOCLAIM {key} {group} c{number} {IDLE_MS} 0 COUNT 5"),
+            Step::Acknowledge(group) => {
+                let held: Vec<String> = self.held.iter().map(Id::to_string).collect();
+                format!("XACK {key} {group} {}", held.join(" "))
+            }
+        }
+    }
+
+    pub(super) fn answered(&mut self, reply: &Value, chance: &mut Chance) -> Outcome<()> {
+        if matches!(reply, Value::Error(_)) {
+            return self.refused(&show(reply));
+        }
+        let deliveries = &mut self.account.borrow_mut().deliveries;
+        let read = || ids(&items(&items(reply)[0])[1]);
+        match self.step {
+            Step::Add => deliveries.added(id(reply)),
+            Step::Read => deliveries.read(&read())?,
+            Step::Take(group) => {
+                self.held = read();
+                deliveries.taken(group, &self.held)?;
+                // Some stay pending, for whoever claims them.
+                let forgets = chance.one_in(5);
+                self.step = if forgets { Step::Claim(group) } else { Step::Acknowledge(group) };
+            }
+            Step::Claim(group) => {
+                self.held = ids(&items(reply)[1]);
+                let leaves = self.held.is_empty() || chance.one_in(3);
+                self.step = if leaves { Step::Take(group) } else { Step::Acknowledge(group) };
+            }
+            Step::Create(group) | Step::Acknowledge(group) => self.step = Step::Take(group),
+        }
+        Ok(())
+    }
+
+    fn refused(&mut self, text: &str) -> Outcome<()> {
+        match (text.split(' ').next().unwrap_or_default(), self.step) {
+            ("-BUSYGROUP", Step::Create(group)) => self.step = Step::Take(group),
+            ("-NOGROUP", Step::Take(group) | Step::Claim(group)) => {
+                self.account.borrow().deliveries.missed(group)?;
+                self.step = Step::Create(group);
+            }
+            _ => return Err(format!("it is answered {text}")),
+        }
+        Ok(())
+    }
+}
