@@ -206,13 +206,14 @@ fn simulate(hours: f64) -> Result<()> {
     if !properties.status()?.success() {
         bail!("the property tests have found something; PROPTEST_RNG_SEED was {first}");
     }
-    // The usual faults, with and without listeners and proxies, outages of servers with append-only
-    // files, and servers that Sentinels watch.
+    // The usual faults, with and without listeners, streams and proxies, outages of servers with
+    // append-only files, and servers that Sentinels watch.
     for (mode, share) in [
         (None, 0.3),
         (Some("--proxies"), 0.15),
-        (Some("--listeners"), 0.2),
-        (Some("--outages"), 0.25),
+        (Some("--listeners"), 0.15),
+        (Some("--streams"), 0.1),
+        (Some("--outages"), 0.2),
         (Some("--sentinels"), 0.1),
     ] {
         let seconds = (minutes * 60.0 * share).ceil();
