@@ -2,7 +2,7 @@
 
 use crate::harness::Store;
 use crate::peer::Peer;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use store::command::{Expired, handler};
 use wire::command::flag;
@@ -112,11 +112,10 @@ fn a_replica_says_nothing_of_time_that_is_up() {
 
 #[test]
 fn every_command_that_writes_is_in_the_table() {
-    let commands: BTreeSet<&str> =
-        TABLE.lines().filter_map(|line| line.split(' ').next()).collect();
     for row in wire::command::all() {
         if row.flags.has(flag::WRITE) && handler(row.id).is_some() {
-            assert!(commands.contains(row.name), "{} has no line", row.name);
+            let name = format!("{} ", row.full_name()).replace('|', " ");
+            assert!(TABLE.lines().any(|line| line.starts_with(&name)), "{name}has no line");
         }
     }
 }

@@ -50,13 +50,13 @@ enum Field {
     Text,
     Number,
     Time,
-    /// Half of an ID in binary form.
-    Half,
+    /// An ID in binary form, which is two numbers.
+    RawId,
 }
 
 impl Record {
     fn fields(self, code: u8) -> &'static [Field] {
-        use Field::{Half, Number, Text, Time};
+        use Field::{Number, RawId, Text, Time};
         match (self, code) {
             (Record::Nodes | Record::Consumers, _) => &[Number],
             (Record::Node, _) => &[Text, Text],
@@ -64,10 +64,10 @@ impl Record {
             (Record::Summary, _) => &[Number; 9],
             (Record::Group, code::STREAM) => &[Text, Number, Number, Number],
             (Record::Group, _) => &[Text, Number, Number, Number, Number],
-            (Record::Pending, _) => &[Half, Half, Time, Number],
+            (Record::Pending, _) => &[RawId, Time, Number],
             (Record::Consumer, code::STREAM_3) => &[Text, Time, Time, Number],
             (Record::Consumer, _) => &[Text, Time, Number],
-            (Record::Owned, _) => &[Half, Half],
+            (Record::Owned, _) => &[RawId],
         }
     }
 }
@@ -106,7 +106,10 @@ impl Arriving {
                 let taken = match field {
                     Field::Number => fields.number(input)?.map(number),
                     Field::Time => fields.array(input).map(u64::from_le_bytes).map(number),
-                    Field::Half => fields.array(input).map(u64::from_be_bytes).map(number),
+                    Field::RawId => {
+                        let id = fields.array(input).map(Id::from_bytes);
+                        id.map(|id| self.numbers.extend([id.ms, id.seq]))
+                    }
                     Field::Text => {
                         let text = fields.text(Target::Bytes, input)?.map(Loaded::into_bytes);
                         text.map(|text| self.texts.push(text))
