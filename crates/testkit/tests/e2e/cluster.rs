@@ -30,7 +30,7 @@ impl Up {
     }
 
     /// The same with Redis's own node-timeout, of fifteen seconds.
-    fn patient() -> Self {
+    pub(crate) fn patient() -> Self {
         Self::start_at(free_ports(), &["--node-timeout", "15000"], |_| false, ())
     }
 

@@ -15,6 +15,7 @@ const MORE: &[&str] = &[
     "cluster-announce-human-nodename",
     "cluster-busy-timeout",
     "cluster-fast-failover",
+    "cluster-proxy-port",
     "locale-collate",
     "replica-accept-empty-primary",
     "server-cpulist",

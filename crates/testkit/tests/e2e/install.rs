@@ -39,8 +39,7 @@ fn names_and_files_are_laid_out() {
     let (code, said) = call("redis-sentinel", "--version");
     assert!(code == Some(0) && said.starts_with("Redis server v=7.2"), "{said}");
     let (code, said) = call("nutcracker", "--version");
-    assert_eq!(code, Some(1));
-    assert!(said.starts_with("nutcracker is not built yet"), "{said}");
+    assert!(code == Some(0) && said.starts_with("This is nutcracker-0.5"), "{said}");
     let vip = Command::new(prefix.join("share/holdfast-vip")).output().expect("it runs");
     assert_eq!(vip.status.code(), Some(2));
     assert!(vip.stderr.starts_with(b"holdfast-vip: usage: holdfast-vip check"));

@@ -65,7 +65,7 @@ fn work(mut client: Client, stop: &AtomicBool) -> i64 {
 
 #[test]
 fn a_pool_moves_under_check_and_nothing_is_lost() {
-    let (up, servers) = (Up::start(), servers());
+    let (up, servers) = (Up::patient(), servers());
     let lines = format!("cluster: 127.0.0.1:{}\n  redis_db: 3", up.port);
     let ports = servers.each_ref().map(|server| server.port);
     let proxies = [pool(&ports, &lines), pool(&ports, &lines)];
@@ -120,7 +120,7 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
 /// As with Codis: another proxy knows where keys are, and ours stands in front of it.
 #[test]
 fn groups_behind_another_proxy_move_once_nothing_is_in_the_way() {
-    let (up, servers) = (Up::start(), servers());
+    let (up, servers) = (Up::patient(), servers());
     let other = pool(&servers.each_ref().map(|server| server.port), "");
     let groups = addresses(&servers);
     assert!(import(&up, &groups, &[&other]).expect_err("it cannot").contains("names no cluster"));

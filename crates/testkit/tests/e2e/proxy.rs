@@ -95,7 +95,7 @@ QUIT";
 
 #[test]
 fn a_plain_client_has_all_of_a_cluster() {
-    let up = Up::start();
+    let up = Up::patient();
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let redis = Server::of(Program::Redis, Home::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (proxy.client(), redis.client());
@@ -133,7 +133,7 @@ fn a_plain_client_has_all_of_a_cluster() {
 
 #[test]
 fn a_primary_dies_behind_a_proxy() {
-    let up = Up::start();
+    let up = Up::patient();
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let port = proxy.port;
     let counted = thread::spawn(move || {
@@ -232,8 +232,11 @@ fn the_primary_of_sentinels_has_one_address() {
     assert_eq!(proxy.client().line("SET a 1"), "+OK");
     let new = watched.fail_over(0);
     until("clients reach the new primary", || {
-        let role = proxy.client().line("ROLE");
-        (role.starts_with("[master") && proxy.client().line("SET a 2") == "+OK").then_some(())
+        // Who comes just before the proxy hears of it is disconnected.
+        let mut client = proxy.client();
+        client.send(&requests(["ROLE", "SET a 2"]));
+        (client.rest_or_reply().starts_with("[master") && client.rest_or_reply() == "+OK")
+            .then_some(())
     });
     assert_eq!(watched.servers[new].client().line("GET a"), "2");
 }
