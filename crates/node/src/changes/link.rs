@@ -323,18 +323,18 @@ impl Node {
             ),
         );
         if self.config.repl.on_error != "ignore" {
-            panic_over(("replica", "master"), &name, out);
+            panic_over(&name, out);
         }
     }
 }
 
 /// `propagation-error-behavior` wants the process to end rather than go on with other data than its
-/// peer's.
-pub(crate) fn panic_over((us, them): (&str, &str), name: &str, out: &mut Out) {
+/// primary's.
+fn panic_over(name: &str, out: &mut Out) {
     out.log(
         Level::Warning,
         format_args!(
-            "This {us} panicked sending an error to its {them} after processing the command \
+            "This replica panicked sending an error to its master after processing the command \
              '{name}'"
         ),
     );

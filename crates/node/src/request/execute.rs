@@ -1,7 +1,6 @@
 //! One command: admitted, applied, measured, committed.
 
 use super::admit::{self, Refused, UNWRITTEN};
-use crate::changes::link::panic_over;
 use crate::clients::shown;
 use crate::clustering::Here;
 use crate::command::is_subscription;
@@ -416,9 +415,6 @@ impl Node {
                      after processing the command '{name}'"
                 ),
             );
-            if self.config.repl.on_error == "panic" {
-                panic_over(("master", "replica"), &name, visit.out);
-            }
         }
         let who = format!("id={} addr={}", session.id, session.remote());
         visit.out.log(
