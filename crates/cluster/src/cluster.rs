@@ -131,7 +131,7 @@ impl Cluster {
         self.grants.since = now.mono;
         self.warn_of_timeout(out);
         self.listen(out);
-        self.begin_hollow(now, out);
+        self.begin_recovery(now, out);
         self.voice.begin(&self.members, &self.slots);
         self.publish(now, out);
         self.send_follow(out);
@@ -147,7 +147,7 @@ impl Cluster {
             self.elect(now, out);
         }
         self.take_over(now, out);
-        self.reconsider_hollow(now, out);
+        self.advance_recovery(now, out);
         self.look_after_notes(now, out);
         if self.picture_is_old() {
             self.turn_to_successors();
@@ -174,7 +174,7 @@ impl Cluster {
                 self.frozen(now, epoch, out);
             }
             ToCluster::State { offset, data_age_ms, empty, linked, loading } => {
-                self.hollow_told(empty);
+                self.recovery_data_reported(empty);
                 self.data.tell(now, offset, data_age_ms);
                 self.data.linked = linked;
                 self.loads(now, loading, out);

@@ -475,8 +475,8 @@ impl Cluster {
         let Some(primary) = primary else { return Err("I don't know its master".into()) };
         let forced = header.packet_flags[0] & packet_flag::FORCE_ACK != 0;
         let gone = header.own.is_some_and(|own| own.flags & own_flag::GONE != 0);
-        // Ourselves, hollow, we hold no lease that anybody would have to wait for.
-        let myself = primary.is(flag::MYSELF) && self.is_hollow();
+        // Ourselves, recovering, we hold no lease that anybody would have to wait for.
+        let myself = primary.is(flag::MYSELF) && self.is_recovering();
         let proven = primary.gone.is_held() || myself;
         if !primary.is(flag::FAIL) && gone && !proven {
             return Err(NO_EVIDENCE.into());

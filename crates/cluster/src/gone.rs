@@ -8,7 +8,7 @@
 //!   majority of voters was heard within the last second, so that it is not we who are cut off;
 //! - both links ended, and another node answers at its address;
 //! - it says itself that it has started anew and does not know whether its data is the shard's
-//!   ([`own_flag::HOLLOW`](wire::bus::own_flag::HOLLOW)).
+//!   ([`own_flag::RECOVERING`](wire::bus::own_flag::RECOVERING)).
 
 use crate::cluster::Cluster;
 use crate::link::Probe;
@@ -196,7 +196,7 @@ impl Cluster {
     }
 
     /// It says itself that it is another process than the one that held the lease.
-    pub(crate) fn said_hollow(&mut self, now: Now, key: Key, out: &mut Out) {
+    pub(crate) fn said_recovering(&mut self, now: Now, key: Key, out: &mut Out) {
         let voter = self.members.get(key).is_some_and(Member::is_voter);
         if voter && self.config.fast_failover {
             self.hold(now, key, out);

@@ -1,7 +1,7 @@
 //! Whether the cluster is up, as we see it.
 
 use crate::cluster::Cluster;
-use crate::hollow::Hollow;
+use crate::recovery::Recovery;
 use crate::version::Version;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::flag;
@@ -41,7 +41,7 @@ pub(crate) struct Health {
     pub(crate) dirty: bool,
     pub(crate) busy: Busy,
     /// Whether we keep silent after a start.
-    pub(crate) hollow: Hollow,
+    pub(crate) recovery: Recovery,
     /// When we began to look.
     pub(crate) first: Instant,
     /// When we were last among a minority.
@@ -114,11 +114,11 @@ impl Cluster {
             self.health.minority = Some(now.mono);
         }
         let succession = self.health.conceded.is_some_and(|at| now.mono.since(at) < SUCCESSION);
-        if !covered && majority && succession && self.health.ok && !self.is_hollow() {
+        if !covered && majority && succession && self.health.ok && !self.is_recovering() {
             self.health.dirty = true;
             return;
         }
-        let ok = covered && majority && !self.is_hollow();
+        let ok = covered && majority && !self.is_recovering();
         if ok == self.health.ok {
             return;
         }

@@ -211,7 +211,7 @@ impl Cluster {
 
     fn lease(&self, now: Instant) -> Option<Instant> {
         let me = self.members.me();
-        if !me.is_voter() || !self.voice.said.primary || self.is_hollow() {
+        if !me.is_voter() || !self.voice.said.primary || self.is_recovering() {
             return None;
         }
         let Grants { voters, acknowledged, granted, .. } = &self.grants;
@@ -254,7 +254,7 @@ impl Cluster {
         let unsaved = self.store.is_behind(now.mono, Span(self.config.timeout().0 / 2));
         member.is_primary()
             && !waits
-            && !crate::receive::is_hollow(header)
+            && !crate::receive::is_recovering(header)
             && !unsaved
             && !self.may_be_replaced(&member.trust, now.mono)
             && self.owns_all(sender, &header.slots)

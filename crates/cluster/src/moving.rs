@@ -67,7 +67,7 @@ impl Cluster {
         if self.members.me().is_replica() {
             return Err("Please use SETSLOT only with masters.".into());
         }
-        if self.is_hollow() {
+        if self.is_recovering() {
             // What keys are here says nothing.
             return Err("I have just started and do not know yet whether a replica has newer \
                         data. Try again in a moment."

@@ -95,7 +95,7 @@ impl Cluster {
             owners,
             moving: self.slots.open.picture(&self.members),
             ok: self.health.ok,
-            hollow: self.is_hollow(),
+            recovering: self.is_recovering(),
             size: self.health.size,
             last_vote_epoch: self.store.epochs.last_vote,
             traffic: self.links.traffic,

@@ -9,8 +9,8 @@ use machine::{ConnId, Level, Now, Out};
 use wire::bus::{Body, Gossip, Header, Packet, SlotSet, Touch, decode_light, flag, own_flag};
 
 /// Whether the sender has just started and does not know whether its data is its shard's.
-pub(crate) fn is_hollow(header: &Header) -> bool {
-    header.own.is_some_and(|own| own.flags & own_flag::HOLLOW != 0)
+pub(crate) fn is_recovering(header: &Header) -> bool {
+    header.own.is_some_and(|own| own.flags & own_flag::RECOVERING != 0)
 }
 
 /// An epoch further ahead than this is damage or an attack.
@@ -104,12 +104,12 @@ impl Cluster {
         if member.id().0 != header.sender {
             return;
         }
-        if is_hollow(header) {
+        if is_recovering(header) {
             // Only that process has begun, and it does not stand in for the one before.
-            self.said_hollow(now, key, out);
+            self.said_recovering(now, key, out);
         } else {
             member.times.heard = Some(now.mono);
-            // What it answered while it was hollow did not count: it is asked anew.
+            // What it answered while it was recovering did not count: it is asked anew.
             if member.conn().is_some_and(|conn| !self.grants.awaits(conn)) {
                 member.times.ping_sent = None;
             }
@@ -187,7 +187,7 @@ impl Cluster {
         let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
         let says = |flag| header.own.is_some_and(|own| own.flags & flag != 0);
         let asked = self.grants.answered(conn, key, !says(own_flag::WITHHELD));
-        if !is_hollow(header) {
+        if !is_recovering(header) {
             self.answered(now, key, asked.filter(|_| says(own_flag::LEASED)), out);
         }
     }
@@ -277,8 +277,8 @@ impl Cluster {
                 self.slots.claimed_by(key);
             }
         } else {
-            // Who is hollow speaks from its file: whom slots were given to since may not claim yet.
-            if primary && !is_hollow(header) {
+            // A recovering node speaks from its file: newer owners may not have claimed yet.
+            if primary && !is_recovering(header) {
                 let taken = self.claim(now, key, header.config_epoch, &header.slots, out);
                 if taken {
                     self.alive_again(key, out);

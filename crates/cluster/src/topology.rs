@@ -169,7 +169,7 @@ pub struct Topology {
     pub ok: bool,
     /// A primary that has just started and does not know whether its data is still the shard's:
     /// nobody may copy it.
-    pub hollow: bool,
+    pub recovering: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
     /// Epoch of the last vote.
@@ -188,7 +188,7 @@ impl Topology {
             owners: alloc::vec![NOBODY; SLOTS].into(),
             moving: None,
             ok: false,
-            hollow: false,
+            recovering: false,
             size: 0,
             last_vote_epoch: 0,
             traffic: Traffic::default(),

@@ -14,7 +14,7 @@ pub(crate) struct Version {
     members: u64,
     owners: u64,
     epochs: Epochs,
-    hollow: bool,
+    recovering: bool,
     node_timeout: u64,
     full_coverage: bool,
 }
@@ -29,7 +29,7 @@ impl Cluster {
             members: self.members.version(),
             owners: self.slots.version(),
             epochs: self.store.epochs,
-            hollow: self.is_hollow(),
+            recovering: self.is_recovering(),
             node_timeout: self.config.node_timeout,
             full_coverage: self.config.require_full_coverage,
         }

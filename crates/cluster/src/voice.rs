@@ -218,10 +218,10 @@ impl Cluster {
             }
             None => (self.voice.slots(), said.config_epoch),
         };
-        let hollow = if self.is_hollow() { own_flag::HOLLOW } else { 0 };
+        let recovering = if self.is_recovering() { own_flag::RECOVERING } else { 0 };
         let busy = if self.health.busy == Busy::No { 0 } else { own_flag::BUSY };
         let loading = if self.data.loading { own_flag::LOADING } else { 0 };
-        let own_flags = own_flags | hollow | busy | loading;
+        let own_flags = own_flags | recovering | busy | loading;
         let role = if said.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {

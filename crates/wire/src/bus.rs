@@ -82,7 +82,7 @@ pub mod own_flag {
     /// This request for votes rests on evidence that the primary's process is gone.
     pub const GONE: u16 = 1;
     /// The sender started as a primary whose data may be behind its replicas'.
-    pub const HOLLOW: u16 = 2;
+    pub const RECOVERING: u16 = 2;
     /// The sender's data plane is in a long turn.
     pub const BUSY: u16 = 4;
     /// Replies wait for replicas.

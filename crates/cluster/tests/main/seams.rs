@@ -126,7 +126,7 @@ fn a_winner_that_is_slow_to_say_so_waits_for_its_rival() {
 
 /// Only its word of newer data is left of a replica that has died for good.
 #[test]
-fn a_hollow_primary_does_not_wait_for_the_dead() {
+fn a_recovering_primary_does_not_wait_for_the_dead() {
     let mut rig = Rig::formed(5);
     rig.kill(0);
     rig.kill(3);
@@ -145,7 +145,7 @@ fn a_hollow_primary_does_not_wait_for_the_dead() {
     rig.wait("it serves again", Span::millis(2 * TIMEOUT), |rig| rig.writer(0) == Some(0));
 }
 
-/// It was asked while it was hollow, and that answer does not count. Links that are made anew lose
+/// It was asked while recovering, and that answer does not count. Links that are made anew lose
 /// what is published meanwhile.
 #[test]
 fn links_to_a_primary_that_has_started_again_stay() {

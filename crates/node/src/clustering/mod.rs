@@ -115,8 +115,8 @@ impl Clustering {
     }
 
     /// Nobody may copy our data: we do not know whether it is still the shard's.
-    pub(crate) fn is_hollow(&self) -> bool {
-        self.topology.as_ref().is_none_or(|topology| topology.hollow)
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.topology.as_ref().is_none_or(|topology| topology.recovering)
     }
 
     /// Serves by this picture from now on. Whether we served slots of our own before, and do now.

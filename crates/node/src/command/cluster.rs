@@ -47,7 +47,7 @@ impl Node {
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
             // A tool that reads "none" gives the slot away, with what our replicas have of it.
             CommandId::ClusterCountkeysinslot | CommandId::ClusterGetkeysinslot
-                if topology.hollow =>
+                if topology.recovering =>
             {
                 reply.error("CLUSTERDOWN The cluster is down");
             }

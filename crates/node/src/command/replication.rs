@@ -165,7 +165,7 @@ impl Node {
 
     /// Why this replica cannot have our stream now.
     fn no_sync_now(&self, session: &Session, visit: &Visit<'_>) -> Option<&'static str> {
-        if self.clustering.as_ref().is_some_and(|clustering| clustering.is_hollow()) {
+        if self.clustering.as_ref().is_some_and(|clustering| clustering.is_recovering()) {
             return Some("LOADING this primary does not know yet whether its data is current");
         }
         if self.handover.is_on() {

@@ -67,7 +67,7 @@ impl View {
 
     /// Whether a picture says nothing new about who serves what.
     fn is_shown(&self, new: &Arc<Topology>) -> bool {
-        let serving = |t: &Topology| (t.ok, t.hollow, t.me().primary, t.me().config_epoch);
+        let serving = |t: &Topology| (t.ok, t.recovering, t.me().primary, t.me().config_epoch);
         let same = |old: &Arc<Topology>| {
             Arc::ptr_eq(&old.owners, &new.owners)
                 && serving(old) == serving(new)
