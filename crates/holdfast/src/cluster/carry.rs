@@ -146,7 +146,7 @@ impl Carrier<'_> {
                 return Err(format!("Node {} replied with error:\n{error}", text(from)));
             }
         }
-        let name = |key: &Vec<u8>| format!("{} at {}", String::from_utf8_lossy(key), text(from));
+        let name = |key: &Vec<u8>| format!("{} at {}", key_name(key), text(from));
         self.left.extend(different.iter().map(name));
         Ok(())
     }
@@ -169,29 +169,20 @@ impl Carrier<'_> {
             return Err(format!("Node {} replied with error:\n{error}", text(from)));
         }
         self.talk.line("\n*** Target key exists");
-        let different = match twice {
-            Twice::Source => Vec::new(),
-            _ => {
-                self.talk.line("*** Checking key values on both nodes...");
-                self.different(keys, from, to)?
-            }
-        };
+        self.talk.line("*** Checking key values on both nodes...");
+        let different = self.different(keys, from, to)?;
         if !different.is_empty() {
-            let mut text = format!(
-                "*** Found {} key(s) in both source node and target node having different \
-                 values.\n    Source node: {}\n    Target node: {}\n    Keys(s):\n",
-                different.len(),
-                text(from),
-                text(to)
-            );
-            for key in different {
-                text.push_str(&format!("    - {}\n", String::from_utf8_lossy(&key)));
+            let found = conflicts(&different, from, to);
+            if twice != Twice::Source {
+                return Err(format!(
+                    "{found}Please fix the above key(s) manually and try again or relaunch the \
+                     command \nwith --cluster-replace option to force key overriding."
+                ));
             }
-            text.push_str(
-                "Please fix the above key(s) manually and try again or relaunch the command \nwith \
-                 --cluster-replace option to force key overriding.",
-            );
-            return Err(text);
+            self.talk.line(format!(
+                "{found}[WARNING] The source's values, which clients were served, replace the \
+                 target's."
+            ));
         }
         self.talk.line("*** Replacing target keys...");
         self.migrate_once(keys, from, to, true)?
@@ -262,6 +253,31 @@ impl Carrier<'_> {
         }
         Ok(out)
     }
+}
+
+/// Lists the keys that have different values at both ends.
+fn conflicts(keys: &[Vec<u8>], from: &Address, to: &Address) -> String {
+    let mut lines = format!(
+        "*** Found {} key(s) in both source node and target node having different values.\n    \
+         Source node: {}\n    Target node: {}\n    Keys(s):\n",
+        keys.len(),
+        text(from),
+        text(to)
+    );
+    lines.extend(keys.iter().map(|key| format!("    - {}\n", key_name(key))));
+    lines
+}
+
+/// A key as text on one line.
+fn key_name(key: &[u8]) -> String {
+    let mut name = String::new();
+    for character in String::from_utf8_lossy(key).chars() {
+        match character.is_control() {
+            true => name.extend(character.escape_default()),
+            false => name.push(character),
+        }
+    }
+    name
 }
 
 fn keys_of(reply: Value, node: &Address) -> Result<Vec<Vec<u8>>, String> {
