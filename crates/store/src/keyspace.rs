@@ -103,6 +103,15 @@ impl Slotted {
         &mut self.tables[usize::from(slot)]
     }
 
+    /// Whether the first slot of some word of `stale` that was edited holds a key.
+    fn has_edited_keys(&self) -> bool {
+        let mut words = self.counts.stale.iter().enumerate().filter(|(_, stale)| **stale != 0);
+        words.any(|(word, stale)| {
+            let table = &self.tables[word * 64 + stale.trailing_zeros() as usize];
+            table.as_ref().is_some_and(|table| !table.is_empty())
+        })
+    }
+
     fn counts(&mut self) -> &Fenwick {
         for (word, stale) in self.counts.stale.iter_mut().enumerate() {
             while *stale != 0 {
@@ -336,6 +345,8 @@ impl Keyspace {
             Database::Slotted(slots) if slots.counts.stale.iter().all(|slots| *slots == 0) => {
                 slots.counts.tree.total() == 0
             }
+            // The slots that were edited last are found without a scan of all.
+            Database::Slotted(slots) if slots.has_edited_keys() => false,
             _ => self.tables(db).all(|(_, table)| table.is_empty()),
         };
         (0..self.databases()).all(empty)
@@ -648,7 +659,13 @@ impl Database {
             Database::Whole(_) => 0,
             Database::Slotted(slots) => {
                 let tables = &slots.tables[usize::from(from)..];
-                tables.iter().take_while(|table| table.is_none()).count() as u32
+                // Without an early exit inside a chunk, it is compared with vector instructions.
+                let unused = |chunk: &&[Option<_>; 32]| {
+                    chunk.iter().fold(true, |unused, table| unused & table.is_none())
+                };
+                let skipped = tables.as_chunks().0.iter().take_while(unused).count() * 32;
+                let rest = tables[skipped..].iter().take_while(|table| table.is_none());
+                (skipped + rest.count()) as u32
             }
         }
     }
