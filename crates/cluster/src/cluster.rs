@@ -9,6 +9,7 @@ use crate::link::Links;
 use crate::mail::{ToCluster, ToNode};
 use crate::manual::Manual;
 use crate::members::{Label, Member, Members, Place};
+use crate::notes::Command;
 use crate::picture::Picture;
 use crate::slots::Slots;
 use crate::store::Store;
@@ -148,10 +149,12 @@ impl Cluster {
         }
         self.take_over(now, out);
         self.advance_recovery(now, out);
-        self.look_after_notes(now, out);
+        self.finish_stepdowns(now);
         if self.picture_is_old() {
             self.turn_to_successors();
         }
+        self.resume_waiting(now, out);
+        self.confirm_claim(now);
         if self.state_is_old() {
             self.update_state(now, out);
         }
@@ -161,6 +164,7 @@ impl Cluster {
         self.speak_later();
         self.save(out);
         self.run_pending(now, out);
+        self.announce_released(now, out);
         self.renew_lease(now, out);
     }
 
@@ -189,10 +193,10 @@ impl Cluster {
             }
             ToCluster::Settings(config) => self.obey(*config, out),
             ToCluster::Command { number, words, held } => {
-                self.command_in(now, number, words, held, out);
+                self.command_in(now, Command { number, words, held }, out);
             }
-            ToCluster::Noted { number, by_all, kept } => {
-                self.noted(now, number, by_all, kept, out);
+            ToCluster::Noted { number, committed, kept } => {
+                self.noted(now, number, committed, kept, out);
             }
             ToCluster::Note { text } => self.heed(&text),
             ToCluster::Messages(messages) => self.spread(messages, out),

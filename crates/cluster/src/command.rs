@@ -4,7 +4,7 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::mail::Held;
 use crate::members::Key;
-use crate::moving::need_not_last;
+use crate::notes::Command;
 use crate::voice::Then;
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -42,22 +42,19 @@ pub(crate) fn slot_number(word: &[u8]) -> Result<u16, String> {
 }
 
 impl Cluster {
-    /// Does a command. The reply leaves once the node serves by it and the file holds it.
-    pub(crate) fn command(
-        &mut self,
-        now: Now,
-        number: u64,
-        words: &[Vec<u8>],
-        held: Held,
-        kept: bool,
-        out: &mut Out,
-    ) {
-        let text = self.reply(now, words, held, out);
-        let then = Then::Reply(number, text.into_bytes());
-        if kept || need_not_last(words, self.members.me().id()) || only_begins(words) {
-            self.after_apply_only(then);
-        } else {
+    /// Runs a command. The reply leaves once the node serves by it and the file holds it; `kept`:
+    /// a replica has it, so that it does not depend on the file.
+    pub(crate) fn command(&mut self, now: Now, command: &Command, kept: bool, out: &mut Out) {
+        let Command { number, words, held } = command;
+        let durable = match self.fate_of(command) {
+            Some((slot, fate)) => self.must_be_saved(slot, fate, kept),
+            None => command.slot().is_none() && !only_begins(words),
+        };
+        let then = Then::Reply(*number, self.reply(now, words, *held, out).into_bytes());
+        if durable {
             self.after_apply(then);
+        } else {
+            self.after_apply_only(then);
         }
     }
 

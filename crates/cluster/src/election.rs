@@ -5,8 +5,9 @@ use crate::mail::ToNode;
 use crate::members::{Key, Member};
 use crate::voice::Then;
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
-use wire::bus::{Body, Header, flag, own_flag, packet_flag};
+use wire::bus::{Body, Header, Touch, flag, own_flag, packet_flag};
 
 /// Gives FAIL time to get around.
 const DELAY: u64 = 500;
@@ -21,6 +22,13 @@ const FAST_RANK_DELAY: u64 = 100;
 const SHARD_DELAY: u64 = 150;
 /// Gives siblings' positions time to arrive.
 const EXCHANGE: u64 = 30;
+/// The end of a dead primary's replication stream is not waited for once the link has been silent
+/// for this long: its last packets may have been lost.
+const DRAIN_SILENCE: Span = Span::millis(600);
+/// How long Redis and Valkey siblings have to report their offsets.
+const SIBLING_TIMEOUT: Span = Span::millis(500);
+/// How often those offsets are checked meanwhile.
+const SIBLING_STEP: Span = Span::millis(10);
 /// How long a request for a vote waits for our own evidence.
 const PARKED: Span = Span::millis(1000);
 /// Between a failed attempt and the next.
@@ -147,11 +155,15 @@ impl Cluster {
             Stage::Delayed(at) => {
                 self.update_rank(at, out);
                 let Stage::Delayed(at) = self.election.stage else { return };
-                if now.mono >= at {
-                    self.freeze(now, out);
-                } else {
+                if now.mono < at {
                     self.clock.arm(at);
+                } else if !self.defers_to_sibling(now, out) {
+                    self.freeze(now, out);
                 }
+            }
+            Stage::Draining | Stage::Freezing if self.drain_has_stalled() => {
+                self.election.basis = Basis::Endless;
+                self.ask_freeze(now, false, out);
             }
             Stage::Draining | Stage::Freezing | Stage::Saving => {
                 if now.mono.since(self.election.since) > self.config.auth_timeout() {
@@ -166,6 +178,51 @@ impl Cluster {
                 }
             }
         }
+    }
+
+    /// Whether the end of the replication stream is awaited and nothing arrives.
+    fn drain_has_stalled(&self) -> bool {
+        self.election.basis == Basis::Evidence
+            && self.data.told.since(self.election.since) >= DRAIN_SILENCE
+            && self.data.age.is_none_or(|age| Span::millis(age) >= DRAIN_SILENCE)
+    }
+
+    /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands only
+    /// after FAIL, so one with more data would always be overtaken.
+    fn defers_to_sibling(&mut self, now: Now, out: &mut Out) -> bool {
+        if self.election.per_rank != FAST_RANK_DELAY || self.manual.is_ready() {
+            return false;
+        }
+        let asked =
+            |sibling: &Member| sibling.conn().is_some() && sibling.times.ping_sent.is_some();
+        if now.mono.since(self.election.since) < SIBLING_TIMEOUT && self.slow_siblings().any(asked)
+        {
+            self.clock.arm(now.mono + SIBLING_STEP);
+            return true;
+        }
+        if self.slow_siblings().all(|sibling| sibling.data.offset <= self.data.offset) {
+            return false;
+        }
+        if self.members.my_primary().is_some_and(|(_, primary)| primary.is(flag::FAIL)) {
+            let delay = DELAY + self.chance.below(RANDOM_DELAY);
+            self.delay(now, delay, RANK_DELAY, out);
+        }
+        true
+    }
+
+    /// The other replicas of our primary that may stand for election.
+    fn siblings(&self) -> impl Iterator<Item = &Member> {
+        let primary = self.members.me().primary();
+        self.members.others().map(|(_, member)| member).filter(move |member| {
+            member.primary() == primary
+                && member.is_replica()
+                && !member.is(flag::NO_FAILOVER | flag::FAIL)
+        })
+    }
+
+    /// Those that are Redis or Valkey nodes.
+    fn slow_siblings(&self) -> impl Iterator<Item = &Member> {
+        self.siblings().filter(|sibling| sibling.boot.is_none())
     }
 
     fn data_is_fresh(&mut self, now: Now, out: &mut Out) -> bool {
@@ -192,14 +249,7 @@ impl Cluster {
     }
 
     fn rank(&self) -> u64 {
-        let me = self.members.me();
-        let better = |member: &Member| {
-            member.primary() == me.primary()
-                && member.is_replica()
-                && !member.is(flag::NO_FAILOVER | flag::FAIL)
-                && member.data.offset > self.data.offset
-        };
-        self.members.others().filter(|(_, member)| better(member)).count() as u64
+        self.siblings().filter(|sibling| sibling.data.offset > self.data.offset).count() as u64
     }
 
     fn schedule(&mut self, now: Now, out: &mut Out) {
@@ -210,6 +260,10 @@ impl Cluster {
             return self.delay(now, 0, 0, out);
         }
         if self.follows_the_gone(now) {
+            // These report their offsets only when asked.
+            for conn in self.slow_siblings().filter_map(Member::conn).collect::<Vec<_>>() {
+                self.touch(now, conn, Touch::Ping, 0, out);
+            }
             self.election.stage = Stage::Draining;
             return self.ask_freeze(now, true, out);
         }
@@ -367,9 +421,7 @@ impl Cluster {
         self.members.me_mut().trust.replaces = Some(old);
         self.grants.successors = true;
         self.withhold_from(now, me, Some(old));
-        for slot in slots.iter() {
-            self.slots.set(slot, Some(me), &mut self.members);
-        }
+        self.slots.set_all(&slots, Some(me), &mut self.members);
         self.inherit_open();
         self.picture.followed = None;
         self.election.won = Some(epoch);

@@ -18,7 +18,6 @@ impl Cluster {
     pub(crate) fn cron(&mut self, now: Now, out: &mut Out) {
         self.clock.iteration += 1;
         self.look_at_data(now, out);
-        self.save_moves();
         self.tick_manual(now, out);
         self.clock.forgotten.retain(|_, until| now.mono < *until);
         let linked =
@@ -133,7 +132,7 @@ impl Cluster {
 
     fn look_after(&mut self, now: Now, key: Key, out: &mut Out) {
         let timeout = self.config.timeout();
-        let leasing = self.members.me().is_voter();
+        let leasing = self.members.me().is_primary();
         let Some(member) = self.members.get(key) else { return };
         if member.is(flag::MYSELF | flag::NO_ADDRESS | flag::HANDSHAKE) {
             return;
@@ -159,7 +158,10 @@ impl Cluster {
             let unheard = leasing && !self.grants.has_acknowledged(key);
             // Linked again, it may be back: see `answered`.
             let returned = member.is(flag::FAIL);
-            if quiet || unheard || returned || voter && self.grants.is_missing(key) {
+            // Gossip makes a voter seem heard, but renews no lease.
+            let renews =
+                || self.grants.is_missing(key) || self.grants.is_due(key, timeout, now.mono);
+            if quiet || unheard || returned || voter && renews() {
                 self.touch(now, conn, Touch::Ping, 0, out);
             }
             return;

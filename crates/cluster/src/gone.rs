@@ -83,10 +83,10 @@ impl Cluster {
         out: &mut Out,
     ) {
         let orderly = matches!(why, CloseReason::Remote | CloseReason::Error(NetError::Reset));
-        let enabled = self.config.fast_failover;
+        let enabled = self.config.fast_failover && self.members.is_replaceable(key);
         let Some(member) = self.members.get_mut(key) else { return };
         let others = !ours && self.links.any_from(member.id());
-        if !orderly || others || !enabled || !member.is_voter() {
+        if !orderly || others || !enabled {
             return;
         }
         member.gone.ended[usize::from(!ours)] = true;
@@ -197,8 +197,7 @@ impl Cluster {
 
     /// It says itself that it is another process than the one that held the lease.
     pub(crate) fn said_recovering(&mut self, now: Now, key: Key, out: &mut Out) {
-        let voter = self.members.get(key).is_some_and(Member::is_voter);
-        if voter && self.config.fast_failover {
+        if self.members.is_replaceable(key) && self.config.fast_failover {
             self.hold(now, key, out);
         }
     }

@@ -14,10 +14,6 @@ const MAX_REJOIN: u64 = 5000;
 /// A data plane is told to be busy after this long.
 const BUSY_AFTER: Span = Span::millis(1000);
 
-/// Who gives its role away may be heard before who takes it. For so long that is no reason to
-/// refuse requests for other slots.
-const SUCCESSION: Span = Span::millis(200);
-
 /// Whether the data plane is in a long turn, to judge by its mail.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Busy {
@@ -46,8 +42,8 @@ pub(crate) struct Health {
     pub(crate) first: Instant,
     /// When we were last among a minority.
     minority: Option<Instant>,
-    /// When a primary with slots last became a replica.
-    pub(crate) conceded: Option<Instant>,
+    /// Some member may be stepping down: see [`crate::stepdown`].
+    pub(crate) stepdowns: bool,
 }
 
 impl Cluster {
@@ -112,11 +108,6 @@ impl Cluster {
         let gone = members.iter().filter(|(_, m)| m.is_voter() && m.gone.is_held()).count();
         if reachable + gone < self.quorum() {
             self.health.minority = Some(now.mono);
-        }
-        let succession = self.health.conceded.is_some_and(|at| now.mono.since(at) < SUCCESSION);
-        if !covered && majority && succession && self.health.ok && !self.is_recovering() {
-            self.health.dirty = true;
-            return;
         }
         let ok = covered && majority && !self.is_recovering();
         if ok == self.health.ok {

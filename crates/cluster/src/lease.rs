@@ -6,8 +6,14 @@
 //!    whoever claims slots that it has said to be its own.
 //! 2. A voter that learns of a takeover withholds ground from the new owner until it has not heard
 //!    from the old one for node-timeout, or the old one has conceded.
-//! 3. Our own voice counts only once so many other voters have acknowledged our claim that a rival
-//!    for our seat, who would count his own voice too, can find no majority among the rest.
+//! 3. Our own voice counts only once our claim is *acknowledged*: so many other voters have granted
+//!    it a lease that a rival for our seat, who would count its own voice too, can find no majority
+//!    among the rest. Fewer voters suffice if each of them saw the slots pass directly from a
+//!    primary whose claim was acknowledged and which has saved its concession: then there is no
+//!    rival. nodes.conf records an acknowledged claim, so it holds after a restart.
+//!
+//! A primary without slots has no voice. It gets its lease from the voters alone, and needs it to
+//! import its first slot.
 //!
 //! An acknowledgement counts for as long as we live, and for as long as that voter has not given it
 //! to a rival: it must not forget. So a voter that has yet to save our claim withholds the ground;
@@ -17,10 +23,12 @@
 
 use crate::cluster::{CRON, Cluster};
 use crate::mail::ToNode;
-use crate::members::{Key, Trust};
+use crate::members::{Key, Member, Trust};
 use crate::topology::Lease;
 use crate::version::Version;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Now, Out, Span};
 use wire::bus::{Header, SlotSet, Touch, own_flag};
@@ -37,6 +45,15 @@ const EAGER: Span = Span::millis(3000);
 /// as often as this.
 const AGAIN: Span = Span::millis(10);
 
+/// A voter's answer to a PING.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Answer {
+    Withheld,
+    Granted,
+    /// Granted to the direct successor of a primary that has conceded.
+    GrantedToHeir,
+}
+
 /// What others have granted us.
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
@@ -46,6 +63,12 @@ pub(crate) struct Grants {
     granted: BTreeMap<Key, Instant>,
     /// Who has acknowledged our claim.
     acknowledged: BTreeSet<Key>,
+    /// Who has answered [`Answer::GrantedToHeir`].
+    inherited: BTreeSet<Key>,
+    /// Our claim has slots and is not acknowledged yet.
+    unconfirmed: bool,
+    /// When to log that there is still no lease, unless that has been logged.
+    warn_at: Option<Instant>,
     /// Whose last answer was no ground.
     refused: BTreeSet<Key>,
     /// When the PINGs were sent that each connection has yet to answer.
@@ -72,11 +95,12 @@ impl Grants {
         self.flights.get(&conn).is_some_and(|sent| !sent.is_empty())
     }
 
-    /// A PONG came; `ground`: the voter lets us count it. When the PING was sent.
-    pub(crate) fn answered(&mut self, conn: ConnId, from: Key, ground: bool) -> Option<Instant> {
+    /// A PONG came. Returns when the PING was sent.
+    pub(crate) fn answered(&mut self, conn: ConnId, from: Key, answer: Answer) -> Option<Instant> {
         let sent = self.flights.get_mut(&conn).and_then(VecDeque::pop_front)?;
         self.moved = true;
-        if ground && sent >= self.since {
+        if answer != Answer::Withheld && sent >= self.since {
+            self.inherited.extend((answer == Answer::GrantedToHeir).then_some(from));
             self.granted.insert(from, sent);
             self.acknowledged.insert(from);
             self.refused.remove(&from);
@@ -98,6 +122,8 @@ impl Grants {
         self.since = now;
         self.granted.clear();
         self.acknowledged.clear();
+        self.inherited.clear();
+        self.warn_at = Some(now + EAGER);
     }
 
     /// Whether the node may write, as it was last told.
@@ -110,9 +136,17 @@ impl Grants {
         self.acknowledged.contains(&who)
     }
 
+    /// Whether half of the lease is over and this voter has not been asked since it began.
+    pub(crate) fn is_due(&self, voter: Key, timeout: Span, now: Instant) -> bool {
+        let old = |sent: &Instant| now.since(*sent).0 > timeout.0 / 4;
+        !self.last.allows(now + Span(timeout.0 / 2)) && self.granted.get(&voter).is_none_or(old)
+    }
+
     /// Whether to ask this one again soon.
     pub(crate) fn is_missing(&self, from: Key) -> bool {
-        self.refused.contains(&from) || !self.granted.contains_key(&from)
+        self.refused.contains(&from)
+            || !self.granted.contains_key(&from)
+            || self.unconfirmed && !self.inherited.contains(&from)
     }
 }
 
@@ -143,6 +177,28 @@ impl Cluster {
         }
     }
 
+    /// Records in nodes.conf whether our claim is acknowledged.
+    pub(crate) fn confirm_claim(&mut self, now: Now) {
+        let me = self.members.me();
+        let claim = me.is_voter().then(|| me.config_epoch());
+        let before = self.store.epochs.acknowledged;
+        // A lease shows that no rival was acknowledged before the epoch changed.
+        let holds = before == claim || before.is_some() && self.grants.has_lease(now.mono);
+        let acknowledged = claim.filter(|_| holds || self.has_acknowledgements());
+        self.store.epochs.acknowledged = acknowledged;
+        self.grants.unconfirmed = acknowledged != claim;
+        self.grants.moved |= acknowledged != before;
+    }
+
+    fn has_acknowledgements(&self) -> bool {
+        let is_voter = |key: &&Key| self.members.get(**key).is_some_and(Member::is_voter);
+        let voters = |keys: &BTreeSet<Key>| keys.iter().filter(is_voter).count();
+        let (size, quorum) = (self.members.voters(), self.quorum());
+        self.voice.said.primary
+            && (voters(&self.grants.acknowledged) >= (size - quorum + 1).min(size - 1)
+                || voters(&self.grants.inherited) >= quorum - 1)
+    }
+
     /// Works out the lease, and mails it when it has moved.
     pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
         let version = self.version();
@@ -156,18 +212,40 @@ impl Cluster {
         }
         self.grants.moved = false;
         let lease = Lease(self.lease(now.mono));
+        let missed = lease == Lease(None) && self.members.me().is_voter();
         // It never moves back while its links stand, but a link may have died.
         if lease != self.grants.last {
-            if lease == Lease(None) && self.members.me().is_voter() {
-                self.log_end_of_lease(out);
-            }
             self.grants.last = lease;
+            self.grants.warn_at = Some(now.mono + EAGER);
             self.tell(ToNode::Lease(lease), out);
+            if missed {
+                out.log(Level::Notice, format_args!("Write lease expired: {}", self.shortfall()));
+            }
         }
-        let young = now.mono.since(self.grants.since) < EAGER;
-        if lease == Lease(None) && young && self.members.me().is_voter() {
+        if missed && now.mono.since(self.grants.since) < EAGER {
             self.clock.arm(now.mono + AGAIN);
         }
+        if !missed || self.is_recovering() {
+            self.grants.warn_at = Some(now.mono + EAGER);
+        } else if self.grants.warn_at.take_if(|at| *at <= now.mono).is_some() {
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "No write lease for {} ms, rejecting writes: {}. Bring the other primaries \
+                     back, or remove those that are lost with CLUSTER FORGET",
+                    EAGER.as_millis(),
+                    self.shortfall()
+                ),
+            );
+        }
+    }
+
+    /// Whether a replica may have been elected in our place without our hearing of it.
+    pub(crate) fn may_have_successor(&self, now: Now) -> bool {
+        let lately = |at| now.mono.since(at) < self.config.timeout();
+        let in_touch =
+            |replica: &Member| replica.conn().is_some() && replica.times.heard.is_some_and(lately);
+        !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
     }
 
     /// Whether the lease is what it was, without working it out. A lone primary's grows with time,
@@ -183,15 +261,16 @@ impl Cluster {
         kept
     }
 
-    fn log_end_of_lease(&self, out: &mut Out) {
+    /// Why there is no lease, for the log.
+    fn shortfall(&self) -> String {
         let voters = || self.members.others().filter(|(_, member)| member.is_voter());
         let refused = voters().filter(|(key, _)| self.grants.refused.contains(key)).count();
         let (others, quorum) = (voters().count(), self.quorum());
-        let text = "The lease has run out: it takes";
-        out.log(
-            Level::Notice,
-            format_args!("{text} {quorum} voters; of {others} others {refused} have withheld it"),
-        );
+        let claim = match self.grants.unconfirmed {
+            true => ", and too few have acknowledged this node's claim to its slots",
+            false => "",
+        };
+        format!("quorum is {quorum}, {refused} of {others} other primaries refused renewal{claim}")
     }
 
     /// A new primary asks those who have not acknowledged its claim: they were saving it.
@@ -199,7 +278,7 @@ impl Cluster {
         if self.grants.last != Lease(None) || now.mono.since(self.grants.since) >= EAGER {
             return;
         }
-        let missing = |(key, member): &(Key, &crate::members::Member)| {
+        let missing = |(key, member): &(Key, &Member)| {
             member.times.ping_sent.is_none() && self.grants.is_missing(*key)
         };
         let conns: Vec<ConnId> =
@@ -211,17 +290,16 @@ impl Cluster {
 
     fn lease(&self, now: Instant) -> Option<Instant> {
         let me = self.members.me();
-        if !me.is_voter() || !self.voice.said.primary || self.is_recovering() {
+        if !me.is_primary() || !self.voice.said.primary || self.is_recovering() {
             return None;
         }
-        let Grants { voters, acknowledged, granted, .. } = &self.grants;
+        let Grants { voters, granted, .. } = &self.grants;
         debug_assert_eq!(voters.len(), self.members.voters(), "a change was not told");
         let (size, quorum) = (voters.len(), voters.len() / 2 + 1);
         let voter = |key: &Key| voters.binary_search(key).is_ok();
-        let acknowledged = acknowledged.iter().filter(|key| voter(key)).count();
         let granted = granted.iter().filter(|(key, _)| voter(key));
         let mut grounds: Vec<Instant> = granted.map(|(_, sent)| *sent).collect();
-        if acknowledged >= (size - quorum + 1).min(size - 1) && self.grants_itself(now) {
+        if self.store.epochs.acknowledged.is_some() && self.grants_itself(now) {
             // Rounded, so that a lone primary's lease does not move at every turn.
             grounds.push(if size == 1 { Instant(now.0 / TICK * TICK) } else { now });
         }
@@ -253,6 +331,8 @@ impl Cluster {
         let waits = member.trust.withheld_until.is_some_and(|until| now.mono < until);
         let unsaved = self.store.is_behind(now.mono, Span(self.config.timeout().0 / 2));
         member.is_primary()
+            && header.primary.is_none()
+            && !self.members.is_replaced(sender)
             && !waits
             && !crate::receive::is_recovering(header)
             && !unsaved
@@ -267,7 +347,8 @@ impl Cluster {
             return true;
         }
         let (me, said) = (self.members.my_key(), self.voice.slots());
-        let mut others = claimed.iter().filter(|slot| !self.slots.open.from.contains_key(slot));
+        let foreign = self.slots.foreign(owner, claimed);
+        let mut others = foreign.iter().filter(|slot| !self.slots.open.from.contains_key(slot));
         others.all(|slot| match self.slots.owner(slot) {
             Some(other) if other == me => !said.contains(slot),
             other => other == Some(owner),
@@ -278,9 +359,18 @@ impl Cluster {
     pub(crate) fn pong_flags(&self, now: Now, sender: Option<Key>, header: &Header) -> u16 {
         let leased = if self.grants.has_lease(now.mono) { own_flag::LEASED } else { 0 };
         match sender {
-            Some(key) if self.grants_lease(now, key, header) => leased,
+            Some(key) if self.grants_lease(now, key, header) => {
+                leased | if self.is_heir(key) { own_flag::INHERITED } else { 0 }
+            }
             _ => leased | own_flag::WITHHELD,
         }
+    }
+
+    /// Whether a primary took its slots directly from one that has conceded to it.
+    fn is_heir(&self, key: Key) -> bool {
+        let Some(heir) = self.members.get(key) else { return false };
+        let old = heir.trust.took_from.and_then(|old| self.members.get(old));
+        old.is_some_and(|old| old.trust.has_conceded && old.announced_primary() == Some(heir.id()))
     }
 
     /// `sender` takes a slot of `owner`. If it was elected, it has to wait for the lease of whoever
@@ -294,7 +384,7 @@ impl Cluster {
             Some(until) => (until, old.trust.successor_of),
             None => (heard + self.config.timeout(), owner),
         };
-        let gone = inherited.is_none() && old.gone.is_held();
+        let gone = inherited.is_none() && (old.gone.is_held() || old.trust.stepping_down.is_some());
         // Our vote for another replica of the old owner may still elect it, over the new owner.
         let rival = old.trust.voted.filter(|(_, candidate)| {
             let new = self.members.get(sender).map(|new| new.id());

@@ -121,12 +121,13 @@ pub enum ToCluster {
         /// What the node holds, asked under the command.
         held: Held,
     },
-    /// How it stands with the note that a command waits for.
+    /// The outcome of the note that a command waits for.
     Noted {
         /// Of that command.
         number: u64,
-        /// All that follow us have it; else one has been silent for a while.
-        by_all: bool,
+        /// The replicas that are in sync have it. Otherwise one of them is silent and the lease has
+        /// expired.
+        committed: bool,
         /// Somebody has it: it outlives us whether or not our file holds it.
         kept: bool,
     },

@@ -171,6 +171,34 @@ impl Members {
         self.get(new).is_some_and(|new| new.is_primary() && new.trust.replaces == Some(old))
     }
 
+    /// Whether two members are Holdfast nodes of one shard. A replica that is reset also turns into
+    /// a primary, but leaves the shard.
+    pub(crate) fn share_shard(&self, one: Key, other: Key) -> bool {
+        let shard = |key| self.get(key).filter(|member| member.boot.is_some())?.label().shard;
+        shard(one).is_some() && shard(one) == shard(other)
+    }
+
+    /// Whether a primary without slots has an elected successor. No claim would show that.
+    pub(crate) fn is_replaced(&self, old: Key) -> bool {
+        self.successor_of_empty(old).is_some()
+    }
+
+    /// The replica that was elected in place of a primary without slots.
+    pub(crate) fn successor_of_empty(&self, old: Key) -> Option<&Member> {
+        let epoch =
+            self.get(old).filter(|old| old.is_primary() && old.slots() == 0)?.config_epoch();
+        let elected = |(key, member): &(Key, &Member)| {
+            self.succeeds(*key, old) && self.share_shard(*key, old) && member.config_epoch() > epoch
+        };
+        self.iter().find(elected).map(|(_, member)| member)
+    }
+
+    /// Whether a replica would stand for election if this member died.
+    pub(crate) fn is_replaceable(&self, key: Key) -> bool {
+        let Some(member) = self.get(key).filter(|member| member.is_primary()) else { return false };
+        member.slots() > 0 || self.iter().any(|(_, other)| other.primary() == Some(member.id()))
+    }
+
     /// Members whose word counts.
     pub(crate) fn voters(&self) -> usize {
         self.iter().filter(|(_, member)| member.is_voter()).count()

@@ -23,16 +23,25 @@ pub(crate) enum Fate {
     Node(Key),
 }
 
-/// Whether nobody has to wait until the file holds what this command does: a SETSLOT, unless it
-/// gives us the slot. Thousands of slots are moved one after the other. An owner before, or who
-/// only hears of it, learns again from the new owner whose the slot is; and who finds a slot open
-/// at one end only, since the other was restarted at once, mends it as any slot that was left open.
-pub(crate) fn need_not_last(words: &[Vec<u8>], me: NodeId) -> bool {
-    let is = |at: usize, name| words.get(at).is_some_and(|word| word.eq_ignore_ascii_case(name));
-    is(0, b"setslot") && !(is(2, b"node") && is(3, me.0.as_slice()))
-}
-
 impl Cluster {
+    /// Whether the reply to a SETSLOT waits for nodes.conf; `kept`: a replica has its note.
+    ///
+    /// A node that restarts without knowing that a slot is open creates keys that exist at the other
+    /// end, or forgets keys that it has imported. A node that forgets who else owns a slot learns
+    /// that again from the owner.
+    pub(crate) fn must_be_saved(&self, slot: u16, fate: Fate, kept: bool) -> bool {
+        match fate {
+            // Without a slot in its file, a restarted primary would not wait for its replicas.
+            Fate::Importing(_) if self.members.me().slots() == 0 => true,
+            Fate::Importing(_) | Fate::Migrating(_) => !kept,
+            Fate::Node(key) => {
+                let me = self.members.my_key();
+                !kept && (key == me || self.slots.owner(slot) == Some(me))
+            }
+            Fate::Stable => false,
+        }
+    }
+
     /// CLUSTER SETSLOT. `keys`: how many the node holds in the slot, which it keeps closed until
     /// our answer.
     pub(crate) fn set_slot(
@@ -42,10 +51,16 @@ impl Cluster {
         keys: u64,
         out: &mut Out,
     ) -> Answer {
+        if self.repeats_last_release(words) {
+            return ok();
+        }
         let (slot, fate) = self.read_set_slot(words, keys)?;
         let open = &mut self.slots.open;
         // Whoever gave it to us may have it back.
         open.taken.remove(slot);
+        if !matches!(fate, Fate::Node(key) if open.released.get(&slot) == Some(&key)) {
+            open.released.remove(slot);
+        }
         match fate {
             Fate::Migrating(to) => open.to.insert(slot, to),
             Fate::Importing(from) => open.from.insert(slot, from),
@@ -56,6 +71,16 @@ impl Cluster {
             Fate::Node(key) => self.assign(now, slot, key, keys, out),
         }
         ok()
+    }
+
+    /// Whether a tool tells this node what it has done already: it released its last slot when the
+    /// target asked, and became a replica. Older tools abort on the error that a replica gives.
+    fn repeats_last_release(&self, words: &[Vec<u8>]) -> bool {
+        let Some((primary, _)) = self.members.my_primary() else { return false };
+        let repeats =
+            |(slot, fate)| fate == Fate::Node(primary) && self.slots.owner(slot) == Some(primary);
+        self.slots.open.handoffs.emptied_into == Some(primary)
+            && self.read_fate(words).is_ok_and(repeats)
     }
 
     /// Reads the words of a SETSLOT; an error if it cannot be done now.
@@ -132,17 +157,23 @@ impl Cluster {
             if key != me {
                 self.slot_moved(now);
             }
+            if was_mine {
+                self.mark_released(slot, key);
+            }
         }
         let name = self.members.get(key).map(Member::id);
         if let Some(id) = name
             && was_mine
             && key != me
             && self.members.me().slots() == 0
+            // A replica would discard the keys that have been imported.
+            && self.slots.open.from.is_empty()
             && self.config.migration_barrier.is_some()
         {
             let text = "Configuration change detected. Reconfiguring myself as a replica of";
             out.log(Level::Warning, format_args!("{text} {id}"));
             self.follow(now, id, out);
+            self.slots.open.handoffs.emptied_into = Some(key);
         }
         if key != me {
             return;
@@ -198,8 +229,9 @@ impl Cluster {
     }
 
     /// A primary has said which slots it claims: of those that it gave to us and leaves out it
-    /// needs no convincing any more.
+    /// needs no convincing any more, and those that were released to it have arrived.
     pub(crate) fn given_up_by(&mut self, sender: Key, claimed: &SlotSet) {
+        self.slots.open.released.retain(|slot, to| to != sender || !claimed.contains(slot));
         if !self.slots.open.taken.is_empty() && self.members.me().is_primary() {
             let convinced = |slot, from| from == sender && !claimed.contains(slot);
             self.slots.open.taken.retain(|slot, from| !convinced(slot, from));
@@ -235,7 +267,7 @@ impl Cluster {
             let heir = self.members.key(primary)?;
             return self.members.get(heir).is_some_and(Member::is_primary).then_some(heir);
         }
-        let over = member.is(flag::FAIL) || member.gone.is_held();
+        let over = member.is(flag::FAIL) || member.gone.is_held() || self.members.is_replaced(old);
         let heir = self.members.iter().find(|(key, _)| over && self.members.succeeds(*key, old));
         heir.map(|(key, _)| key)
     }

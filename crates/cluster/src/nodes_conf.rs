@@ -9,7 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt::Write;
 use machine::Instant;
-use wire::bus::flag;
+use wire::bus::{SlotSet, flag};
 use wire::slot::SLOTS;
 
 /// Names of flags, in the order they are written.
@@ -46,7 +46,10 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String
             let _ = writeln!(text, "vars {variable} {value}");
         }
     }
-    let Epochs { current, last_vote } = epochs;
+    let Epochs { current, last_vote, acknowledged } = epochs;
+    if let Some(epoch) = acknowledged {
+        let _ = writeln!(text, "vars acknowledgedEpoch {epoch}");
+    }
     let _ = writeln!(text, "vars currentEpoch {current} lastVoteEpoch {last_vote}");
     text
 }
@@ -145,6 +148,7 @@ fn vars(words: &[&str], loaded: &mut Loaded) -> Option<()> {
         match *name {
             "currentEpoch" => loaded.epochs.current = value.parse().ok()?,
             "lastVoteEpoch" => loaded.epochs.last_vote = value.parse().ok()?,
+            "acknowledgedEpoch" => loaded.epochs.acknowledged = Some(value.parse().ok()?),
             "shards" | "names" => {
                 for fact in value.split(',') {
                     let (id, fact) = fact.split_once('=')?;
@@ -199,6 +203,7 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
     member.times.failed = now;
     member.set_config_epoch(if primary.is_some() { 0 } else { epoch.parse().ok()? });
     let mine = member.is(flag::MYSELF);
+    let mut owned = SlotSet::default();
     for range in ranges {
         if let Some(open) = range.strip_prefix('[') {
             reopen(open, mine, loaded, now)?;
@@ -209,8 +214,9 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
         if first > last || usize::from(last) >= SLOTS {
             return None;
         }
-        (first..=last).for_each(|slot| loaded.slots.set(slot, Some(key), &mut loaded.members));
+        owned.set_run(first, last, true);
     }
+    loaded.slots.set_all(&owned, Some(key), &mut loaded.members);
     if mine && key != loaded.members.my_key() {
         loaded.members.set_me(key);
     }
@@ -279,6 +285,19 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(text, FILE.replace("1700000000000", "0"));
         let loaded = parse(NAMED.as_bytes(), &stranger(), Instant(5)).expect("it is whole");
         assert_eq!(render(&loaded.members, &loaded.slots, loaded.epochs), text);
+    }
+
+    /// Files of 83e50db and 7ca026d4 lack the variable, and both releases skip it.
+    #[test]
+    fn an_acknowledged_claim_outlives_the_process() {
+        let read =
+            |text: &str| parse(text.as_bytes(), &stranger(), Instant(5)).expect("it is valid");
+        assert_eq!(read(FILE).epochs.acknowledged, None);
+        let file = FILE.replace("vars currentEpoch", "vars acknowledgedEpoch 3\nvars currentEpoch");
+        let loaded = read(&file);
+        assert_eq!(loaded.epochs.acknowledged, Some(3));
+        let text = render(&loaded.members, &loaded.slots, loaded.epochs);
+        assert_eq!(text, file.replace("1700000000000", "0"));
     }
 
     /// As redis-server writes them; only our own moves mean something.

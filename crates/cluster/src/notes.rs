@@ -9,128 +9,95 @@
 //! A note is what follows `CLUSTER SETSLOT`, several with commas between; `none` ends all before.
 
 use crate::cluster::Cluster;
+use crate::command::slot_number;
+use crate::handoff::MAY_BE_REPLACED;
 use crate::mail::{Held, ToNode};
 use crate::members::Member;
 use crate::moving::Fate;
-use crate::voice::Then;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::mem;
-use machine::{Instant, Now, Out};
+use machine::{Level, Now, Out};
 use wire::bus::flag;
 
-/// A SETSLOT that waits until the replicas know of it.
+/// A CLUSTER subcommand, as [`ToCluster::Command`](crate::mail::ToCluster::Command) brings it.
 #[derive(Debug)]
-pub(crate) struct Noted {
-    number: u64,
-    words: Vec<Vec<u8>>,
-    held: Held,
-    since: Instant,
-    /// A replica has not answered for a while.
-    silent: bool,
-    /// Another one has it.
-    kept: bool,
+pub(crate) struct Command {
+    pub(crate) number: u64,
+    pub(crate) words: Vec<Vec<u8>>,
+    pub(crate) held: Held,
+}
+
+impl Command {
+    /// The arguments, if it is a SETSLOT.
+    fn setslot(&self) -> Option<&[Vec<u8>]> {
+        let (name, arguments) = self.words.split_first()?;
+        name.eq_ignore_ascii_case(b"setslot").then_some(arguments)
+    }
+
+    /// The slot, if it is a SETSLOT.
+    pub(crate) fn slot(&self) -> Option<u16> {
+        slot_number(self.setslot()?.first()?).ok()
+    }
 }
 
 impl Cluster {
-    /// A command came: done now, or once it is noted.
-    pub(crate) fn command_in(
+    /// What a command would do, if it is a SETSLOT that is valid now.
+    pub(crate) fn fate_of(&self, command: &Command) -> Option<(u16, Fate)> {
+        let arguments = command.setslot().filter(|_| self.clock.next.is_some())?;
+        self.read_set_slot(arguments, command.held.in_slot).ok()
+    }
+
+    /// Runs a command: a SETSLOT once the replicas have its note, any other at once.
+    pub(crate) fn note_and_run(&mut self, now: Now, command: Command, out: &mut Out) {
+        if self.fate_of(&command).is_none() {
+            return self.command(now, &command, false, out);
+        }
+        if command.held.alone {
+            self.command(now, &command, false, out);
+            // For a replica that connects before the topology shows it.
+            return self.note_slot(&command.words[1], out);
+        }
+        let text = String::from_utf8_lossy(&command.words[1..].join(&b' ')).to_ascii_lowercase();
+        self.tell(ToNode::Note { number: command.number, text }, out);
+        self.voice.noted.push(command);
+    }
+
+    /// The note of a command is committed, or cannot be.
+    pub(crate) fn noted(
         &mut self,
         now: Now,
         number: u64,
-        words: Vec<Vec<u8>>,
-        held: Held,
+        committed: bool,
+        kept: bool,
         out: &mut Out,
     ) {
-        let note = self.note_for(&words, held);
-        let Some(text) = note.clone().filter(|_| !held.alone) else {
-            self.command(now, number, &words, held, false, out);
-            if note.is_some() {
-                // For whoever joins before the picture shows it.
-                self.note_done(&[(words, held)], out);
-            }
-            return;
-        };
-        self.voice.noted.push(Noted {
-            number,
-            words,
-            held,
-            since: now.mono,
-            silent: false,
-            kept: false,
-        });
-        self.tell(ToNode::Note { number, text }, out);
-    }
-
-    /// The note for a command; none if it needs none, or will be refused.
-    fn note_for(&self, words: &[Vec<u8>], held: Held) -> Option<String> {
-        let (name, words) = words.split_first()?;
-        if self.clock.next.is_none() || !name.eq_ignore_ascii_case(b"setslot") {
-            return None;
-        }
-        self.read_set_slot(words, held.in_slot).ok()?;
-        let words = words.iter().map(|word| String::from_utf8_lossy(word).to_ascii_lowercase());
-        Some(words.collect::<Vec<_>>().join(" "))
-    }
-
-    /// The replicas have the note, or one of them is silent.
-    pub(crate) fn noted(&mut self, now: Now, number: u64, by_all: bool, kept: bool, out: &mut Out) {
         let Some(at) = self.voice.noted.iter().position(|noted| noted.number == number) else {
             return;
         };
-        self.voice.noted[at].kept = kept;
-        if by_all {
-            let noted = self.voice.noted.remove(at);
-            return self.do_noted(now, noted, out);
-        }
-        self.voice.noted[at].silent = true;
-        self.look_after_notes(now, out);
-    }
-
-    /// Commands that wait for a silent replica: it may be dead, or we may be cut off and replaced.
-    pub(crate) fn look_after_notes(&mut self, now: Now, out: &mut Out) {
-        if !self.voice.noted.iter().any(|noted| noted.silent) {
-            return;
-        }
-        let id = self.members.me().id();
-        let lives = |member: &Member| {
-            member.primary() == Some(id) && !member.is(flag::FAIL) && !member.gone.is_held()
-        };
-        let alive = self.members.others().any(|(_, member)| lives(member));
-        let leased = self.grants.has_lease(now.mono);
-        // Whoever still has a lease after that long is not cut off: the replica lags behind.
-        let patience = self.config.timeout();
-        let ends = |noted: &Noted| !alive || !leased || now.mono.since(noted.since) >= patience;
-        let (over, on): (Vec<Noted>, _) = mem::take(&mut self.voice.noted)
-            .into_iter()
-            .partition(|noted| noted.silent && ends(noted));
-        self.voice.noted = on;
-        for noted in over {
-            let fate = self.read_set_slot(&noted.words[1..], noted.held.in_slot);
-            if !leased && matches!(fate, Ok((_, Fate::Migrating(_) | Fate::Node(_)))) {
-                // One that we cannot reach may have taken over by now, and know nothing of this.
-                let why = "-ERR My replicas do not answer, and may have taken over. Try again in \
-                           a moment.\r\n";
-                self.note_slot(&noted.words[1], out);
-                self.after_apply_only(Then::Reply(noted.number, why.into()));
-            } else {
-                self.do_noted(now, noted, out);
+        let command = self.voice.noted.remove(at);
+        match self.read_set_slot(&command.words[1..], command.held.in_slot) {
+            Ok((_, Fate::Migrating(_) | Fate::Node(_))) if !committed => {
+                self.note_slot(&command.words[1], out);
+                return self.refuse_command(number, MAY_BE_REPLACED);
             }
+            Err(why) if self.members.me().is_primary() => {
+                // Something has changed meanwhile, and it will be refused.
+                out.log(Level::Notice, format_args!("A noted SETSLOT is taken back: {why}"));
+                self.note_slot(&command.words[1], out);
+            }
+            _ => {}
         }
+        // A replica's copy of the note counts only if that replica would take over.
+        let kept = kept && self.my_replicas().all(|replica| !replica.is(flag::NO_FAILOVER));
+        self.command(now, &command, kept, out);
     }
 
-    fn do_noted(&mut self, now: Now, noted: Noted, out: &mut Out) {
-        let Noted { number, words, held, kept, .. } = noted;
-        let fate = self.read_set_slot(&words[1..], held.in_slot);
-        if let Err(why) = fate
-            && self.members.me().is_primary()
-        {
-            // Something has changed meanwhile, and it will be refused.
-            out.log(machine::Level::Notice, format_args!("A noted SETSLOT is taken back: {why}"));
-            self.note_slot(&words[1], out);
-        }
-        self.command(now, number, &words, held, kept, out);
+    /// The nodes that replicate from this one, whether they are connected or not.
+    pub(crate) fn my_replicas(&self) -> impl Iterator<Item = &Member> {
+        let id = self.members.me().id();
+        let others = self.members.others().map(|(_, member)| member);
+        others.filter(move |member| member.primary() == Some(id))
     }
 
     /// Commands of a transaction were done at one go: notes follow.
@@ -146,7 +113,7 @@ impl Cluster {
 
     /// Notes how a slot stands.
     fn note_slot(&mut self, word: &[u8], out: &mut Out) {
-        let Ok(slot) = crate::command::slot_number(word) else { return };
+        let Ok(slot) = slot_number(word) else { return };
         let open = &self.slots.open;
         let mine = self.slots.owner(slot) == Some(self.members.my_key());
         let (how, other) = match (open.to.get(&slot), open.from.get(&slot)) {
@@ -177,7 +144,6 @@ impl Cluster {
                 self.foresee(slot, fate);
             }
         }
-        self.store.soon = true;
     }
 
     /// Takes note of what we inherit, should our primary die.

@@ -1,10 +1,12 @@
 //! Slots on their way: which of ours are open, and with whom.
 
+use crate::handoff::Handoffs;
 use crate::members::{Key, Members};
 use crate::topology::Moving;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use core::ops::Deref;
+use wire::bus::SlotSet;
 
 /// Slots and the other end of each. It counts its changes.
 #[derive(Debug, Default)]
@@ -57,6 +59,10 @@ pub(crate) struct Open {
     /// of its may not have heard, and be elected with a newer epoch. A replica keeps those that
     /// were given to its primary.
     pub(crate) taken: Ends,
+    /// Slots that this node has given away and to whom, until that node claims them.
+    pub(crate) released: Ends,
+    /// SETSLOT commands that wait for a lease or for the source.
+    pub(crate) handoffs: Handoffs,
 }
 
 impl Open {
@@ -65,8 +71,14 @@ impl Open {
         self.to.changes + self.from.changes
     }
 
-    pub(crate) fn all_ends(&mut self) -> [&mut Ends; 3] {
-        [&mut self.to, &mut self.from, &mut self.taken]
+    pub(crate) fn all_ends(&mut self) -> [&mut Ends; 4] {
+        [&mut self.to, &mut self.from, &mut self.taken, &mut self.released]
+    }
+
+    /// Every slot that something is recorded about.
+    pub(crate) fn slots(&self) -> SlotSet {
+        let all = [&self.to, &self.from, &self.taken, &self.released];
+        all.into_iter().flat_map(|ends| ends.keys().copied()).collect()
     }
 
     /// A member is no more.
@@ -78,6 +90,7 @@ impl Open {
     pub(crate) fn claimed(&mut self, slot: u16) {
         self.to.remove(slot);
         self.taken.remove(slot);
+        self.released.remove(slot);
     }
 
     /// Whether a slot is on its way to this member.
@@ -91,7 +104,7 @@ impl Open {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.to.is_empty() && self.from.is_empty() && self.taken.is_empty()
+        [&self.to, &self.from, &self.taken, &self.released].iter().all(|ends| ends.is_empty())
     }
 
     /// Closes all.

@@ -2,6 +2,7 @@
 
 use crate::NodeId;
 use crate::cluster::Cluster;
+use crate::lease::Answer;
 use crate::mail::Message;
 use crate::members::{Key, Place};
 use crate::topology::Progress;
@@ -10,7 +11,12 @@ use wire::bus::{Body, Gossip, Header, Packet, SlotSet, Touch, decode_light, flag
 
 /// Whether the sender has just started and does not know whether its data is its shard's.
 pub(crate) fn is_recovering(header: &Header) -> bool {
-    header.own.is_some_and(|own| own.flags & own_flag::RECOVERING != 0)
+    says(header, own_flag::RECOVERING)
+}
+
+/// Whether a header has one of Holdfast's own flags.
+fn says(header: &Header, flag: u16) -> bool {
+    header.own.is_some_and(|own| own.flags & flag != 0)
 }
 
 /// An epoch further ahead than this is damage or an attack.
@@ -50,6 +56,12 @@ impl Cluster {
             (Body::Update { config_epoch, name, slots }, Some(_)) => {
                 self.update_in(now, NodeId(name), config_epoch, &slots, out);
             }
+            (Body::Handoff { step, config_epoch, slots }, Some(key)) => {
+                let newest = self.store.epochs.current.saturating_add(EPOCH_LEAP);
+                if self.is_current(key, &header) && config_epoch <= newest {
+                    self.handoff_in(now, key, (step, config_epoch), &slots, out);
+                }
+            }
             (Body::Unknown(kind), _) => {
                 out.log(Level::Warning, format_args!("Received unknown packet type: {kind}"));
             }
@@ -84,6 +96,11 @@ impl Cluster {
     /// Whether the sender is the member of that name.
     fn is_named(&self, key: Key, header: &Header) -> bool {
         self.members.get(key).is_some_and(|member| member.id().0 == header.sender)
+    }
+
+    /// Whether nothing newer has come from the sender: its two links keep no common order.
+    fn is_current(&self, key: Key, header: &Header) -> bool {
+        self.members.get(key).is_some_and(|member| header.current_epoch >= member.said_epoch)
     }
 
     /// Whom a packet is from: the end of our link, once it has said its name, else whom it names.
@@ -121,6 +138,7 @@ impl Cluster {
         }
         member.said_epoch = header.current_epoch;
         member.boot = header.own.map(|own| own.boot);
+        member.trust.hands_off = says(header, own_flag::HANDOFF);
         member.light = header.flags & flag::LIGHT != 0;
         let offset = header.offset;
         // Those of other makes have no position then.
@@ -165,10 +183,11 @@ impl Cluster {
                     self.update_place(key, place, out);
                 }
             }
-            // Its two streams keep no common order: a role that it has given up since is no news.
-            if self.members.get(key).is_some_and(|m| header.current_epoch >= m.said_epoch) {
-                self.role_in(now, key, header);
+            if self.is_current(key, header) {
+                self.role_in(now, key, header, out);
                 self.claims_in(now, key, header, out);
+                self.finish_stepdowns(now);
+                self.follow_successor(now, out);
                 // Its new primary's claim may have come first, when it looked like ours still.
                 self.leave_sub_replica(now, out);
             }
@@ -185,10 +204,15 @@ impl Cluster {
     /// A PONG over our own link answers our oldest PING.
     fn pong_in(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
         let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
-        let says = |flag| header.own.is_some_and(|own| own.flags & flag != 0);
-        let asked = self.grants.answered(conn, key, !says(own_flag::WITHHELD));
+        let answer = match header.own {
+            _ if says(header, own_flag::WITHHELD) => Answer::Withheld,
+            Some(own) if own.flags & own_flag::INHERITED == 0 => Answer::Granted,
+            // A Redis or Valkey voter grants every lease, so waiting for more protects nothing.
+            _ => Answer::GrantedToHeir,
+        };
+        let asked = self.grants.answered(conn, key, answer);
         if !is_recovering(header) {
-            self.answered(now, key, asked.filter(|_| says(own_flag::LEASED)), out);
+            self.answered(now, key, asked.filter(|_| says(header, own_flag::LEASED)), out);
         }
     }
 
@@ -202,49 +226,18 @@ impl Cluster {
         Place { ip, port: header.port, bus_port: header.bus_port, plain_port: header.plain_port }
     }
 
-    fn role_in(&mut self, now: Now, key: Key, header: &Header) {
+    fn role_in(&mut self, now: Now, key: Key, header: &Header, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         let no_failover = header.flags & flag::NO_FAILOVER != 0;
         member.set(flag::NO_FAILOVER, no_failover);
+        // Redis and Valkey save their role before they announce it.
+        member.trust.has_conceded = header.own.is_none() || says(header, own_flag::CONCEDED);
         match header.primary.map(NodeId) {
-            None => self.turned_primary(key),
-            Some(primary) => {
-                let was_primary = member.is_primary();
-                // An unknown primary's name is kept back until gossip brings it.
-                let known = self.members.key(primary).is_some();
-                self.hand_on_vote(key, primary);
-                let Some(member) = self.members.get_mut(key) else { return };
-                if was_primary || known && member.primary() != Some(primary) {
-                    member.become_replica(Some(primary).filter(|_| known));
-                    self.no_candidate_against(key, primary);
-                }
-                if was_primary {
-                    self.health.conceded = Some(now.mono);
-                    self.slots.clear(key, &mut self.members);
-                }
-                self.conceded(key);
+            None => {
+                member.trust.stepping_down = None;
+                self.turned_primary(key);
             }
-        }
-    }
-
-    /// `old` is a replica of `primary` now: what we voted about has come true, or may yet befall
-    /// its successor. Should it be a primary again, it is a new one.
-    fn hand_on_vote(&mut self, old: Key, primary: NodeId) {
-        let voted = self.members.get_mut(old).and_then(|member| member.trust.voted.take());
-        let Some((_, candidate)) = voted else { return };
-        let follows = self.members.get(candidate).and_then(|rival| rival.primary());
-        let decided = self.members.key(primary) == Some(candidate) || follows == Some(primary);
-        let successor = self.members.key(primary).and_then(|key| self.members.get_mut(key));
-        if let Some(successor) = successor.filter(|_| !decided && follows.is_some()) {
-            successor.trust.voted = voted;
-        }
-    }
-
-    /// A candidate that we voted for has come to follow the primary it could have replaced.
-    fn no_candidate_against(&mut self, candidate: Key, primary: NodeId) {
-        let followed = self.members.key(primary).and_then(|key| self.members.get_mut(key));
-        if let Some(followed) = followed {
-            followed.trust.voted.take_if(|(_, voted)| *voted == candidate);
+            Some(primary) => self.said_replica(now, key, primary, out),
         }
     }
 
@@ -264,7 +257,8 @@ impl Cluster {
 
     /// What the sender claims, against what we know.
     fn claims_in(&mut self, now: Now, key: Key, header: &Header, out: &mut Out) {
-        let Some(member) = self.members.get(key) else { return };
+        let member = self.members.get(key).filter(|member| member.trust.stepping_down.is_none());
+        let Some(member) = member else { return };
         let primary = member.is_primary();
         let owner =
             if primary { Some(key) } else { member.primary().and_then(|id| self.members.key(id)) };
@@ -286,24 +280,29 @@ impl Cluster {
             }
             self.correct(key, header, out);
         }
-        if primary && self.has_to_outbid(key, header) {
+        if primary && self.has_to_outbid(now, key, header) {
             self.resolve_collision(NodeId(header.sender), out);
         }
     }
 
     /// Two primaries have the same epoch: whether it is for us to take another.
-    fn has_to_outbid(&self, sender: Key, header: &Header) -> bool {
+    fn has_to_outbid(&self, now: Now, sender: Key, header: &Header) -> bool {
         let mine = self.members.me();
         let collides = mine.is_primary() && header.config_epoch == mine.config_epoch();
         let me = self.members.my_key();
         // Who was given a slot raises its epoch without asking, perhaps just as it is replaced.
         let yields = self.members.succeeds(sender, me);
-        collides && !yields && (header.sender > mine.id().0 || self.members.succeeds(me, sender))
+        let our_turn = header.sender > mine.id().0 || self.members.succeeds(me, sender);
+        // A new epoch would let a replaced primary win over its successor. Only a dispute over a
+        // slot cannot wait for the lease, because it is what the lease is withheld for.
+        let disputed = || header.slots.iter().any(|slot| self.slots.owner(slot) == Some(me));
+        let safe = || !self.is_recovering() && !self.may_have_successor(now);
+        collides && !yields && our_turn && (safe() || disputed())
     }
 
     /// Tells a sender whose claim is old who has the slots now.
     fn correct(&mut self, key: Key, header: &Header, out: &mut Out) {
-        let newer = header.slots.iter().find_map(|slot| {
+        let newer = self.slots.foreign(key, &header.slots).iter().find_map(|slot| {
             let owner = self.slots.claimant(slot).filter(|owner| *owner != key)?;
             let member = self.members.get(owner)?;
             (member.config_epoch() > header.config_epoch).then_some(owner)

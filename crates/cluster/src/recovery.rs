@@ -67,7 +67,7 @@ impl Cluster {
     pub(crate) fn yield_to(&mut self, now: Now, sender: Key) {
         let me = self.members.my_key();
         let away = self.is_recovering() || !self.grants.has_lease(now.mono);
-        if away && self.members.succeeds(sender, me) {
+        if away && (self.members.succeeds(sender, me) || self.members.share_shard(sender, me)) {
             self.slots.hand_on(me, sender, &mut self.members);
         }
     }

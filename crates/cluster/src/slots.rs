@@ -4,9 +4,11 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::members::{Key, Member, Members, Trust};
 use crate::open::Open;
+use crate::voice::Then;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec;
+use alloc::vec::Vec;
 use machine::{Level, Now, Out};
 use wire::bus::{SlotSet, flag};
 use wire::slot::SLOTS;
@@ -44,10 +46,9 @@ impl Slots {
 
     /// Gives all slots of one to another, who does not claim them.
     pub(crate) fn hand_on(&mut self, old: Key, new: Key, members: &mut Members) {
-        for slot in self.of(old).iter() {
-            self.set(slot, Some(new), members);
-            self.unclaimed.insert(slot);
-        }
+        let slots = self.of(old);
+        self.set_all(&slots, Some(new), members);
+        self.unclaim(&slots);
     }
 
     pub(crate) fn owner(&self, slot: u16) -> Option<Key> {
@@ -55,35 +56,66 @@ impl Slots {
     }
 
     pub(crate) fn set(&mut self, slot: u16, owner: Option<Key>, members: &mut Members) {
-        self.unclaimed.remove(slot);
-        let Some(place) = self.owners.get_mut(usize::from(slot)) else { return };
-        let old = core::mem::replace(place, owner.unwrap_or(NOBODY));
+        self.set_run((slot, slot), owner, members);
+    }
+
+    /// Gives all of these slots to one owner.
+    pub(crate) fn set_all(&mut self, slots: &SlotSet, owner: Option<Key>, members: &mut Members) {
+        for run in self.runs_by_claimant(slots) {
+            self.set_run(run, owner, members);
+        }
+    }
+
+    /// The slots of the run must have one owner.
+    fn set_run(&mut self, (first, last): (u16, u16), owner: Option<Key>, members: &mut Members) {
+        let Some(run) = self.owners.get_mut(usize::from(first)..=usize::from(last)) else { return };
+        let (old, count) = (run[0], run.len());
+        run.fill(owner.unwrap_or(NOBODY));
+        self.unclaimed.set_run(first, last, false);
         if old == owner.unwrap_or(NOBODY) {
             return;
         }
         self.changes += 1;
         if let Some(set) = self.sets.get_mut(&old) {
-            set.remove(slot);
+            set.set_run(first, last, false);
         }
         if let Some(old) = members.get_mut(old) {
-            old.set_slots(old.slots() - 1);
+            old.set_slots(old.slots() - count);
         }
         if let Some(new) = owner {
-            self.sets.entry(new).or_default().insert(slot);
+            self.sets.entry(new).or_default().set_run(first, last, true);
             let first = members.get(new).is_some_and(|new| new.is_primary() && new.slots() == 0);
             let wanted = first && members.iter().any(|(_, member)| member.is_replica());
             if let Some(new) = members.get_mut(new) {
-                new.set_slots(new.slots() + 1);
+                new.set_slots(new.slots() + count);
                 // Where others have replicas, so should the new owner.
                 new.set(flag::MIGRATE_TO, new.is(flag::MIGRATE_TO) || wanted);
             }
         }
     }
 
+    /// Splits a set into runs of slots that a claim treats alike: with one owner, all claimed or
+    /// all unclaimed. A slot that is being migrated is a run of its own.
+    fn runs_by_claimant(&self, slots: &SlotSet) -> Vec<(u16, u16)> {
+        let open = self.open.slots();
+        let plain = slots.without(&open);
+        let claimed = plain.without(&self.unclaimed);
+        let unclaimed = plain.without(&claimed);
+        let mut runs: Vec<_> = slots.without(&plain).iter().map(|slot| (slot, slot)).collect();
+        for (mut first, last) in claimed.runs().chain(unclaimed.runs()) {
+            for owned in self.owners[usize::from(first)..=usize::from(last)].chunk_by(Key::eq) {
+                let end = first + owned.len() as u16;
+                runs.push((first, end - 1));
+                first = end;
+            }
+        }
+        runs
+    }
+
     /// Takes all slots from a member.
     pub(crate) fn clear(&mut self, key: Key, members: &mut Members) {
-        for slot in self.sets.remove(&key).unwrap_or_default().iter() {
-            self.set(slot, None, members);
+        if let Some(owned) = self.sets.remove(&key) {
+            self.set_all(&owned, None, members);
         }
     }
 
@@ -94,6 +126,11 @@ impl Slots {
     /// The runs of slots of a member: first and last of each.
     pub(crate) fn runs_of(&self, key: Key) -> impl Iterator<Item = (u16, u16)> {
         self.sets.get(&key).into_iter().flat_map(SlotSet::runs)
+    }
+
+    /// The slots that a member does not own, of these.
+    pub(crate) fn foreign(&self, key: Key, slots: &SlotSet) -> SlotSet {
+        self.sets.get(&key).map_or_else(|| slots.clone(), |owned| slots.without(owned))
     }
 
     /// Whether a member owns exactly these.
@@ -110,20 +147,23 @@ impl Slots {
         }
     }
 
+    /// A member claims none of the slots that it owns.
+    pub(crate) fn unclaim_all(&mut self, key: Key) {
+        self.unclaim(&self.of(key));
+    }
+
+    fn unclaim(&mut self, slots: &SlotSet) {
+        self.unclaimed = self.unclaimed.union(slots);
+    }
+
     /// The owner of a slot that still claims it.
     pub(crate) fn claimant(&self, slot: u16) -> Option<Key> {
         if self.unclaimed.contains(slot) { None } else { self.owner(slot) }
     }
 
     pub(crate) fn all_owned_by(&self, mut fits: impl FnMut(Key) -> bool) -> bool {
-        let mut last = NOBODY;
-        self.owners.iter().all(|key| {
-            if *key == last && last != NOBODY {
-                return true;
-            }
-            last = *key;
-            *key != NOBODY && fits(*key)
-        })
+        let sizes = self.sets.iter().map(|(owner, set)| (*owner, set.len()));
+        sizes.filter(|(owner, _)| fits(*owner)).map(|(_, size)| size).sum::<usize>() == SLOTS
     }
 }
 
@@ -149,43 +189,30 @@ impl Cluster {
         };
         let elected = |member: &Member| member.trust.successor_of.is_some();
         let elected = self.members.get(sender).is_some_and(elected);
-        let (mut total, mut moved, mut taken, mut outbid) = (0, 0, false, false);
-        let (mut unasked, leased) = (false, self.grants.has_lease(now.mono));
-        for slot in 0..SLOTS as u16 {
-            let owner = self.slots.owner(slot);
-            if !claimed.contains(slot) {
-                if owner == Some(sender) {
-                    self.slots.unclaimed.insert(slot);
-                }
-                continue;
-            }
-            total += 1;
-            if owner == Some(sender) {
-                self.slots.unclaimed.remove(slot);
-                continue;
-            }
-            if self.keeps_importing(slot, sender) {
-                continue;
-            }
-            // Cut off, we cannot know whom it belongs to by now.
-            if leased && self.has_given(slot, sender) {
-                outbid |= self.members.me().config_epoch() <= epoch;
-                continue;
-            }
-            if self.may_take(sender, epoch, slot) {
-                moved += usize::from(owner == Some(ours));
-                unasked |= owner == Some(ours) && !self.slots.open.gives(slot, sender);
-                taken = true;
-                self.withhold_from(now, sender, owner);
-                self.slots.set(slot, Some(sender), &mut self.members);
-                // There is nothing left to give away.
-                self.slots.open.claimed(slot);
-            }
+        let owned = self.slots.of(sender);
+        self.slots.claimed_by(sender);
+        self.slots.unclaim(&owned.without(claimed));
+        let (won, outbid) = self.contest(now, sender, epoch, &claimed.without(&owned));
+        let mut losers: BTreeMap<Option<Key>, usize> = BTreeMap::new();
+        let mut unasked = false;
+        for &(first, last) in &won {
+            let owner = self.slots.owner(first);
+            *losers.entry(owner).or_default() += usize::from(last - first) + 1;
+            unasked |= owner == Some(ours) && !self.slots.open.gives(first, sender);
+            self.withhold_from(now, sender, owner);
+            self.slots.set_run((first, last), Some(sender), &mut self.members);
+            // There is nothing left to give away.
+            self.slots.open.claimed(first);
         }
-        if taken && elected {
-            self.store.claimed = self.next_save();
-        } else if taken {
-            self.slot_moved(now);
+        if let Some((most, _)) = losers.iter().max_by_key(|(_, count)| **count) {
+            if let Some(member) = self.members.get_mut(sender).filter(|_| owned.is_empty()) {
+                member.trust.took_from = *most;
+            }
+            if elected {
+                self.store.claimed = self.next_save();
+            } else {
+                self.slot_moved(now);
+            }
         }
         if outbid {
             self.raise_epoch(out);
@@ -193,8 +220,52 @@ impl Cluster {
         if unasked {
             self.yield_to(now, sender);
         }
-        self.follow_slots(now, sender, ours, (moved, total), out);
-        taken
+        // A shard that has given its last slot away stays while it imports another.
+        let imports = !unasked && !self.slots.open.from.is_empty();
+        let moved = losers.get(&Some(ours)).copied().filter(|_| !imports).unwrap_or(0);
+        self.follow_slots(now, sender, ours, (moved, claimed.len()), out);
+        !won.is_empty()
+    }
+
+    /// Which runs of these slots, none of them its own yet, a claim wins; and whether this node needs a
+    /// higher epoch to keep slots that the sender has given to it.
+    fn contest(
+        &mut self,
+        now: Now,
+        sender: Key,
+        epoch: u64,
+        slots: &SlotSet,
+    ) -> (Vec<(u16, u16)>, bool) {
+        let leased = self.grants.has_lease(now.mono);
+        // A sender that has missed a failover or a migration does not know where its other slots
+        // have gone either. It gets none that is between two owners.
+        let newer = |owner| self.members.get(owner).is_some_and(|m| m.config_epoch() > epoch);
+        let runs = self.slots.runs_by_claimant(slots);
+        let outdated = runs.iter().any(|(slot, _)| self.slots.claimant(*slot).is_some_and(newer));
+        let (mut won, mut outbid) = (Vec::new(), false);
+        for (slot, last) in runs {
+            if outdated && self.slots.claimant(slot).is_none() || self.keeps_importing(slot, sender)
+            {
+                continue;
+            }
+            // Without a lease this node cannot know who owns the slot by now.
+            if leased && self.has_given(slot, sender) {
+                outbid |= self.members.me().config_epoch() <= epoch;
+            } else if self.may_take(sender, epoch, slot) {
+                won.push((slot, last));
+            }
+        }
+        (won, outbid)
+    }
+
+    /// A primary without slots loses none to the replica that has replaced it, and follows it all
+    /// the same: that replica has the keys that the shard has imported.
+    pub(crate) fn follow_successor(&mut self, now: Now, out: &mut Out) {
+        if let Some(id) = self.members.successor_of_empty(self.members.my_key()).map(Member::id) {
+            let text = "Configuration change detected. Reconfiguring myself as a replica of";
+            out.log(Level::Warning, format_args!("{text} {id}"));
+            self.follow(now, id, out);
+        }
     }
 
     /// A member has claimed so many slots, some of them ours, or our primary's: if none is left, we
@@ -255,7 +326,12 @@ impl Cluster {
 
     /// Becomes a replica of `id`. Our slots are gone already.
     pub(crate) fn follow(&mut self, now: Now, id: NodeId, out: &mut Out) {
+        let concedes = self.members.me().is_primary() && self.store.epochs.acknowledged.is_some();
         self.members.me_mut().become_replica(Some(id));
+        self.voice.conceded_to = None;
+        if concedes {
+            self.after_apply(Then::Conceded(id));
+        }
         self.members.me_mut().trust = Trust::default();
         self.share_shard();
         self.slots.open.clear();

@@ -16,11 +16,13 @@ pub const FILES: u32 = 1 << 24;
 const CONFIG: FileId = FileId(FILES);
 const LOCK: FileId = FileId(FILES + 1);
 
-/// The two numbers that must survive everything.
+/// The epochs that must survive a restart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Epochs {
     pub(crate) current: u64,
     pub(crate) last_vote: u64,
+    /// The config epoch of this node's claim, once that is acknowledged: see [`crate::lease`].
+    pub(crate) acknowledged: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -55,9 +57,9 @@ pub(crate) struct Store {
     moves: u64,
     /// The file must be written anew though these are the same.
     pub(crate) dirty: bool,
-    /// The same, but it may wait for the cron: our primary has noted something.
-    pub(crate) soon: bool,
-    /// The last save failed: the cron says when to try again.
+    /// The last save failed.
+    pub(crate) failing: bool,
+    /// After a failed save the cron says when to try again.
     pub(crate) resting: bool,
     /// Rises with every save that is begun.
     version: u64,
@@ -144,6 +146,7 @@ impl Cluster {
             }
             (Step::Reading(_), Ok(FileOutput::Bytes(text))) => self.load(now, &text, out),
             (Step::Saving(_, version, epoch), Ok(_)) => {
+                self.store.failing = false;
                 self.store.holds(now.mono, version);
                 self.store.durable_epoch = self.store.durable_epoch.max(epoch);
             }
@@ -152,6 +155,7 @@ impl Cluster {
                 let text = "Could not save the cluster config file";
                 out.log(Level::Warning, format_args!("{text}: {why}"));
                 self.store.dirty = true;
+                self.store.failing = true;
                 self.store.resting = true;
             }
             (step, result) => self.refuse(&step, result.err(), out),
@@ -216,10 +220,10 @@ impl Cluster {
         self.begin(now, out);
     }
 
-    /// Whether the file has to be written anew. Moves of slots alone wait for the cron: there may
-    /// be thousands.
+    /// Whether the file has to be rewritten.
     fn file_is_old(&self) -> bool {
-        self.store.dirty || self.store.as_of != self.version()
+        let Store { dirty, as_of, moves, .. } = self.store;
+        dirty || as_of != self.version() || moves != self.slots.open.version()
     }
 
     /// The save that will hold the present state.
@@ -236,18 +240,12 @@ impl Cluster {
         }
     }
 
-    /// What may wait has waited long enough.
-    pub(crate) fn save_moves(&mut self) {
-        self.store.dirty |= self.store.soon || self.store.moves != self.slots.open.version();
-    }
-
     /// Begins a save if one is wanted and none is under way.
     pub(crate) fn save(&mut self, out: &mut Out) {
         if !self.file_is_old() || self.store.resting || !matches!(self.store.step, Step::Idle) {
             return;
         }
         self.store.dirty = false;
-        self.store.soon = false;
         self.store.as_of = self.version();
         self.store.moves = self.slots.open.version();
         self.store.version += 1;

@@ -230,9 +230,10 @@ impl Topology {
         plain
     }
 
-    /// Whether we are a primary that serves slots, the lease apart.
+    /// Whether this node is a primary that serves or imports slots, the lease apart.
     pub fn serves(&self) -> bool {
-        self.ok && self.owners.contains(&0)
+        let imports = self.moving.as_ref().is_some_and(|moving| !moving.from.is_empty());
+        self.ok && (self.owners.contains(&0) || imports && self.me().primary.is_none())
     }
 
     /// The runs of slots of a node: first and last of each.

@@ -9,7 +9,7 @@
 use crate::cluster::Cluster;
 use crate::health::Busy;
 use crate::members::{Key, Members};
-use crate::notes::Noted;
+use crate::notes::Command;
 use crate::slots::Slots;
 use crate::version::Version;
 use crate::{NodeId, mail::ToNode};
@@ -33,6 +33,8 @@ pub(crate) enum Then {
     Say(Said),
     /// The node serves these slots no more.
     Leave(SlotSet),
+    /// This node has given up an acknowledged claim for this successor.
+    Conceded(NodeId),
     /// A vote, for this candidate in this epoch.
     Vote(Key, u64),
     /// Our request for votes in this epoch.
@@ -63,7 +65,9 @@ pub(crate) struct Voice {
     lost: SlotSet,
     pending: Vec<Pending>,
     /// Commands that wait until the replicas know of them.
-    pub(crate) noted: Vec<Noted>,
+    pub(crate) noted: Vec<Command>,
+    /// The successor to which this node has passed an acknowledged claim, once that is saved.
+    pub(crate) conceded_to: Option<NodeId>,
 }
 
 impl Voice {
@@ -76,6 +80,7 @@ impl Voice {
             lost: SlotSet::default(),
             pending: Vec::new(),
             noted: Vec::new(),
+            conceded_to: None,
         }
     }
 
@@ -197,7 +202,12 @@ impl Cluster {
             }
             Then::Leave(slots) => {
                 let lost = slots.without(&self.voice.last.slots);
-                self.voice.lost = self.voice.lost.iter().chain(lost.iter()).collect();
+                self.voice.lost = self.voice.lost.union(&lost);
+                self.slots.open.handoffs.announce_at = now.mono;
+            }
+            Then::Conceded(successor) => {
+                self.voice.conceded_to = Some(successor);
+                self.broadcast_pong(now, out);
             }
             Then::Vote(candidate, epoch) => self.send_vote(candidate, epoch, out),
             Then::Request(epoch) => self.request_votes(now, epoch, out),
@@ -221,7 +231,9 @@ impl Cluster {
         let recovering = if self.is_recovering() { own_flag::RECOVERING } else { 0 };
         let busy = if self.health.busy == Busy::No { 0 } else { own_flag::BUSY };
         let loading = if self.data.loading { own_flag::LOADING } else { 0 };
-        let own_flags = own_flags | recovering | busy | loading;
+        let conceded = said.replica_of.is_some() && said.replica_of == self.voice.conceded_to;
+        let conceded = if conceded { own_flag::CONCEDED } else { 0 };
+        let own_flags = own_flags | recovering | busy | loading | conceded | own_flag::HANDOFF;
         let role = if said.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {

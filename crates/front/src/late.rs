@@ -9,9 +9,12 @@ impl Sessions {
     pub fn answer_late(&mut self, conn: ConnId, awaited: Awaited, reply: &[u8], out: &mut Out) {
         if self.is_heard(conn) {
             // It may tell of what is not safe yet.
-            let batch = self.get(conn).map_or(0, |session| session.written.batch);
-            if batch > 0 {
-                out.gate(conn, Gate::Offset(batch));
+            let written = self.get(conn).map(|session| session.written).unwrap_or_default();
+            if written.batch > 0 {
+                out.gate(conn, Gate::Offset(written.batch));
+            }
+            if written.commit > out.opened().replicated {
+                out.gate(conn, Gate::Replicated(written.commit));
             }
             out.queue(conn, reply);
         }

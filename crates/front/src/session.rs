@@ -89,6 +89,8 @@ pub struct Written {
     pub position: Option<u64>,
     /// The batch of the append-only file that its replies wait for: also for what it has read.
     pub batch: u64,
+    /// The commit that its replies wait for during a slot migration: see `Gate::Replicated`.
+    pub commit: u64,
 }
 
 /// All that a session waits for. It goes on when nothing is left of it, not before: one who ends

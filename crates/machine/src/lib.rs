@@ -59,7 +59,7 @@ pub use event::{
     Signal, Vitals,
 };
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
-pub use output::{Gate, Output};
+pub use output::{Gate, Opened, Output};
 pub use time::{Instant, Now, Span, UnixMicros};
 
 /// The most input of one connection that a driver hands over in one turn, in bytes.

@@ -1,6 +1,8 @@
 //! What a machine leaves for its driver.
 
-use crate::{Action, Address, ConnId, FileOp, Gate, Job, Letter, Level, Output, Span, Ticket};
+use crate::{
+    Action, Address, ConnId, FileOp, Gate, Job, Letter, Level, Opened, Output, Span, Ticket,
+};
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;
 use core::ops::Range;
@@ -41,7 +43,7 @@ pub struct Out {
     hold: bool,
     more_work: Option<u8>,
     tickets: u64,
-    acknowledged: u64,
+    opened: Opened,
     stopwatch: Stopwatch,
     memory: Option<MemoryGauge>,
     settings: Settings,
@@ -175,7 +177,12 @@ impl Out {
 
     /// Opens every [`Gate::Offset`] up to `offset`.
     pub fn acknowledged(&mut self, offset: u64) {
-        self.acknowledged = self.acknowledged.max(offset);
+        self.opened.offset = self.opened.offset.max(offset);
+    }
+
+    /// Opens every [`Gate::Replicated`] up to `number`.
+    pub fn replicated(&mut self, number: u64) {
+        self.opened.replicated = self.opened.replicated.max(number);
     }
 
     /// Bytes queued for `conn` and not yet taken by the system.
@@ -367,7 +374,7 @@ impl Out {
             hold: false,
             more_work: None,
             tickets: 0,
-            acknowledged: 0,
+            opened: Opened::default(),
             stopwatch,
             memory: None,
             settings: Settings { least: Some(Level::Debug), host: None, half_open: false },
@@ -429,9 +436,9 @@ impl Out {
         self.first.contains(&conn)
     }
 
-    /// The offset up to which [`Gate::Offset`]s are open.
-    pub fn acknowledged_offset(&self) -> u64 {
-        self.acknowledged
+    /// Which numbered gates are open.
+    pub fn opened(&self) -> Opened {
+        self.opened
     }
 
     /// The queue of `conn`, with the pool its emptied buffers go to.

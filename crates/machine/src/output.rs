@@ -9,8 +9,19 @@ use core::ops::Range;
 pub enum Gate {
     /// A file operation, such as an fsync, has succeeded.
     Ticket(Ticket),
-    /// Enough replicas have acknowledged the replication stream up to this offset.
+    /// The machine has called [`Out::acknowledged`](crate::Out::acknowledged) with at least this.
     Offset(u64),
+    /// The machine has called [`Out::replicated`](crate::Out::replicated) with at least this.
+    Replicated(u64),
+}
+
+/// Up to which numbers the gates that a machine opens itself are open.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Opened {
+    /// For [`Gate::Offset`].
+    pub offset: u64,
+    /// For [`Gate::Replicated`].
+    pub replicated: u64,
 }
 
 enum Segment {

@@ -84,7 +84,7 @@ pub struct Driver<M: Machine> {
     /// File operations that have not succeeded: their gates are closed.
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gates_moved: bool,
-    pub(crate) acknowledged: u64,
+    pub(crate) opened: machine::Opened,
     pub(crate) files: Files,
     pub(crate) offload: Offload,
     pub(crate) notifier: Notifier,
@@ -132,7 +132,7 @@ impl<M: Machine> Driver<M> {
             actions: Vec::new(),
             unfinished: BTreeSet::new(),
             gates_moved: false,
-            acknowledged: 0,
+            opened: machine::Opened::default(),
             files: Files::new(options.folder, notifier.clone())?,
             offload: Offload::new(notifier.clone())?,
             notifier,

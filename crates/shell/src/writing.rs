@@ -30,7 +30,7 @@ impl<M: Machine> Driver<M> {
         if !self.asked.is_empty() {
             self.note_drained();
         }
-        if self.gates_moved || self.acknowledged != self.out.acknowledged_offset() {
+        if self.gates_moved || self.opened != self.out.opened() {
             self.retry_gated();
         }
         self.out.take_touched(&mut self.touched);
@@ -44,7 +44,7 @@ impl<M: Machine> Driver<M> {
 
     /// At the end of a turn: as [`Driver::flush_touched`], marked connections first.
     pub(crate) fn flush_turn(&mut self) {
-        if self.gates_moved || self.acknowledged != self.out.acknowledged_offset() {
+        if self.gates_moved || self.opened != self.out.opened() {
             self.retry_gated();
         }
         self.out.take_touched(&mut self.touched);
@@ -71,7 +71,7 @@ impl<M: Machine> Driver<M> {
     #[cold]
     fn retry_gated(&mut self) {
         self.gates_moved = false;
-        self.acknowledged = self.out.acknowledged_offset();
+        self.opened = self.out.opened();
         for id in self.gated.drain(..) {
             if let Some(conn) = self.conns.get(id) {
                 conn.gated = false;
@@ -123,14 +123,15 @@ impl<M: Machine> Driver<M> {
     fn flush_rest(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get(id) else { return };
         let unfinished = &self.unfinished;
-        let acknowledged = self.out.acknowledged_offset();
+        let opened = self.out.opened();
         let (output, pool) = self.out.output_of(id);
         if conn.broken.is_some() {
             output.clear(pool);
         }
         let is_open = |gate| match gate {
             Gate::Ticket(ticket) => !unfinished.contains(&ticket),
-            Gate::Offset(offset) => offset <= acknowledged,
+            Gate::Offset(offset) => offset <= opened.offset,
+            Gate::Replicated(number) => number <= opened.replicated,
         };
         let (written, n) = write_out(&mut conn.stream, output, pool, is_open);
         self.vitals.net_output += n as u64;

@@ -5,6 +5,7 @@ use crate::disk::Disk;
 use crate::filing::LogSync;
 use crate::network::{Flight, Holder, Link, Network, Packet, StreamId};
 use crate::process::Incoming;
+use crate::queue::Queue;
 use crate::transcript::Entry;
 use crate::world::HostId;
 use machine::{Address, FileOp, Instant, Letter, Now, Ticket, UnixMicros};
@@ -60,8 +61,7 @@ pub(crate) enum Happening {
 
 pub(crate) struct Core {
     pub(crate) time: u64,
-    sequence: u64,
-    pub(crate) queue: BTreeMap<(u64, u64), Happening>,
+    pub(crate) queue: Queue<Happening>,
     pub(crate) chance: Chance,
     pub(crate) hosts: Vec<Host>,
     pub(crate) network: Network,
@@ -82,8 +82,7 @@ impl Core {
     pub(crate) fn new(seed: u64) -> Self {
         Core {
             time: BEGINNING,
-            sequence: 0,
-            queue: BTreeMap::new(),
+            queue: Queue::new(),
             chance: Chance::new(seed),
             hosts: Vec::new(),
             network: Network::default(),
@@ -103,8 +102,7 @@ impl Core {
     }
 
     pub(crate) fn schedule(&mut self, at: u64, what: Happening) {
-        self.sequence += 1;
-        self.queue.insert((at.max(self.time), self.sequence), what);
+        self.queue.push(at.max(self.time), what);
     }
 
     pub(crate) fn record(&mut self, host: Option<HostId>, text: String) {

@@ -33,6 +33,7 @@ pub struct Clerk {
     conn: Option<ConnId>,
     connecting: bool,
     next: Instant,
+    polls: bool,
 }
 
 /// How often the desk is looked at.
@@ -43,7 +44,13 @@ const PAUSE: Span = Span::millis(50);
 impl Clerk {
     /// A client of the server at `target`.
     pub fn new(target: SocketAddr, desk: Rc<RefCell<Desk>>) -> Self {
-        Clerk { target, desk, conn: None, connecting: false, next: Instant(0) }
+        Clerk { target, desk, conn: None, connecting: false, next: Instant(0), polls: true }
+    }
+
+    /// A client that looks at its desk only after [`World::wake`](crate::World::wake). Polling
+    /// would be most of the events of a long run.
+    pub fn on_demand(target: SocketAddr, desk: Rc<RefCell<Desk>>) -> Self {
+        Clerk { polls: false, ..Clerk::new(target, desk) }
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
@@ -100,7 +107,11 @@ impl Machine for Clerk {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
+        if self.polls || self.conn.is_none() {
+            return Some(self.next);
+        }
+        let desk = self.desk.borrow();
+        (desk.leave || !desk.outgoing.is_empty()).then_some(Instant(0))
     }
 }
 

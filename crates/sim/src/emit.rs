@@ -16,9 +16,9 @@ impl Process {
                 self.touched.push(id);
             }
         }
-        if self.gates_moved || self.acknowledged != self.out.acknowledged_offset() {
+        if self.gates_moved || self.opened != self.out.opened() {
             self.gates_moved = false;
-            self.acknowledged = self.out.acknowledged_offset();
+            self.opened = self.out.opened();
             for id in std::mem::take(&mut self.gated) {
                 if let Some(conn) = self.conn(id) {
                     conn.gated = false;
@@ -28,15 +28,15 @@ impl Process {
         }
         let mut touched = std::mem::take(&mut self.touched);
         self.out.take_touched(&mut touched);
-        let (first, others): (Vec<ConnId>, Vec<ConnId>) =
-            touched.into_iter().partition(|id| self.out.is_first(*id));
-        for id in first.into_iter().chain(others) {
+        touched.sort_by_key(|id| !self.out.is_first(*id));
+        for id in touched.drain(..) {
             self.write(id, core);
             if self.end.after_writes == Some(0) {
                 core.record(Some(self.host), format!("machine {} is killed", self.id));
                 return self.die(core);
             }
         }
+        self.touched = touched;
     }
 
     /// Writes what may be written of one connection.
@@ -51,14 +51,15 @@ impl Process {
         };
         let end = &mut state.ends[side];
         let unfinished = &self.unfinished;
-        let acknowledged = self.acknowledged;
+        let opened = self.opened;
         let (output, pool) = self.out.output_of(id);
         if end.failed.is_some() {
             output.clear(pool);
         }
         output.open_gates(|gate| match gate {
             Gate::Ticket(ticket) => !unfinished.contains(&ticket),
-            Gate::Offset(offset) => offset <= acknowledged,
+            Gate::Offset(offset) => offset <= opened.offset,
+            Gate::Replicated(number) => number <= opened.replicated,
         });
         let mut bytes = Vec::new();
         for piece in output.writable() {

@@ -115,9 +115,9 @@ impl Process {
             }
             _ => false,
         };
-        let left: Vec<_> = core.queue.extract_if(.., |_, what| ours(what)).collect();
+        let left = core.queue.extract(ours);
         let disk = &mut core.hosts[self.host.0].disk;
-        for (_, what) in left {
+        for what in left {
             // Nobody is left to hear how it went.
             let _ = match what {
                 Happening::File { op, .. } => disk.perform(op, self.id, &mut self.opens),
@@ -133,7 +133,7 @@ impl Process {
     /// The process is gone: the system has some of what was being written to a log.
     pub(crate) fn interrupt_log(&mut self, core: &mut Core) {
         let ours = |process: u32, life: u32| (process, life) == (self.id, self.life);
-        let under_way = core.queue.values().find_map(|what| match what {
+        let under_way = core.queue.iter().find_map(|what| match what {
             Happening::File { process, life, op: FileOp::Append { file, data, range }, .. }
                 if ours(*process, *life) && self.filing.open.contains(file) =>
             {

@@ -1,7 +1,6 @@
 //! Input: from the inbox and the streams to the machine.
 
 use crate::core::Core;
-use crate::network::Packet;
 use crate::process::{Incoming, Process};
 use machine::{CloseReason, ConnId, Event, TURN_CONNS, TURN_INPUT};
 use std::mem;
@@ -161,7 +160,9 @@ impl Process {
         let rest = end.received.split_off(n);
         let fresh = mem::replace(&mut end.received, rest);
         let more = !end.received.is_empty() || end.finished || end.failed.is_some();
-        core.transmit(stream, side, Packet::Taken(n));
+        if let Some(update) = end.read(n) {
+            core.transmit(stream, side, update);
+        }
         self.vitals.net_input += n as u64;
         self.feed(id, fresh, core);
         if more {

@@ -19,6 +19,7 @@ mod filing;
 mod intake;
 mod network;
 mod process;
+mod queue;
 mod transcript;
 mod world;
 

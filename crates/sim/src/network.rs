@@ -3,10 +3,13 @@
 use crate::world::HostId;
 use machine::{ConnId, NetError, Token};
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::net::SocketAddr;
 
 /// How much of a stream may be under way or unread at the other end, in bytes.
 pub(crate) const WINDOW: usize = 1 << 20;
+/// As in TCP, a receiver reports free space in steps and not after every read.
+const WINDOW_UPDATE: usize = WINDOW / 16;
 
 /// How a link between two hosts behaves, in one direction.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +72,8 @@ pub(crate) struct End {
     pub(crate) failed: Option<NetError>,
     /// How much may still be sent from here.
     pub(crate) space: usize,
+    /// Bytes read here since the last window update.
+    unreported: usize,
     /// The number of the next packet from here.
     sent: u64,
     /// The number of the next packet to be taken here.
@@ -96,6 +101,7 @@ impl End {
             finished: false,
             failed: None,
             space: WINDOW,
+            unreported: 0,
             sent: 0,
             expected: 0,
             early: BTreeMap::new(),
@@ -105,14 +111,30 @@ impl End {
     }
 
     /// Takes in a packet; those that are next in order, if any, come out.
-    pub(crate) fn arrive(&mut self, number: u64, packet: Packet) -> Vec<Packet> {
-        self.early.insert(number, packet);
-        let mut ready = Vec::new();
+    pub(crate) fn arrive(
+        &mut self,
+        number: u64,
+        packet: Packet,
+    ) -> impl Iterator<Item = Packet> + use<> {
+        let mut first = None;
+        if number == self.expected {
+            self.expected += 1;
+            first = Some(packet);
+        } else {
+            self.early.insert(number, packet);
+        }
+        let mut following = Vec::new();
         while let Some(packet) = self.early.remove(&self.expected) {
             self.expected += 1;
-            ready.push(packet);
+            following.push(packet);
         }
-        ready
+        first.into_iter().chain(following)
+    }
+
+    /// The process has read so many bytes. Returns the window update to send, if one is due.
+    pub(crate) fn read(&mut self, bytes: usize) -> Option<Packet> {
+        self.unreported += bytes;
+        (self.unreported >= WINDOW_UPDATE).then(|| Packet::Taken(mem::take(&mut self.unreported)))
     }
 
     /// Whether anything at all has come from the other end.

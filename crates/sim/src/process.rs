@@ -7,7 +7,7 @@ use crate::network::StreamId;
 use crate::world::HostId;
 use machine::{
     Address, CloseReason, ConnId, Course, Event, FileError, FileOutput, Letter, Machine, NetError,
-    Now, Out, Peer, Signal, Stopwatch, Ticket, Token, Vitals,
+    Now, Opened, Out, Peer, Signal, Stopwatch, Ticket, Token, Vitals,
 };
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -88,6 +88,8 @@ pub(crate) struct Process {
     pub(crate) end: Ending,
     /// When the next turn is due.
     turn_at: Option<u64>,
+    /// A later time for which a turn is in the queue already: a deadline outlasts many turns.
+    timer: Option<u64>,
     /// Not before this: the last turn takes its time.
     busy_until: u64,
     pub(crate) opens: Opens,
@@ -95,7 +97,7 @@ pub(crate) struct Process {
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gated: Vec<ConnId>,
     pub(crate) gates_moved: bool,
-    pub(crate) acknowledged: u64,
+    pub(crate) opened: Opened,
     pub(crate) touched: Vec<ConnId>,
     pub(crate) vitals: Vitals,
 }
@@ -117,13 +119,14 @@ impl Process {
             paused: false,
             end: Ending::default(),
             turn_at: None,
+            timer: None,
             busy_until: 0,
             opens: Opens::new(),
             filing: Filing::default(),
             unfinished: BTreeSet::new(),
             gated: Vec::new(),
             gates_moved: false,
-            acknowledged: 0,
+            opened: Opened::default(),
             touched: Vec::new(),
             vitals: Vitals { pid: id + 1, os: "Simulated".into(), ..Vitals::default() },
         }
@@ -164,8 +167,12 @@ impl Process {
 
     fn turn_by(&mut self, at: u64, core: &mut Core) {
         let at = at.max(self.busy_until).max(core.time);
-        if self.turn_at.is_none_or(|due| due > at) {
-            self.turn_at = Some(at);
+        if self.turn_at.is_some_and(|due| due <= at) {
+            return;
+        }
+        let queued = at > core.time && self.timer == Some(at);
+        self.timer = self.turn_at.replace(at).or(self.timer);
+        if !queued {
             core.schedule(at, Happening::Turn { process: self.id, life: self.life });
         }
     }

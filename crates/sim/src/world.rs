@@ -129,7 +129,7 @@ impl World {
 impl World {
     /// Makes the next thing happen; whether there was one.
     pub fn step(&mut self) -> bool {
-        let Some(((time, _), what)) = self.core.queue.pop_first() else { return false };
+        let Some((time, what)) = self.core.queue.pop() else { return false };
         self.core.time = time;
         happen(what, &mut self.core, &mut self.processes);
         if std::mem::take(&mut self.core.doom) {
@@ -138,6 +138,11 @@ impl World {
             }
         }
         true
+    }
+
+    /// Gives a machine a turn, because state that it shares with the caller has changed.
+    pub fn wake(&mut self, machine: Address) {
+        self.processes[machine.0 as usize].wake(&mut self.core);
     }
 
     /// Lets this much time pass.
@@ -154,8 +159,8 @@ impl World {
             if condition(self) {
                 return true;
             }
-            match self.core.queue.first_key_value() {
-                Some(((time, _), _)) if *time <= until => self.step(),
+            match self.core.queue.next_time() {
+                Some(time) if time <= until => self.step(),
                 _ => return false,
             };
         }

@@ -93,6 +93,13 @@ pub mod own_flag {
     pub const LEASED: u16 = 32;
     /// The sender is a replica that cannot serve: it loads, or waits for its first snapshot.
     pub const LOADING: u16 = 64;
+    /// The sender understands [`Body::Handoff`](super::Body::Handoff).
+    pub const HANDOFF: u16 = 256;
+    /// The sender was a primary with an acknowledged claim, and has saved that it is now a replica
+    /// of its successor.
+    pub const CONCEDED: u16 = 512;
+    /// The receiver of this PONG took its slots directly from a primary that has conceded to it.
+    pub const INHERITED: u16 = 1024;
 }
 
 /// What Holdfast nodes tell one another beyond Redis's header.
@@ -202,6 +209,17 @@ pub enum Touch {
     Meet,
 }
 
+/// The messages by which two Holdfast nodes end a slot migration.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Handoff {
+    /// The target asks the source to release the slots.
+    Request,
+    /// The source no longer serves them, and its replicas know.
+    Released,
+    /// The source is not migrating them to the receiver.
+    Declined,
+}
+
 /// What a packet is about.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
@@ -240,6 +258,15 @@ pub enum Body {
     },
     /// Asks the primary to pause its clients for a manual failover.
     ManualStart,
+    /// A step at the end of a slot migration. Sent only to nodes with [`own_flag::HANDOFF`].
+    Handoff {
+        /// Which step.
+        step: Handoff,
+        /// The sender's config epoch. Unlike the header's, it may not have been saved yet.
+        config_epoch: u64,
+        /// The slots concerned.
+        slots: SlotSet,
+    },
     /// A message between modules; we run none.
     Module(Vec<u8>),
     /// A type we do not know.
@@ -338,6 +365,10 @@ mod kind {
     pub(super) const MANUAL_START: u16 = 8;
     pub(super) const MODULE: u16 = 9;
     pub(super) const PUBLISH_SHARD: u16 = 10;
+    // Holdfast's own types are far from those that Redis and Valkey may add.
+    pub(super) const HANDOFF_REQUEST: u16 = 0x4800;
+    pub(super) const HANDOFF_RELEASED: u16 = 0x4801;
+    pub(super) const HANDOFF_DECLINED: u16 = 0x4802;
 }
 
 /// Numbers of the extensions.

@@ -70,6 +70,14 @@ pub(crate) struct Trust {
     pub(crate) successor_of: Option<Key>,
     /// The primary that it was a replica of, until that one concedes.
     pub(crate) replaces: Option<Key>,
+    /// The owner from which it took most of its first slots.
+    pub(crate) took_from: Option<Key>,
+    /// It says [`CONCEDED`](wire::bus::own_flag::CONCEDED).
+    pub(crate) has_conceded: bool,
+    /// It says [`HANDOFF`](wire::bus::own_flag::HANDOFF).
+    pub(crate) hands_off: bool,
+    /// It has announced that it is a replica of this node, and when: see [`crate::stepdown`].
+    pub(crate) stepping_down: Option<(NodeId, Instant)>,
 }
 
 /// Our link to a node.
@@ -167,6 +175,11 @@ impl Member {
 
     pub(crate) fn primary(&self) -> Option<NodeId> {
         self.facts.primary
+    }
+
+    /// The primary that it last said it replicates from, even if it is still listed as a primary.
+    pub(crate) fn announced_primary(&self) -> Option<NodeId> {
+        self.trust.stepping_down.map(|(primary, _)| primary).or(self.facts.primary)
     }
 
     pub(crate) fn config_epoch(&self) -> u64 {

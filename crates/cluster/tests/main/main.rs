@@ -1,6 +1,8 @@
 //! The control plane on virtual time: three primaries and three replicas, and what befalls them.
 
 mod checkers;
+mod handoff;
+mod leases;
 mod moving;
 mod real;
 mod rig;

@@ -10,19 +10,19 @@ impl Rig {
     pub(crate) fn say(&mut self, index: usize, words: &str) -> String {
         let before = self.servers[index].seen.borrow().replies.len();
         self.command(index, &words.split(' ').collect::<Vec<_>>());
-        self.wait("an answer", SECOND, |rig| {
+        self.wait("an answer", Span::millis(TIMEOUT + 4000), |rig| {
             rig.servers[index].seen.borrow().replies.len() > before
         });
         let replies = &self.servers[index].seen.borrow().replies;
         replies.last().expect("it came").trim_end().to_owned()
     }
 
-    fn set_slot(&mut self, index: usize, words: &str) -> String {
+    pub(crate) fn set_slot(&mut self, index: usize, words: &str) -> String {
         self.say(index, &format!("SETSLOT {words}"))
     }
 
     /// The open slots of a server, as CLUSTER NODES shows them, with names as numbers.
-    fn open(&self, index: usize) -> String {
+    pub(crate) fn open(&self, index: usize) -> String {
         let seen = self.servers[index].seen.borrow();
         let moving = seen.topology.as_ref().and_then(|topology| topology.moving.as_ref());
         let mut text = moving.map_or(String::new(), |moving| moving.to_string());
@@ -32,13 +32,13 @@ impl Rig {
         text
     }
 
-    fn owner(&self, index: usize, slot: u16) -> String {
+    pub(crate) fn owner(&self, index: usize, slot: u16) -> String {
         let seen = self.servers[index].seen.borrow();
         let topology = seen.topology.as_ref().expect("it began");
         topology.owner(slot).map_or(String::new(), |owner| owner.id.to_string())
     }
 
-    fn epoch(&self, index: usize) -> u64 {
+    pub(crate) fn epoch(&self, index: usize) -> u64 {
         let seen = self.servers[index].seen.borrow();
         seen.topology.as_ref().expect("it began").me().config_epoch
     }
@@ -118,7 +118,7 @@ fn a_claim_does_not_end_an_import_but_a_takeover_moves_it() {
 }
 
 /// Opens a slot of the first primary towards the second.
-fn opened(seed: u64) -> Rig {
+pub(crate) fn opened(seed: u64) -> Rig {
     let mut rig = Rig::formed(seed);
     let (zero, one) = (rig.id(0), rig.id(1));
     assert_eq!(rig.set_slot(1, &format!("7 importing {zero}")), "+OK");
@@ -184,7 +184,8 @@ fn a_slot_stays_with_the_shard_that_was_given_it_while_its_primarys_disk_was_ful
     let (zero, one, four) = (rig.id(0), rig.id(1), rig.id(4));
     rig.world.fill_disk(rig.servers[1].host, true);
     rig.command(1, &["SETSLOT", "7", "NODE", &one]);
-    let known = |rig: &Rig| [0, 2, 3, 4, 5].iter().any(|index| rig.owner(*index, 7) != zero);
+    // The source itself releases the slot without a claim.
+    let known = |rig: &Rig| [2, 3, 4, 5].iter().any(|index| rig.owner(*index, 7) != zero);
     assert!(!rig.until(SECOND, known), "it was said before it was saved");
     rig.kill(1);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(2, 6000) == four);

@@ -28,6 +28,8 @@ pub(crate) struct Seen {
     pub(crate) frozen: bool,
     /// Its primary's stream comes to no end.
     pub(crate) endless: bool,
+    /// How long ago its primary's stream carried anything.
+    pub(crate) data_age_ms: u64,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// How many keys it says it holds in the slot that is asked about.
@@ -87,8 +89,8 @@ impl Stub {
         }
         let offset = seen.offset;
         let empty = offset == 0;
-        let (linked, loading) = (true, false);
-        let state = ToCluster::State { offset, linked, data_age_ms: Some(0), empty, loading };
+        let (linked, loading, data_age_ms) = (true, false, Some(seen.data_age_ms));
+        let state = ToCluster::State { offset, linked, data_age_ms, empty, loading };
         out.mail(self.cluster, Box::new(state));
         if let Some(filter) = seen.filter.take() {
             out.mail(self.cluster, Box::new(ToCluster::Filter(filter)));
@@ -176,11 +178,13 @@ impl Stub {
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);
-                out.mail(from, Box::new(ToCluster::Noted { number, by_all: true, kept: false }));
+                out.mail(from, Box::new(ToCluster::Noted { number, committed: true, kept: false }));
             }
-            ToNode::Reply { reply, .. } => {
+            ToNode::Reply { number: 1, reply } => {
                 seen.replies.push(String::from_utf8_lossy(&reply).into_owned());
             }
+            // To a command that the control plane gave itself.
+            ToNode::Reply { .. } => {}
         }
     }
 }

@@ -107,7 +107,7 @@ pub(super) fn gates(ips: &[IpAddr]) -> Machines {
                         cx.wake_in(Span::millis(50));
                     }
                     _ => {
-                        cx.check(out.acknowledged_offset() == 10, "a gate opened by itself");
+                        cx.check(out.opened().offset == 10, "a gate opened by itself");
                         out.close(conn);
                         cx.pass();
                     }

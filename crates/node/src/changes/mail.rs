@@ -243,13 +243,16 @@ impl Node {
         }
     }
 
-    /// At a turn's end: notes for the replicas' one. A pause moves no position.
+    /// At a turn's end: notes for the replicas' control planes, and replies that wait for replicas.
     pub(crate) fn advance_notes(&mut self, now: Now, out: &mut Out) {
-        let Some(clustering) = self.clustering.as_mut().filter(|_| !self.pause.is_on()) else {
-            return;
+        let Some(clustering) = &mut self.clustering else { return };
+        let to = Carrier {
+            stream: &mut self.stream,
+            serving: &mut self.serving,
+            replica: self.following.is_on(),
+            paused: self.pause.is_on(),
+            node_timeout: Span::millis(self.config.cluster.node_timeout),
         };
-        let replica = self.following.is_on();
-        let to = Carrier { stream: &mut self.stream, serving: &mut self.serving, replica };
-        clustering.advance_notes(to, now.mono, out);
+        clustering.advance_notes(to, &self.sessions, now.mono, out);
     }
 }

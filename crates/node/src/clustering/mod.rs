@@ -1,9 +1,11 @@
 //! The data plane's part in a cluster: serving by the picture the control plane gives.
 //!
 //! `route` decides whether a request is for this node, `asking` keeps what clients have asked the
-//! control plane, `notes` is what it tells the replicas' one, `nodes` writes a picture out.
+//! control plane, `notes` is what it tells the replicas' one, `commits` waits for the replicas, `nodes`
+//! writes a picture out.
 
 mod asking;
+mod commits;
 pub(crate) mod nodes;
 mod notes;
 mod route;
@@ -17,6 +19,7 @@ use asking::Asked;
 use cluster::Topology;
 use cluster::mail::{Message, ToCluster};
 use cluster::topology::{Lease, Moving};
+use commits::Commits;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
 use std::sync::Arc;
 use wire::bus::SlotSet;
@@ -40,6 +43,9 @@ pub(crate) struct Clustering {
     numbers: u64,
     /// For the replicas.
     notes: Vec<notes::Note>,
+    commits: Commits,
+    /// The commit that covers the last deletion by MIGRATE.
+    last_migrated: u64,
     /// The control plane is to hear how replication stands.
     tell_soon: bool,
     /// Nothing more of the primary's stream may be applied.
@@ -64,6 +70,8 @@ impl Clustering {
             asked: Vec::new(),
             numbers: 0,
             notes: Vec::new(),
+            commits: Commits::default(),
+            last_migrated: 0,
             tell_soon: false,
             frozen: false,
             draining: None,
@@ -140,6 +148,11 @@ impl Clustering {
         self.lease.allows(now)
     }
 
+    /// Whether this node serves slots and has no lease to write to them.
+    pub(crate) fn lacks_lease(&self, now: Instant) -> bool {
+        self.serves && !self.is_leased(now)
+    }
+
     /// Has this lease from now on. Whether we served under one before.
     pub(crate) fn take_lease(&mut self, lease: Lease, now: Instant) -> bool {
         let served = self.lease.allows(now) && self.serves;
@@ -171,6 +184,26 @@ impl Clustering {
             ),
         );
         writers.into_iter().for_each(|conn| out.close(conn));
+    }
+}
+
+/// The commits that replies wait for during a slot migration.
+impl Clustering {
+    /// The commit for what has been written so far.
+    pub(crate) fn request_commit(&mut self) -> u64 {
+        self.commits.request()
+    }
+
+    /// MIGRATE has deleted keys; returns the commit for that.
+    pub(crate) fn keys_migrated(&mut self) -> u64 {
+        self.last_migrated = self.commits.request();
+        self.last_migrated
+    }
+
+    /// The commit before which no client may be sent to the target: a successor that still had the
+    /// key would overwrite what the client writes there.
+    pub(crate) fn commit_for_ask(&self) -> u64 {
+        self.last_migrated
     }
 }
 

@@ -4,27 +4,24 @@
 //! A replica that joins is told all that is open: what was noted before it came it may have missed.
 
 use super::Clustering;
+use super::commits::{Outcome, Shard};
 use crate::serving::Serving;
 use crate::stream::Stream;
 use cluster::mail::ToCluster;
+use front::Sessions;
 use machine::{Instant, Out, Span};
+use replication::Stage;
 use wire::request::encode;
 
 /// What a note begins with.
 const MARK: &[u8] = b"slots ";
-/// The control plane hears of a note that some replica does not confirm for so long.
-const PATIENCE: Span = Span::secs(2);
 
 /// A note, kept until the command that waits for it is answered: then the picture shows it.
 pub(super) struct Note {
     number: u64,
     text: String,
-    /// Where it ends in the stream, once it is there, and since when.
-    end: Option<(u64, Instant)>,
-    /// The control plane knows that one of the replicas is silent.
-    silent: bool,
-    /// It knows that the replicas have it.
-    told: bool,
+    /// The commit that covers it, once it is in the replication stream.
+    commit: Option<u64>,
 }
 
 /// The stream that notes travel in, and who reads it.
@@ -33,6 +30,9 @@ pub(crate) struct Carrier<'n> {
     pub(crate) serving: &'n mut Serving,
     /// We are a replica, whose stream is our primary's.
     pub(crate) replica: bool,
+    /// A pause is on, during which the replication offset must not move.
+    pub(crate) paused: bool,
+    pub(crate) node_timeout: Span,
 }
 
 impl Carrier<'_> {
@@ -53,32 +53,67 @@ impl Clustering {
 
     /// Takes a note of the control plane.
     pub(crate) fn take_note(&mut self, number: u64, text: String) {
-        self.notes.push(Note { number, text, end: None, silent: false, told: false });
+        self.notes.push(Note { number, text, commit: None });
     }
 
-    /// At a turn's end: puts notes into the stream, and says which of them the replicas have.
-    pub(crate) fn advance_notes(&mut self, mut to: Carrier<'_>, now: Instant, out: &mut Out) {
+    /// At a turn's end: puts notes into the replication stream, and ends the commits that are
+    /// decided.
+    pub(crate) fn advance_notes(
+        &mut self,
+        mut to: Carrier<'_>,
+        sessions: &Sessions,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        if !to.paused {
+            self.put_notes(&mut to);
+        }
+        if to.replica {
+            self.commits.forget_replicas();
+        }
+        if self.commits.is_idle() {
+            return;
+        }
+        self.commits.start(to.stream.end(), now);
+        // Redis and Valkey replicas acknowledge only once a second.
+        let replicas = to.serving.replicas().iter().map(|(_, replica)| replica);
+        let online = replicas.filter(|replica| replica.holdfast && replica.stage == Stage::Online);
+        let acknowledged: Vec<u64> = online.map(|replica| replica.acked).collect();
+        let shard = Shard {
+            acknowledged: &acknowledged,
+            is_primary: !to.replica,
+            lease: self.lease,
+            node_timeout: to.node_timeout,
+        };
+        while let Some((commit, outcome)) = self.commits.next_outcome(&shard, now) {
+            self.end_commit(commit, outcome, sessions, out);
+        }
+    }
+
+    fn put_notes(&mut self, to: &mut Carrier<'_>) {
         if to.serving.take_joined() {
             to.put(&self.open_slots());
         }
-        let mut told = Vec::new();
-        for note in self.notes.iter_mut().filter(|note| !note.told) {
-            if note.end.is_none() {
-                to.put(&note.text);
-            }
-            let (end, since) = *note.end.get_or_insert((to.stream.end(), now));
-            let (by_all, kept) = to.serving.have(end);
-            let by_all = by_all || to.replica;
-            let answered = by_all || now.since(since) > PATIENCE;
-            // Nobody waits for one without a number.
-            note.told = by_all || note.number == 0;
-            let news = by_all || answered && !std::mem::replace(&mut note.silent, answered);
-            told.extend(Some((note.number, by_all, kept)).filter(|_| news && note.number > 0));
+        for note in self.notes.iter_mut().filter(|note| note.commit.is_none()) {
+            to.put(&note.text);
+            note.commit = Some(self.commits.request());
         }
-        for (number, by_all, kept) in told {
-            self.tell(ToCluster::Noted { number, by_all, kept }, out);
+        // No command waits for a note without a number.
+        self.notes.retain(|note| note.number > 0);
+    }
+
+    fn end_commit(&self, commit: u64, outcome: Outcome, sessions: &Sessions, out: &mut Out) {
+        let committed = outcome != Outcome::Failed;
+        let kept = outcome == Outcome::Committed { replicated: true };
+        for note in self.notes.iter().filter(|note| note.commit == Some(commit)) {
+            self.tell(ToCluster::Noted { number: note.number, committed, kept }, out);
         }
-        self.notes.retain(|note| !note.told || note.number > 0);
+        if !committed {
+            // Their queued replies promise what a successor may not have.
+            let waiting = sessions.iter().filter(|session| session.written.commit >= commit);
+            waiting.for_each(|session| out.close(session.conn));
+        }
+        out.replicated(commit);
     }
 
     /// All that is open, as one note.

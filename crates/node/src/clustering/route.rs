@@ -4,6 +4,7 @@ use super::Clustering;
 use super::nodes::endpoint;
 use crate::config::cluster::Cluster;
 use crate::data::is_live;
+use crate::migrate::Migrations;
 use crate::scripting::Scripting;
 use cluster::NodeView;
 use front::Session;
@@ -52,6 +53,7 @@ pub(crate) struct Here<'n> {
     /// Slots are being handed over, so that a lease may be missing for a moment.
     pub(crate) handover: bool,
     pub(crate) scripting: &'n Scripting,
+    pub(crate) migrations: &'n Migrations,
     pub(crate) now: Now,
 }
 
@@ -188,7 +190,13 @@ impl Clustering {
             let to = topology.node(*to).filter(|_| !presence.here);
             return Err(to.map_or(Refusal::TryAgain, |to| asked(slot, to, prefer)));
         }
-        if taking && (session.modes.asking || row.flags.has(flag::ASKING)) {
+        let asking = session.modes.asking || row.flags.has(flag::ASKING);
+        if taking && !asking && here.migrations.is_closed(slot) {
+            // SETSLOT NODE is under way, and the source may already redirect to this node. All keys
+            // are here; a write is held until the command ends, and then routed again.
+            return Ok(());
+        }
+        if taking && asking {
             if presence.several && presence.missing {
                 return Err(Refusal::TryAgain);
             }

@@ -42,7 +42,8 @@ impl Node {
             CommandId::ClusterSlots => nodes::slots(&topology, prefer, &mut reply),
             CommandId::ClusterShards => nodes::shards(&topology, prefer, &mut reply),
             CommandId::ClusterInfo => {
-                reply.verbatim(*b"txt", info(&topology).as_bytes());
+                let unleased = clustering.lacks_lease(visit.now.mono) && !self.pause.is_handover();
+                reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
             // A tool that reads "none" gives the slot away, with what our replicas have of it.
@@ -157,8 +158,8 @@ fn replicas(topology: &Topology, id: &[u8], reply: &mut Reply<'_>) {
     lines.iter().for_each(|line| reply.bulk(line.as_bytes()));
 }
 
-/// CLUSTER INFO.
-fn info(topology: &Topology) -> String {
+/// CLUSTER INFO. `unleased`: this node rejects writes because it has no lease.
+fn info(topology: &Topology, unleased: bool) -> String {
     let mut counts = [0; 4];
     for owner in topology.owners.iter().filter(|owner| **owner != NOBODY) {
         let owner = &topology.nodes[usize::from(*owner)];
@@ -178,7 +179,7 @@ fn info(topology: &Topology) -> String {
         .and_then(|id| topology.node(id))
         .map_or(me.config_epoch, |primary| primary.config_epoch);
     let fields = [
-        ("cluster_state", String::from(if topology.ok { "ok" } else { "fail" })),
+        ("cluster_state", String::from(if topology.ok && !unleased { "ok" } else { "fail" })),
         ("cluster_slots_assigned", counts[0].to_string()),
         ("cluster_slots_ok", counts[1].to_string()),
         ("cluster_slots_pfail", counts[2].to_string()),
@@ -189,6 +190,7 @@ fn info(topology: &Topology) -> String {
         ("cluster_my_epoch", my_epoch.to_string()),
     ];
     let fields = fields.into_iter().map(|(name, value)| (name.to_string(), value));
-    let all = fields.chain(topology.traffic.fields());
+    let lease = unleased.then(|| ("cluster_write_lease".into(), "missing".into()));
+    let all = fields.chain(topology.traffic.fields()).chain(lease);
     all.map(|(name, value)| format!("{name}:{value}\r\n")).collect()
 }

@@ -1,5 +1,6 @@
 //! MIGRATE: begun here, and settled when the keys have arrived.
 
+use crate::clustering::Clustering;
 use crate::migrate::{Arrival, Words};
 use crate::node::Node;
 use crate::request::Visit;
@@ -98,7 +99,8 @@ impl Node {
         self.data.effects.command(removed.len() as u64 - 1, &removed);
         self.commit(db, &[], &[]);
         let batch = if self.files.aof().is_on() { self.files.aof_mut().wrote(None) } else { 0 };
-        let written = Written { position: Some(self.stream.end()), batch };
+        let commit = self.clustering.as_mut().map_or(0, Clustering::keys_migrated);
+        let written = Written { position: Some(self.stream.end()), batch, commit };
         if let Some(session) = asker.and_then(|asker| self.sessions.get_mut(asker)) {
             session.written = written;
             if let Some(clustering) = &mut self.clustering {

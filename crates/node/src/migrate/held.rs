@@ -42,8 +42,7 @@ impl Migrations {
         }
         keys.iter().filter_map(|key| args.get(key.index)).any(|key| {
             moving().any(|job| job.under_way.contains(*key))
-                || !self.closed.is_empty()
-                    && self.closed.iter().any(|(_, closed)| *closed == slot(key))
+                || !self.closed.is_empty() && self.is_closed(slot(key))
         })
     }
 

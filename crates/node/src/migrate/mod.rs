@@ -86,6 +86,11 @@ impl Migrations {
         self.closed.push((number, slot));
     }
 
+    /// Whether writers of a slot wait for the control plane.
+    pub(crate) fn is_closed(&self, slot: u16) -> bool {
+        self.closed.iter().any(|(_, closed)| *closed == slot)
+    }
+
     /// A command of the control plane was answered.
     pub(crate) fn open_slot(&mut self, number: u64) {
         let before = self.closed.len();

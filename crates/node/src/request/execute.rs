@@ -120,6 +120,9 @@ impl Node {
             }
             if let Some(clustering) = &mut self.clustering {
                 clustering.note_writer(session.conn);
+                if row.id == CommandId::RestoreAsking {
+                    session.written.commit = clustering.request_commit();
+                }
             }
         } else {
             if !self.data.effects.happenings().is_empty() {
@@ -207,6 +210,7 @@ impl Node {
             config: &self.config.cluster,
             handover: self.pause.is_handover(),
             scripting: &self.scripting,
+            migrations: &self.migrations,
             now,
         }
     }
@@ -257,6 +261,9 @@ impl Node {
         } else {
             session.transaction.abort();
             reply.error(error);
+        }
+        if let Some(clustering) = self.clustering.as_ref().filter(|_| error.starts_with("ASK ")) {
+            session.written.commit = session.written.commit.max(clustering.commit_for_ask());
         }
         self.statistics.rejected(row.map(|row| row.id), &visit.buffer[start..]);
         end_asking(None, session);

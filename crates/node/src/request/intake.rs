@@ -4,7 +4,7 @@ use super::ahead::Ahead;
 use super::{Call, Visit};
 use crate::clustering::is_next_of;
 use crate::node::Node;
-use front::{Awaited, Replies, Session};
+use front::{Awaited, Replies, Session, Written};
 use machine::{Action, ConnId, Gate, Now, Out};
 use std::sync::Arc;
 use store::command::Request;
@@ -60,10 +60,17 @@ impl Node {
     ) {
         let conn = session.conn;
         self.statistics.traffic.writes += u64::from(buffer.len() > before);
-        if session.written.batch > self.files.aof().safe() && buffer.len() > before {
-            buffer = out.gate_reply(conn, buffer, before, Gate::Offset(session.written.batch));
-            self.data.splices.iter_mut().for_each(|splice| splice.at -= before);
-            before = 0;
+        let Written { batch, commit, .. } = session.written;
+        let gates = [
+            (batch > self.files.aof().safe()).then_some(Gate::Offset(batch)),
+            (commit > out.opened().replicated).then_some(Gate::Replicated(commit)),
+        ];
+        if gates != [None; 2] && buffer.len() > before {
+            for gate in gates.into_iter().flatten() {
+                buffer = out.gate_reply(conn, buffer, before, gate);
+                self.data.splices.iter_mut().for_each(|splice| splice.at -= before);
+                before = 0;
+            }
         }
         if self.data.splices.is_empty() {
             out.put_reply(conn, buffer, before);

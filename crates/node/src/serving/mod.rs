@@ -95,16 +95,6 @@ impl Serving {
         (lagging, self.replicas.iter().count())
     }
 
-    /// Whether all replicas of our make that follow the stream have it up to `position`, and
-    /// whether any has.
-    pub(crate) fn have(&self, position: u64) -> (bool, bool) {
-        let follows = |replica: &&Replica| replica.holdfast && replica.stage == Stage::Online;
-        let replicas = self.replicas.iter().map(|(_, replica)| replica);
-        let (having, lagging): (Vec<&Replica>, Vec<&Replica>) =
-            replicas.filter(follows).partition(|replica| replica.acked >= position);
-        (lagging.is_empty(), !having.is_empty())
-    }
-
     /// Whether `min-replicas-to-write` forbids a primary to write.
     pub(crate) fn lacks_replicas(&self, repl: &Repl) -> bool {
         repl.good_least > 0 && repl.good_lag > 0 && (self.good as u64) < repl.good_least

@@ -166,7 +166,18 @@ fn our_nodes_give_and_take_slots_as_well() {
     let reshard = |to: &str| format!("reshard --from all --to {to} --slots 20 --yes {seed}");
     nodes.expect(0, &reshard(&first), "Ready to move 20 slots.");
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
+    // The new primary's first slots hold keys.
+    for index in 0..3 {
+        let first = nodes.say(index, "CLUSTER NODES");
+        let mine = first.lines().find(|line| line.contains("myself")).expect("its own line");
+        let slot = mine.split(' ').nth(8).and_then(|run| run.split('-').next()?.parse().ok());
+        let mut keys = (0..).map(|n| format!("first:{n}"));
+        let key = keys.find(|key| Some(wire::slot::slot(key.as_bytes())) == slot).expect("a key");
+        assert_eq!(nodes.say(index, &format!("SET {key} 1")), "+OK");
+    }
+    let all = all + 3;
     nodes.expect(0, &reshard(&new), "Ready to move 20 slots.");
+    assert!(nodes.keys(&[3]) >= 3);
     nodes.expect(0, &format!("check {seed}"), "(20 slots)");
     assert_eq!(nodes.keys(&[0, 1, 2, 3]), all);
     let remove = format!("del-node {seed} {new}");
@@ -209,6 +220,7 @@ fn interrupted(nodes: &Nodes) {
     nodes.say(1, "CLUSTER SETSLOT 12182 STABLE");
     let said = nodes.expect(0, &format!("fix {seed}"), "*** Replacing target keys...");
     assert!(said.contains("Case 1: Moving slot 12182 from"), "{said}");
+    assert!(said.contains("Keys(s):\n    - {foo}1\n[WARNING]"), "the discarded value: {said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (0, 3));
     assert_eq!(nodes.say(1, "GET {foo}1"), "2", "what the owner served counts");
 

@@ -36,8 +36,13 @@ const MAKES: [Program; 5] =
 
 impl Mixed {
     fn start(node_timeout: &'static str) -> Self {
+        Self::of(MAKES, [(3, 0), (4, 1)], node_timeout)
+    }
+
+    /// Three primaries and two replicas; `pairs` has each replica with its primary.
+    fn of(makes: [Program; 5], pairs: [(usize, usize); 2], node_timeout: &'static str) -> Self {
         let first = free_ports();
-        let nodes = MAKES.into_iter().zip(first..).map(|(program, port)| {
+        let nodes = makes.into_iter().zip(first..).map(|(program, port)| {
             let home = Home::new();
             let process = spawn(&home, program, port, node_timeout);
             Node { process, home, program, port, id: String::new() }
@@ -57,7 +62,7 @@ impl Mixed {
             mixed.say(0, &format!("CLUSTER MEET 127.0.0.1 {}", node.port));
         }
         mixed.settle();
-        for (replica, primary) in [(3, 0), (4, 1)] {
+        for (replica, primary) in pairs {
             let line = format!("CLUSTER REPLICATE {}", mixed.nodes[primary].id);
             assert_eq!(mixed.say(replica, &line), "+OK");
         }
@@ -246,6 +251,26 @@ fn nodes_of_either_make_replace_those_of_the_other() {
     let output = end(load);
     assert!(figure(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
     mixed.prove([(3, 0), (4, 1)]);
+}
+
+/// The Redis replica stands for election only after FAIL, long after the Holdfast replica could.
+#[test]
+fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
+    let (redis, holdfast) = (Program::Redis, Program::Holdfast);
+    let mut mixed =
+        Mixed::of([redis, holdfast, holdfast, holdfast, redis], [(3, 0), (4, 0)], NODE_TIMEOUT);
+    let mut writer = Client::connect(mixed.nodes[0].port);
+    assert_eq!(writer.line("SET bar old"), "+OK");
+    assert_eq!(writer.line("WAIT 2 0"), ":2");
+    assert_eq!(mixed.say(3, "CONFIG SET masterauth wrong"), "+OK");
+    assert_eq!(mixed.say(3, "CLIENT KILL TYPE master"), ":1");
+    assert_eq!(writer.line("SET bar new"), "+OK");
+    assert_eq!(writer.line("WAIT 1 0"), ":1");
+    mixed.nodes[0].process.signal(Signal::KILL);
+    mixed.nodes[0].process.wait();
+    let is_primary = |index: &usize| mixed.say(*index, "ROLE").starts_with("[master");
+    assert_eq!(until("a failover", || [3, 4].into_iter().find(is_primary)), 4);
+    until("it serves the write", || (mixed.say(4, "GET bar") == "new").then_some(()));
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Bytes to packets. Lengths and counts are checked before anything is allocated.
 
 use super::{
-    Body, BusError, Extension, GOSSIP, Gossip, HEADER, Header, IP_ROOM, MAGIC, Name, Own, Packet,
-    SIGNATURE, SlotSet, Touch, VERSION, at, extension, is_human_name, kind, light, packet_flag,
+    Body, BusError, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Name, Own,
+    Packet, SIGNATURE, SlotSet, Touch, VERSION, at, extension, is_human_name, kind, light,
+    packet_flag,
 };
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -128,6 +129,11 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
         let mismatch = BusError::Mismatch { kind, length: whole as u32 };
         if data.len() == length { Ok(()) } else { Err(mismatch) }
     };
+    let handoff = |step| {
+        exactly(8 + 2048)?;
+        let slots = SlotSet::from_bytes(&array(data, 8));
+        Ok(Body::Handoff { step, config_epoch: u64_at(data, 0), slots })
+    };
     match kind {
         kind::FAIL => {
             exactly(40)?;
@@ -152,6 +158,9 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
                 slots: SlotSet::from_bytes(&array(data, 48)),
             })
         }
+        kind::HANDOFF_REQUEST => handoff(Handoff::Request),
+        kind::HANDOFF_RELEASED => handoff(Handoff::Released),
+        kind::HANDOFF_DECLINED => handoff(Handoff::Declined),
         kind::MODULE => {
             // Module, length, type; the content begins unaligned.
             exactly((u32_at(data, 8) as usize).saturating_add(13))?;

@@ -1,8 +1,8 @@
 //! Packets to bytes.
 
 use super::{
-    Body, Extension, GOSSIP, Gossip, HEADER, Header, IP_ROOM, MAGIC, Packet, SIGNATURE, Touch,
-    VERSION, at, extension, kind, packet_flag,
+    Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Packet, SIGNATURE,
+    Touch, VERSION, at, extension, kind, packet_flag,
 };
 use alloc::vec::Vec;
 
@@ -93,6 +93,15 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
             kind::UPDATE
         }
         Body::ManualStart => kind::MANUAL_START,
+        Body::Handoff { step, config_epoch, slots } => {
+            out.extend_from_slice(&config_epoch.to_be_bytes());
+            out.extend_from_slice(slots.as_bytes());
+            match step {
+                Handoff::Request => kind::HANDOFF_REQUEST,
+                Handoff::Released => kind::HANDOFF_RELEASED,
+                Handoff::Declined => kind::HANDOFF_DECLINED,
+            }
+        }
         Body::Module(content) => {
             out.extend_from_slice(content);
             kind::MODULE

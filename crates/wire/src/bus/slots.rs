@@ -64,6 +64,18 @@ impl SlotSet {
         found
     }
 
+    /// Puts the slots from `first` to `last` in, or takes them out.
+    pub fn set_run(&mut self, first: u16, last: u16, within: bool) {
+        let (first, last) = (usize::from(first), usize::from(last));
+        let words = self.0.as_chunks_mut().0.iter_mut().enumerate();
+        for (word, bytes) in words.take(last / 64 + 1).skip(first / 64) {
+            let from_first = u64::MAX << first.saturating_sub(word * 64);
+            let run = from_first & u64::MAX >> (word * 64 + 63).saturating_sub(last);
+            let bits = u64::from_le_bytes(*bytes);
+            *bytes = (if within { bits | run } else { bits & !run }).to_le_bytes();
+        }
+    }
+
     /// Those that are in it and not in `others`.
     pub fn without(&self, others: &SlotSet) -> SlotSet {
         let mut rest = self.clone();
@@ -71,14 +83,26 @@ impl SlotSet {
         rest
     }
 
+    /// Those that are in it or in `others`.
+    pub fn union(&self, others: &SlotSet) -> SlotSet {
+        let mut all = self.clone();
+        all.0.iter_mut().zip(others.0.iter()).for_each(|(bits, others)| *bits |= others);
+        all
+    }
+
     /// How many are in it.
     pub fn len(&self) -> usize {
-        self.0.iter().map(|byte| byte.count_ones() as usize).sum()
+        self.0
+            .as_chunks()
+            .0
+            .iter()
+            .map(|word| u64::from_le_bytes(*word).count_ones() as usize)
+            .sum()
     }
 
     /// Whether none is.
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|byte| *byte == 0)
+        *self.0 == [0; BYTES]
     }
 
     /// The slots in it, rising.
@@ -99,8 +123,8 @@ impl SlotSet {
     /// The first slot at or after `from` that is in it, or that is not.
     fn next(&self, from: usize, within: bool) -> Option<usize> {
         let mut skipped = from % 64;
-        for (word, bytes) in self.0.chunks_exact(8).enumerate().skip(from / 64) {
-            let bits = bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+        for (word, bytes) in self.0.as_chunks().0.iter().enumerate().skip(from / 64) {
+            let bits = u64::from_le_bytes(*bytes);
             let left = (if within { bits } else { !bits }) >> skipped;
             if left != 0 {
                 return Some(word * 64 + skipped + left.trailing_zeros() as usize);

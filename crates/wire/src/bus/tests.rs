@@ -155,6 +155,11 @@ fn bodies() -> impl Strategy<Value = Body> {
         Just(Body::AuthRequest),
         Just(Body::AuthAck),
         Just(Body::ManualStart),
+        any::<(u64, u8)>().prop_map(|(config_epoch, digit)| Body::Handoff {
+            step: [Handoff::Request, Handoff::Released, Handoff::Declined][usize::from(digit % 3)],
+            config_epoch,
+            slots: (0..u16::from(digit)).collect(),
+        }),
         any::<(u64, u8)>().prop_map(|(config_epoch, digit)| Body::Update {
             config_epoch,
             name: name(digit),
@@ -164,6 +169,18 @@ fn bodies() -> impl Strategy<Value = Body> {
 }
 
 proptest! {
+    #[test]
+    fn a_run_of_slots_is_set_and_cleared(one in 0..16384u16, other in 0..16384u16) {
+        let (first, last) = (one.min(other), one.max(other));
+        let mut set = SlotSet::default();
+        set.set_run(first, last, true);
+        prop_assert_eq!(&set, &(first..=last).collect::<SlotSet>());
+        let mut rest = SlotSet::of(|_| true);
+        rest.set_run(first, last, false);
+        prop_assert_eq!(rest.len() + set.len(), 16384);
+        prop_assert_eq!(rest.union(&set), SlotSet::of(|_| true));
+    }
+
     #[test]
     fn what_is_written_is_read(sender in any::<u8>(), epoch in any::<u64>(), body in bodies()) {
         let mut packet = Packet { header: header(sender, epoch), body };

@@ -1,0 +1,132 @@
+//! The end of a slot migration, and primaries that have no slot yet.
+
+use crate::moving::opened;
+use crate::rig::{Rig, TIMEOUT};
+use machine::{Instant, Span};
+
+const SECOND: Span = Span::secs(1);
+
+fn all_agree(rig: &mut Rig, slot: u16, owner: usize) {
+    let id = rig.id(owner);
+    let knows = |rig: &Rig, index: usize| !rig.servers[index].alive || rig.owner(index, slot) == id;
+    rig.wait("all know the owner", Span::secs(3), |rig| (0..6).all(|index| knows(rig, index)));
+}
+
+fn has_lease(rig: &Rig, index: usize) -> bool {
+    rig.servers[index].seen.borrow().lease.allows(Instant(rig.world.time()))
+}
+
+/// Server 4 is a primary without slots and server 5 its replica.
+fn with_empty_shard(seed: u64) -> Rig {
+    let mut rig = Rig::formed(seed);
+    for index in [4, 5] {
+        assert_eq!(rig.say(index, "RESET"), "+OK");
+        assert_eq!(rig.say(index, "MEET 10.0.0.1 7000"), "+OK");
+    }
+    rig.run(Span::secs(5));
+    assert_eq!(rig.say(5, &format!("REPLICATE {}", rig.id(4))), "+OK");
+    rig.run(Span::secs(2));
+    rig
+}
+
+#[test]
+fn a_primary_without_slots_has_a_lease_for_its_first_keys() {
+    let mut rig = with_empty_shard(1);
+    assert!(has_lease(&rig, 4));
+    assert!(!rig.is_replica(0), "a replica that is reset replaces nobody");
+    rig.cut(&[4]);
+    rig.wait("it ends like any other", Span::millis(TIMEOUT), |rig| !has_lease(rig, 4));
+}
+
+#[test]
+fn a_primary_that_dies_during_its_first_import_is_replaced() {
+    let mut rig = with_empty_shard(2);
+    let (zero, four, five) = (rig.id(0), rig.id(4), rig.id(5));
+    assert_eq!(rig.set_slot(4, &format!("7 importing {zero}")), "+OK");
+    assert_eq!(rig.set_slot(0, &format!("7 migrating {four}")), "+OK");
+    rig.run(Span::millis(100));
+    rig.kill(4);
+    rig.wait("a fast failover", SECOND, |rig| has_lease(rig, 5) && rig.open(0) == " [7->-5]");
+    rig.restart(4);
+    rig.wait("it replicates from its successor", Span::secs(3), |rig| rig.is_replica(4));
+    assert_eq!(rig.set_slot(5, &format!("7 node {five}")), "+OK");
+    all_agree(&mut rig, 7, 5);
+}
+
+#[test]
+fn the_target_takes_no_slot_that_the_source_has_not_released() {
+    let mut rig = opened(3);
+    let (zero, one) = (rig.id(0), rig.id(1));
+    rig.world.cut(rig.servers[0].host, rig.servers[1].host);
+    let refusal = format!("-ERR Node {zero} has not released hash slot 7. Try again in a moment.");
+    assert_eq!(rig.set_slot(1, &format!("7 node {one}")), refusal);
+    assert_eq!((rig.owner(1, 7), rig.open(1)), (zero, " [7-<-0]".into()));
+    rig.world.heal_all();
+    assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
+    assert_eq!(rig.owner(0, 7), one, "the source knew first");
+    all_agree(&mut rig, 7, 1);
+}
+
+#[test]
+fn a_migration_ends_when_only_the_source_is_told() {
+    let mut rig = opened(4);
+    assert_eq!(rig.set_slot(0, &format!("7 node {}", rig.id(1))), "+OK");
+    all_agree(&mut rig, 7, 1);
+    assert_eq!((rig.open(0), rig.open(1)), (String::new(), String::new()));
+}
+
+#[test]
+fn the_new_owner_outbids_an_epoch_that_the_source_could_not_save() {
+    let mut rig = opened(5);
+    rig.say(1, "BUMPEPOCH");
+    rig.run(SECOND);
+    rig.world.fill_disk(rig.servers[0].host, true);
+    rig.command(0, &["BUMPEPOCH"]);
+    rig.run(Span::millis(200));
+    assert!(rig.epoch(0) > rig.epoch(1));
+    assert_eq!(rig.set_slot(1, &format!("7 node {}", rig.id(1))), "+OK");
+    assert!(rig.epoch(1) > rig.epoch(0));
+    let refusal =
+        "-ERR Can't move hash slot 8 while nodes.conf can't be saved. Check the server log.";
+    assert_eq!(rig.set_slot(0, &format!("8 migrating {}", rig.id(1))), refusal);
+}
+
+#[test]
+fn a_replaced_primary_gains_no_epoch_by_setslot() {
+    let mut rig = Rig::formed(6);
+    rig.cut(&[1]);
+    rig.wait("takeover", Span::secs(10), |rig| rig.writer(6000) == Some(4));
+    let (epoch, one) = (rig.epoch(1), rig.id(1));
+    assert!(rig.set_slot(1, &format!("7 node {one}")).starts_with("-ERR My replicas do not"));
+    assert_eq!(rig.epoch(1), epoch);
+    rig.world.heal_all();
+    rig.wait("it concedes", Span::secs(5), |rig| rig.is_replica(1));
+    all_agree(&mut rig, 6000, 4);
+}
+
+#[test]
+fn a_primary_keeps_its_role_while_it_imports() {
+    let mut rig = Rig::formed(7);
+    let (zero, one, two) = (rig.id(0), rig.id(1), rig.id(2));
+    rig.say(0, "DELSLOTSRANGE 1 5460");
+    rig.set_slot(0, &format!("16000 importing {two}"));
+    rig.set_slot(1, &format!("0 importing {zero}"));
+    rig.set_slot(0, &format!("0 migrating {one}"));
+    assert_eq!(rig.set_slot(1, &format!("0 node {one}")), "+OK");
+    all_agree(&mut rig, 0, 1);
+    assert!(!rig.is_replica(0), "it would discard the imported keys");
+    assert_eq!(rig.servers[3].seen.borrow().following, Some(zero));
+}
+
+#[test]
+fn the_source_of_a_last_slot_accepts_the_command_that_it_has_anticipated() {
+    let mut rig = Rig::formed(8);
+    let (zero, one) = (rig.id(0), rig.id(1));
+    rig.say(0, "DELSLOTSRANGE 1 5460");
+    rig.set_slot(1, &format!("0 importing {zero}"));
+    rig.set_slot(0, &format!("0 migrating {one}"));
+    assert_eq!(rig.set_slot(1, &format!("0 node {one}")), "+OK");
+    assert!(rig.is_replica(0));
+    assert_eq!(rig.set_slot(0, &format!("0 node {one}")), "+OK");
+    all_agree(&mut rig, 0, 1);
+}

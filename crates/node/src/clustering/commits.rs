@@ -1,0 +1,171 @@
+//! Waiting until the replicas have a step of a slot migration.
+//!
+//! A step that one shard loses in a failover after the other shard has acted on it loses keys that
+//! were safe before the migration. So the reply to RESTORE-ASKING, to MIGRATE and to SETSLOT, and
+//! an ASK redirect, wait for a *commit*: every Holdfast replica that is in sync has acknowledged
+//! the replication stream up to that step.
+//!
+//! A silent replica is either dead or about to replace this node. A lease that was renewed after
+//! the step rules out the second. The commit then succeeds without that replica, and later commits
+//! ignore it until it has caught up. If the lease expires instead, the commit fails.
+
+use cluster::topology::Lease;
+use machine::{Instant, Span};
+use std::collections::VecDeque;
+
+/// A commit waits at least this long for a replica.
+const MIN_WAIT: Span = Span::secs(1);
+
+/// Commits have rising numbers and end in that order.
+#[derive(Default)]
+pub(crate) struct Commits {
+    pending: VecDeque<Commit>,
+    /// The number of the last commit that was started.
+    started: u64,
+    /// Another one starts at the end of this event-loop iteration.
+    requested: bool,
+    /// Replicas that have acknowledged less than this offset are not waited for.
+    in_sync: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Commit {
+    number: u64,
+    offset: u64,
+    since: Instant,
+}
+
+/// How a commit ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Outcome {
+    /// Every replica that is in sync has it.
+    Committed {
+        /// There is at least one such replica.
+        replicated: bool,
+    },
+    /// This node may have been replaced by a replica that lacks it.
+    Failed,
+}
+
+/// What the outcome of a commit depends on.
+pub(crate) struct Shard<'n> {
+    /// The offsets that the connected Holdfast replicas have acknowledged.
+    pub(crate) acknowledged: &'n [u64],
+    pub(crate) is_primary: bool,
+    pub(crate) lease: Lease,
+    pub(crate) node_timeout: Span,
+}
+
+impl Commits {
+    /// The number of the commit that will cover everything written in this iteration.
+    pub(crate) fn request(&mut self) -> u64 {
+        self.requested = true;
+        self.started + 1
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.requested && self.pending.is_empty()
+    }
+
+    /// Starts the requested commit; the replication stream ends at `offset`.
+    pub(crate) fn start(&mut self, offset: u64, now: Instant) {
+        if std::mem::take(&mut self.requested) {
+            self.started += 1;
+            self.pending.push_back(Commit { number: self.started, offset, since: now });
+        }
+    }
+
+    /// Ends the oldest commit, if it is decided.
+    pub(crate) fn next_outcome(
+        &mut self,
+        shard: &Shard<'_>,
+        now: Instant,
+    ) -> Option<(u64, Outcome)> {
+        let Commit { number, offset, since } = *self.pending.front()?;
+        let mut awaited = shard.acknowledged.iter().filter(|acked| **acked >= self.in_sync);
+        let replicated = shard.acknowledged.iter().any(|acked| *acked >= offset);
+        let outcome = if !shard.is_primary {
+            Outcome::Failed
+        } else if awaited.all(|acked| *acked >= offset) {
+            Outcome::Committed { replicated }
+        } else if now.since(since) < MIN_WAIT {
+            return None;
+        } else if !shard.lease.allows(now) {
+            Outcome::Failed
+        } else if shard.lease.allows(since + shard.node_timeout) {
+            self.in_sync = offset;
+            Outcome::Committed { replicated }
+        } else {
+            return None;
+        };
+        self.pending.pop_front();
+        Some((number, outcome))
+    }
+
+    /// This node has become a replica: offsets of its former replication stream mean nothing.
+    pub(crate) fn forget_replicas(&mut self) {
+        self.in_sync = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REPLICATED: Outcome = Outcome::Committed { replicated: true };
+
+    fn at(seconds: u64) -> Instant {
+        Instant(0) + Span::secs(seconds)
+    }
+
+    fn shard(acknowledged: &[u64], lease_until: u64) -> Shard<'_> {
+        let lease = Lease(Some(at(lease_until)));
+        Shard { acknowledged, is_primary: true, lease, node_timeout: Span::secs(15) }
+    }
+
+    fn started(commits: &mut Commits, offset: u64, seconds: u64) -> u64 {
+        let number = commits.request();
+        commits.start(offset, at(seconds));
+        number
+    }
+
+    #[test]
+    fn a_commit_waits_for_every_replica() {
+        let mut commits = Commits::default();
+        let number = started(&mut commits, 100, 0);
+        assert_eq!(commits.next_outcome(&shard(&[100, 99], 14), at(0)), None);
+        assert_eq!(
+            commits.next_outcome(&shard(&[100, 100], 14), at(0)),
+            Some((number, REPLICATED))
+        );
+        assert!(commits.is_idle());
+        let number = started(&mut commits, 200, 0);
+        let alone = Outcome::Committed { replicated: false };
+        assert_eq!(commits.next_outcome(&shard(&[], 14), at(0)), Some((number, alone)));
+    }
+
+    #[test]
+    fn a_silent_replica_delays_one_commit_until_the_lease_is_renewed() {
+        let mut commits = Commits::default();
+        let first = started(&mut commits, 100, 0);
+        assert_eq!(commits.next_outcome(&shard(&[100, 50], 14), at(3)), None);
+        assert_eq!(commits.next_outcome(&shard(&[100, 50], 18), at(4)), Some((first, REPLICATED)));
+        let second = started(&mut commits, 200, 4);
+        assert_eq!(commits.next_outcome(&shard(&[200, 50], 18), at(4)), Some((second, REPLICATED)));
+        started(&mut commits, 300, 5);
+        assert_eq!(commits.next_outcome(&shard(&[300, 200], 18), at(5)), None, "it has caught up");
+    }
+
+    #[test]
+    fn a_commit_fails_with_the_lease_or_the_role() {
+        let mut commits = Commits::default();
+        let number = started(&mut commits, 100, 0);
+        assert_eq!(
+            commits.next_outcome(&shard(&[50], 14), at(14)),
+            Some((number, Outcome::Failed))
+        );
+        let number = started(&mut commits, 100, 14);
+        let demoted = Shard { is_primary: false, ..shard(&[], 30) };
+        assert_eq!(commits.next_outcome(&demoted, at(14)), Some((number, Outcome::Failed)));
+    }
+}

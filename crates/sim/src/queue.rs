@@ -1,0 +1,84 @@
+//! Events in the order of their times; those of one time in the order in which they were added.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// Time, sequence number, and index of the event.
+type Entry = Reverse<(u64, u64, usize)>;
+
+/// The heap holds only keys, because events are large and a heap moves its entries often.
+pub(crate) struct Queue<T> {
+    heap: BinaryHeap<Entry>,
+    events: Vec<Option<T>>,
+    free: Vec<usize>,
+    sequence: u64,
+}
+
+impl<T> Queue<T> {
+    pub(crate) fn new() -> Self {
+        Queue { heap: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), sequence: 0 }
+    }
+
+    pub(crate) fn push(&mut self, time: u64, event: T) {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.events.push(None);
+            self.events.len() - 1
+        });
+        self.events[index] = Some(event);
+        self.sequence += 1;
+        self.heap.push(Reverse((time, self.sequence, index)));
+    }
+
+    /// The time of the next event.
+    pub(crate) fn next_time(&self) -> Option<u64> {
+        self.heap.peek().map(|Reverse((time, ..))| *time)
+    }
+
+    /// Removes the next event.
+    pub(crate) fn pop(&mut self) -> Option<(u64, T)> {
+        let Reverse((time, _, index)) = self.heap.pop()?;
+        self.free.push(index);
+        Some((time, self.events[index].take()?))
+    }
+
+    /// All events, in order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        let entries = self.heap.clone().into_sorted_vec().into_iter().rev();
+        entries.filter_map(|Reverse((.., index))| self.events[index].as_ref())
+    }
+
+    /// Removes the events that match, and returns them in order.
+    pub(crate) fn extract(&mut self, matches: impl Fn(&T) -> bool) -> Vec<T> {
+        let mut extracted = Vec::new();
+        for entry in std::mem::take(&mut self.heap).into_sorted_vec().into_iter().rev() {
+            let Reverse((.., index)) = entry;
+            match self.events[index].take_if(|event| matches(event)) {
+                Some(event) => {
+                    extracted.push(event);
+                    self.free.push(index);
+                }
+                None => self.heap.push(entry),
+            }
+        }
+        extracted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Queue;
+
+    #[test]
+    fn events_leave_by_time_and_then_by_arrival() {
+        let mut queue = Queue::new();
+        for (time, event) in [(5, 'a'), (3, 'b'), (5, 'c'), (3, 'D'), (1, 'E')] {
+            queue.push(time, event);
+        }
+        assert_eq!(queue.iter().collect::<String>(), "EbDac");
+        assert_eq!(queue.extract(char::is_ascii_uppercase), ['E', 'D']);
+        queue.push(3, 'f');
+        assert_eq!(queue.next_time(), Some(3));
+        let rest: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
+        assert_eq!(rest, [(3, 'b'), (3, 'f'), (5, 'a'), (5, 'c')]);
+    }
+}
