@@ -131,7 +131,7 @@ impl Cluster {
         self.grants.since = now.mono;
         self.warn_of_timeout(out);
         self.listen(out);
-        self.begin_recovery(now, out);
+        self.begin_recovery(out);
         self.voice.begin(&self.members, &self.slots);
         self.publish(now, out);
         self.send_follow(out);
@@ -173,14 +173,14 @@ impl Cluster {
                 self.data.tell(now, offset, data_age_ms);
                 self.frozen(now, epoch, out);
             }
-            ToCluster::State { offset, data_age_ms, empty, linked, loading } => {
-                self.recovery_data_reported(empty);
+            ToCluster::State { offset, data_age_ms, linked, loading } => {
                 self.data.tell(now, offset, data_age_ms);
                 self.data.linked = linked;
                 self.loads(now, loading, out);
                 self.members.me_mut().data.offset = offset;
                 self.advance_manual(now, out);
             }
+            ToCluster::Recovery(report) => self.recovery_reported(now, report),
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {
                 self.data.said = now.mono;

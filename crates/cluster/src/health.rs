@@ -45,7 +45,7 @@ pub(crate) struct Health {
     /// When we began to look.
     pub(crate) first: Instant,
     /// When we were last among a minority.
-    minority: Option<Instant>,
+    pub(crate) minority: Option<Instant>,
     /// When a primary with slots last became a replica.
     pub(crate) conceded: Option<Instant>,
 }

@@ -45,6 +45,10 @@ pub enum ToNode {
         /// Its clients' port.
         port: u16,
     },
+    /// A recovering primary is to copy lost writes from its best replica.
+    CopyFromReplica,
+    /// Replicas from which a copy has failed may be tried again.
+    RetryCopies,
     /// Stop replicating: we are a primary.
     Promote,
     /// We have left the cluster as a replica: stop replicating, and drop the data, which is our
@@ -103,11 +107,11 @@ pub enum ToCluster {
         linked: bool,
         /// How long ago the link last carried anything, in milliseconds.
         data_age_ms: Option<u64>,
-        /// Whether no key is held.
-        empty: bool,
         /// Whether it is a replica that clients get nothing from yet.
         loading: bool,
     },
+    /// Follows each [`ToCluster::State`] of a recovering primary.
+    Recovery(RecoveryReport),
     /// Directives were changed.
     Settings(Box<Config>),
     /// A CLUSTER subcommand that changes something: MEET, ADDSLOTS, ADDSLOTSRANGE, DELSLOTS,
@@ -161,6 +165,21 @@ pub enum ToCluster {
         /// The words after CLUSTER of each, and what the node holds.
         commands: Vec<(Vec<Vec<u8>>, Held)>,
     },
+}
+
+/// What the data plane of a restarted primary knows of its files and its replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RecoveryReport {
+    /// The state of its data.
+    pub start: restart::Start,
+    /// It is configured with save points or an AOF.
+    pub persistent: bool,
+    /// How many Holdfast replicas have made a replication handshake.
+    pub answered: usize,
+    /// One of them has newer data to copy.
+    pub source: bool,
+    /// One of them has newer data, and the copy has failed.
+    pub failed: bool,
 }
 
 /// What a client has published.

@@ -86,6 +86,9 @@ impl Cluster {
         if !matches!(option, b"" | b"force" | b"takeover") {
             return Err("syntax error");
         }
+        if option == b"takeover" && self.is_recovering() {
+            return self.override_recovery(now, out);
+        }
         if self.members.me().is_primary() {
             return Err("You should send CLUSTER FAILOVER to a replica");
         }

@@ -1,53 +1,51 @@
-//! A primary that has just started does not know whether its data is still the shard's.
+//! A restarted primary does not know yet whether its data is still the shard's.
 //!
-//! Its process may have died with writes that only its replicas have; a supervisor may have started
-//! it again before anybody noticed, maybe without any data. So it starts recovering: it answers the
-//! bus and says that it is recovering, serves nothing and holds no lease; what its file holds is
-//! enough to vote, for its own replicas as well, and to acknowledge others. To peers of our make
-//! that is proof that the process before is gone, and a replica with newer data takes over at once.
-//! Others know no such state and take it for alive; so if nobody takes over, it says of itself that
-//! it is dead. It is recovering no longer when another node owns its slots, or when every replica
-//! it knows has been heard and has no more than itself. With data of its own also when a replica
-//! has not been heard for a long time, whatever it said before: then that replica is taken for
-//! gone, and what only it had is lost.
+//! It may have crashed with writes that only its replicas have. So it starts *recovering*: it
+//! serves no key and holds no lease, but votes and acknowledges others, for which nodes.conf is
+//! enough. Holdfast peers take its flag as proof that the previous process is gone, and a replica
+//! usually takes over at once. Otherwise the [restart policy](restart::next_step) decides, from the
+//! data plane's report and from the offsets that replicas send over the bus.
 
 use crate::cluster::Cluster;
+use crate::mail::{RecoveryReport, ToNode};
 use crate::members::{Key, Member};
 use machine::{Instant, Level, Now, Out, Span};
-use wire::bus::Body;
+use restart::{Mode, Situation, Step};
+use wire::bus::{Body, flag};
 
-/// How long a silent replica is waited for at the least: it may hang, or be starting too.
-const MIN_PATIENCE_MS: u64 = 10_000;
-/// How long a replica of our make, which sees that we are recovering, has to take over.
-const TAKE_OVER: Span = Span::millis(2000);
+/// How long a Holdfast replica, which sees the flag, has to take over before FAIL is broadcast.
+const TAKE_OVER: Span = Span::secs(2);
+/// The least time for an election before the data is copied instead.
+const MIN_ELECTION: Span = Span::secs(5);
+/// The least time for an election when the newer data cannot be copied, and would be lost.
+const MIN_LAST_ELECTION: Span = Span::secs(10);
 
 /// See the module's documentation.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
-    /// Since when we are recovering, if we are.
+    active: bool,
+    /// The data plane's last report; none while it loads or copies.
+    report: Option<RecoveryReport>,
+    /// When the data was loaded, which starts the wait for replicas.
     since: Option<Instant>,
-    /// When we last said that we are dead.
+    /// When this node last broadcast FAIL about itself.
     renounced: Option<Instant>,
-    /// The node has said how it stands since then.
-    told: bool,
-    empty: bool,
+    /// When it last logged that it waits without a limit.
+    reminded: Option<Instant>,
 }
 
 impl Cluster {
-    /// Whether we are.
+    /// Whether this node is a recovering primary.
     pub(crate) fn is_recovering(&self) -> bool {
-        self.health.recovery.since.is_some()
+        self.health.recovery.active
     }
 
-    /// At the start: a primary with slots that had replicas is recovering.
-    pub(crate) fn begin_recovery(&mut self, now: Now, out: &mut Out) {
+    /// At startup: a primary with slots and replicas is recovering.
+    pub(crate) fn begin_recovery(&mut self, out: &mut Out) {
         let me = self.members.me();
-        let id = me.id();
-        let slots = me.slots();
-        let followed = self.members.others().any(|(_, member)| member.primary() == Some(id));
-        let owns = slots > 0 || self.slots.open.has_come();
-        if me.is_primary() && owns && followed {
-            self.health.recovery = Recovery { since: Some(now.mono), ..Recovery::default() };
+        let owns = me.slots() > 0 || self.slots.open.has_come();
+        if me.is_primary() && owns && self.own_replicas().next().is_some() {
+            self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
                 Level::Notice,
                 format_args!("Serving nothing until it is clear that no replica has newer data"),
@@ -55,15 +53,19 @@ impl Cluster {
         }
     }
 
-    /// The node said whether it holds any key.
-    pub(crate) fn recovery_data_reported(&mut self, empty: bool) {
-        self.health.recovery.told = true;
-        self.health.recovery.empty = empty;
+    fn own_replicas(&self) -> impl Iterator<Item = &Member> {
+        let id = Some(self.members.me().id());
+        self.members.others().map(|(_, member)| member).filter(move |it| it.primary() == id)
     }
 
-    /// Somebody claims slots of ours that we do not give to it. If that is a replica that took over
-    /// while we were away, it has taken over the shard: what it does not claim it has given on, and
-    /// we know nothing of it.
+    /// Takes the data plane's report.
+    pub(crate) fn recovery_reported(&mut self, now: Now, report: RecoveryReport) {
+        self.health.recovery.report = Some(report);
+        self.health.recovery.since.get_or_insert(now.mono);
+    }
+
+    /// Another node claims slots of this one. If it is a replica that took over meanwhile, it has
+    /// taken over the whole shard: slots that it does not claim, it has moved elsewhere.
     pub(crate) fn yield_to(&mut self, now: Now, sender: Key) {
         let me = self.members.my_key();
         let away = self.is_recovering() || !self.grants.has_lease(now.mono);
@@ -72,62 +74,133 @@ impl Cluster {
         }
     }
 
-    /// Looks whether it can end.
+    /// Takes the next step of the recovery, if one is due.
     pub(crate) fn advance_recovery(&mut self, now: Now, out: &mut Out) {
-        let Some(since) = self.health.recovery.since else { return };
-        let me = self.members.me();
-        let mine = me.slots();
-        if !me.is_primary() || mine == 0 && !self.slots.open.has_come() {
-            return self.fill(now, "another node has taken over", out);
-        }
-        let elected_until = |(at, _)| at + self.config.auth_timeout();
-        if !self.health.recovery.told || me.trust.voted.map(elected_until) > Some(now.mono) {
+        if !self.is_recovering() {
             return;
         }
-        let (id, offset) = (me.id(), self.data.offset);
-        let patience = Span::millis((5 * self.config.node_timeout).max(MIN_PATIENCE_MS));
-        let replicas = || self.members.others().filter(|(_, member)| member.primary() == Some(id));
-        let newer = |member: &Member| member.data.offset > offset;
-        let lately =
-            |member: &Member| member.times.heard.is_some_and(|at| now.mono.since(at) <= patience);
-        if replicas().any(|(_, member)| newer(member) && lately(member)) {
-            return self.renounce(now, out);
+        let me = self.members.me();
+        if !me.is_primary() || me.slots() == 0 && !self.slots.open.has_come() {
+            return self.end_recovery(now, "another node has taken over", out);
         }
-        let known = |member: &Member| member.times.heard.is_some() && !newer(member);
-        if replicas().all(|(_, member)| known(member)) {
-            self.fill(now, "no replica has newer data", out);
-        } else if now.mono.since(since) > patience && !self.health.recovery.empty {
-            self.fill(now, "no replica that can be heard has newer data", out);
+        let Recovery { report: Some(report), since: Some(since), .. } = self.health.recovery else {
+            return;
+        };
+        if self.awaits_own_vote(now) {
+            return;
+        }
+        let situation = self.situation(now, report, since);
+        match restart::next_step(situation) {
+            Step::Wait => {}
+            Step::AwaitFailover => self.renounce(now, since, out),
+            Step::Copy => {
+                self.health.recovery.report = None;
+                self.tell(ToNode::CopyFromReplica, out);
+            }
+            Step::AwaitOperator => self.remind_operator(now, out),
+            Step::Serve => {
+                let why = match report.start {
+                    restart::Start::Clean => "the files of a clean shutdown are complete",
+                    restart::Start::Restored => "the data files were restored",
+                    _ if situation.outstanding => "no newer data arrived in cluster-node-timeout",
+                    _ => "no replica has newer data",
+                };
+                self.end_recovery(now, why, out);
+            }
         }
     }
 
-    /// A replica has newer data. One of our make takes over by itself; another has to be told, by
-    /// everybody, that we are dead.
-    fn renounce(&mut self, now: Now, out: &mut Out) {
-        let recovering = &self.health.recovery;
-        let (id, offset) = (self.members.me().id(), self.data.offset);
-        let ours = self.members.others().any(|(_, member)| {
-            member.primary() == Some(id) && member.data.offset > offset && member.boot.is_some()
-        });
-        let patience = if ours { TAKE_OVER } else { Span(0) };
-        let waited = recovering.since.is_some_and(|since| now.mono.since(since) >= patience);
-        let again =
-            recovering.renounced.is_none_or(|at| now.mono.since(at) >= self.config.timeout());
-        if waited && again {
+    /// Whether a replica may yet be elected with this node's vote.
+    fn awaits_own_vote(&self, now: Now) -> bool {
+        let voted = self.members.me().trust.voted;
+        voted.is_some_and(|(at, _)| now.mono < at + self.config.auth_timeout())
+    }
+
+    fn situation(&self, now: Now, report: RecoveryReport, since: Instant) -> Situation {
+        let timeout = self.config.timeout();
+        let newer = |replica: &Member| replica.data.offset > self.data.offset;
+        let electable = |replica: &Member| {
+            let alive = replica.times.heard.is_some_and(|at| now.mono.since(at) <= timeout);
+            alive && newer(replica) && !replica.is(flag::NO_FAILOVER)
+        };
+        // An election is preferred to a copy: a replica may also know of slot moves that this
+        // node's nodes.conf lacks. Where it is the only way, time without a majority is not counted.
+        let election_ends = match report.source {
+            true => since + timeout.max(MIN_ELECTION),
+            false => {
+                let from = self.health.minority.map_or(since, |at| at.max(since));
+                from + Span(timeout.0 * 5).max(MIN_LAST_ELECTION)
+            }
+        };
+        // A replica that started from a file sends offset 0 over the bus, because it cannot be
+        // elected. Only its replication handshake shows what it has.
+        let handshakes = self.own_replicas().filter(|replica| replica.boot.is_some()).count();
+        let outstanding = report.answered < handshakes
+            || self.own_replicas().any(|replica| replica.times.heard.is_none())
+            || !report.source && (report.failed || self.own_replicas().any(newer));
+        Situation {
+            mode: Mode::Cluster,
+            start: report.start,
+            persistent: report.persistent,
+            successor: now.mono < election_ends && self.own_replicas().any(electable),
+            source: report.source,
+            outstanding,
+            expired: now.mono.since(since) >= timeout,
+        }
+    }
+
+    /// A replica has newer data. A Holdfast replica takes over by itself; Redis and Valkey replicas
+    /// need this node to be marked as failed.
+    fn renounce(&mut self, now: Now, since: Instant, out: &mut Out) {
+        let holdfast = |it: &Member| it.data.offset > self.data.offset && it.boot.is_some();
+        let delay = if self.own_replicas().any(holdfast) { TAKE_OVER } else { Span(0) };
+        let renounced = self.health.recovery.renounced;
+        let again = renounced.is_none_or(|at| now.mono.since(at) >= self.config.timeout());
+        if now.mono.since(since) >= delay && again {
             self.health.recovery.renounced = Some(now.mono);
             out.log(
                 Level::Notice,
-                format_args!("A replica has newer data: telling everyone that I am to be replaced"),
+                format_args!("A replica has newer data: marking this node as failed to elect it"),
             );
-            let packet = self.packet(Body::Fail(id.0));
+            let packet = self.packet(Body::Fail(self.members.me().id().0));
             self.broadcast(&packet, out);
         }
     }
 
-    fn fill(&mut self, now: Now, why: &str, out: &mut Out) {
-        self.health.recovery.since = None;
+    fn remind_operator(&mut self, now: Now, out: &mut Out) {
+        let period = self.config.timeout().max(MIN_LAST_ELECTION);
+        if self.health.recovery.reminded.is_some_and(|at| now.mono.since(at) < period) {
+            return;
+        }
+        self.health.recovery.reminded = Some(now.mono);
+        self.tell(ToNode::RetryCopies, out);
+        out.log(
+            Level::Warning,
+            format_args!(
+                "This primary is configured to persist but has no data files, and a replica that \
+                 may have the data is unavailable. Waiting for it. To serve the slots without that \
+                 data, send CLUSTER FAILOVER TAKEOVER to this node."
+            ),
+        );
+    }
+
+    /// CLUSTER FAILOVER TAKEOVER on a recovering primary: it serves the data that it has.
+    pub(crate) fn override_recovery(
+        &mut self,
+        now: Now,
+        out: &mut Out,
+    ) -> Result<(), &'static str> {
+        if self.awaits_own_vote(now) {
+            return Err("A replica of this node is being elected, please try again later");
+        }
+        self.end_recovery(now, "the wait for replicas was ended (user request)", out);
+        Ok(())
+    }
+
+    fn end_recovery(&mut self, now: Now, why: &str, out: &mut Out) {
+        self.health.recovery.active = false;
         self.grants.start_over(now.mono);
-        // Peers take us for alive again when they hear it.
+        // Peers take this node for alive again when they receive that.
         self.broadcast_pong(now, out);
         self.ping_voters(now, out);
         out.log(Level::Notice, format_args!("Serving again: {why}"));

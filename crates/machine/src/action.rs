@@ -189,6 +189,11 @@ pub enum FileOp {
         /// Path.
         path: String,
     },
+    /// Asks for a file's [`FileOutput::Metadata`](crate::FileOutput).
+    Stat {
+        /// Path.
+        path: String,
+    },
     /// Makes a folder, if it is not there.
     MakeFolder {
         /// Path.
@@ -361,6 +366,7 @@ impl fmt::Debug for FileOp {
             FileOp::Rename { from, to } => write!(f, "rename {from:?} to {to:?}"),
             FileOp::Remove { path } => write!(f, "remove {path:?}"),
             FileOp::MakeFolder { path } => write!(f, "make folder {path:?}"),
+            FileOp::Stat { path } => write!(f, "stat {path:?}"),
             FileOp::Link { from, to } => write!(f, "link {from:?} to {to:?}"),
         }
     }

@@ -98,6 +98,13 @@ pub enum FileOutput {
     },
     /// What was read.
     Bytes(Vec<u8>),
+    /// What identifies a version of a file.
+    Metadata {
+        /// Length in bytes.
+        len: u64,
+        /// When its content was written, in nanoseconds. Only equality has a meaning.
+        modified_ns: u64,
+    },
 }
 
 /// Kinds of file errors that a machine tells apart.

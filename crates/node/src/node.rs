@@ -12,8 +12,8 @@ use crate::listening::Listeners;
 use crate::memory::{Memory, Oom};
 use crate::migrate::Migrations;
 use crate::own_keys::OwnKeys;
+use crate::recovery::{Recovery, Rescue};
 use crate::request::{Spec, specs};
-use crate::returning::Returning;
 use crate::scripting::Scripting;
 use crate::serving::Serving;
 use crate::snapshot::Snapshot;
@@ -28,6 +28,7 @@ use machine::{
     Ticket, Vitals,
 };
 use replication::Target;
+use restart::Mode;
 use store::access::Frequency;
 use store::command::{Counters, Expired};
 use store::effects::Effects;
@@ -104,7 +105,8 @@ pub struct Node {
     pub(crate) serving: Serving,
     pub(crate) following: Following,
     pub(crate) handover: Handover,
-    pub(crate) returning: Returning,
+    pub(crate) recovery: Recovery,
+    pub(crate) rescue: Rescue,
     pub(crate) migrations: Migrations,
     /// In cluster mode only.
     pub(crate) clustering: Option<Clustering>,
@@ -177,7 +179,8 @@ impl Node {
             serving: Serving::default(),
             following: Following::default(),
             handover: Handover::default(),
-            returning: Returning::default(),
+            recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
+            rescue: Rescue::default(),
             migrations: Migrations::default(),
             clustering: clustered.then(|| Clustering::new(setup.control)),
         }
@@ -193,13 +196,11 @@ impl Node {
         // Replies wait for the end of the turn, where the lease is looked at once more.
         out.hold_writes(self.clustering.is_some());
         self.warn_of_periods(out);
-        if self.clustering.is_none() {
-            let (file, follows) = (self.file_ids.next(), !self.config.replicaof.is_empty());
-            self.returning.begin(file, self.config.port, follows, out);
-        }
+        self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().split_once(' ') {
             let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
+            self.recovery.start_as_replica();
             self.follow(target, now, out);
         }
         for name in self.config.without_effect() {
@@ -246,7 +247,7 @@ impl Node {
 
     /// Says that clients are served: once, when there is a listener and nothing to be loaded.
     pub(crate) fn serves_if_loaded(&mut self, out: &mut Out) {
-        let whole = !self.files.is_loading() && !self.returning.is_on();
+        let whole = !self.files.is_loading() && !self.recovery.blocks_clients();
         if whole && self.listeners.announce() {
             out.act(Action::Ready);
         }
@@ -260,6 +261,9 @@ impl Node {
         }
         self.run_postponed(now, out);
         self.advance_load(now, out);
+        if self.rescue.is_pending() {
+            self.advance_rescue(now, out);
+        }
         self.start_sync(now, out);
         self.advance_files(now, out);
         self.advance_snapshot(units, now, out);
@@ -276,11 +280,9 @@ impl Node {
             clustering.check_lease(self.turn_began, now.mono, out);
         }
         self.advance_notes(now, out);
-        if self.returning.is_pending() {
-            self.advance_return(now, out);
-        }
-        if self.clustering.is_none() && self.serving.take_joined() {
-            self.keep_mark(out);
+        self.advance_recovery(now, out);
+        if self.serving.take_attached() {
+            self.update_record(now, out);
         }
         self.tell_listeners(out);
         self.write_aof(now, out);
@@ -388,7 +390,7 @@ impl Node {
     /// Whether clients have to wait for data.
     pub(crate) fn is_loading(&self) -> bool {
         let aside = self.following.reads_aside() == Some(false);
-        self.files.is_loading() || aside || self.returning.is_on()
+        self.files.is_loading() || aside || self.recovery.blocks_clients()
     }
 
     /// Whether other data may take the place of ours soon.
@@ -403,6 +405,7 @@ impl Node {
         }
         let readonly = if self.config.replica_read_only { gate::WRITE } else { 0 };
         let stale = !self.following.is_up() && !self.config.replica_serve_stale_data;
+        let stale = stale || self.stream.has_diverged();
         readonly | if stale { gate::FRESH } else { 0 }
     }
 
@@ -424,7 +427,8 @@ impl Node {
         self.serving.check(&self.config, &self.sessions, now.mono, out);
         self.check_backlog(now, out);
         self.heartbeat(now);
-        self.keep_mark(out);
+        self.recovery.allow_retry();
+        self.update_record(now, out);
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
@@ -449,10 +453,7 @@ impl Node {
         self.trial_step(ticket, &result, out);
         self.load_step(ticket, &result, now, out);
         self.aof_step(ticket, &result, now, out);
-        if self.returning.step(ticket, &result, out) {
-            self.advance_return(now, out);
-        }
-        self.mark_step(ticket, &result, out);
+        self.recovery_step(ticket, &result, now, out);
         self.save_step(ticket, &result, now, out);
         self.incoming_step(ticket, &result, now, out);
         if let Some(bytes) = self.serving.file_step(ticket, &result, out) {
@@ -543,16 +544,16 @@ impl Machine for Node {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        // Whom we follow is not asked before it is known which data we have.
-        let starting = self.files.is_starting();
-        let link = self.following.deadline(&self.config).filter(|_| !starting);
+        let link = self.following.deadline(&self.config).filter(|_| !self.holds_link());
         let due = [
             link,
             self.waits.deadline(),
             self.snapshot.deadline(),
             self.files.deadline(&self.config),
             self.following.snapshot_deadline(&self.config.rdb),
-            self.returning.deadline(),
+            self.recovery
+                .deadline()
+                .filter(|_| !self.files.is_loading() && !self.recovery.is_closing()),
             self.pause.deadline(),
             self.scripting.deadline(self.config.clients.busy_after),
             self.migrations.deadline(),

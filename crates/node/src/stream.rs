@@ -126,6 +126,12 @@ impl Stream {
         self.placed && self.level.is_none()
     }
 
+    /// Whether a command of the primary could not be applied since the last snapshot.
+    #[inline]
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.level.is_some()
+    }
+
     /// Whether our data has, or ever had, a place in a history.
     pub(crate) fn was_placed(&self) -> bool {
         self.placed || self.was_placed
@@ -428,6 +434,7 @@ impl Stream {
         limit: u64,
     ) {
         self.restored = Some(saved);
+        self.settled = position;
         self.placed = true;
         self.followed = db;
         self.selected = None;

@@ -13,6 +13,7 @@ extern crate alloc;
 extern crate std;
 
 mod backlog;
+mod claim;
 mod identity;
 mod link;
 mod reached;
@@ -20,6 +21,7 @@ mod receive;
 mod replicas;
 
 pub use backlog::{Backlog, Piece};
+pub use claim::{Claim, loss_error};
 pub use client::Target;
 pub use identity::{Identity, ReplicationId};
 pub use link::{Link, Notice, Offer, Progress, Terms};

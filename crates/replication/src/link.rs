@@ -10,6 +10,7 @@
 //! answers [`Notice::More`], does what each [`Notice`] says, and applies the stream itself once the
 //! link follows.
 
+use crate::claim::{Claim, parse_loss};
 use crate::identity::ReplicationId;
 use crate::reached::{Owed, Reached};
 use crate::receive::{Part, Receive};
@@ -19,6 +20,7 @@ use alloc::vec::Vec;
 use client::{Credentials, Endless, Reach, Target};
 use core::net::IpAddr;
 use machine::{Action, ConnId, Instant, Level, NetError, Out, Span, Token};
+use restart::Loss;
 use wire::request::encode;
 
 /// What a replica says of itself, and how long it waits.
@@ -40,6 +42,8 @@ pub struct Terms {
     pub failover: bool,
     /// The other end is our replica, and has what we lost.
     pub returned: bool,
+    /// What the replica reports about its data.
+    pub claim: Option<Claim>,
 }
 
 /// What the owner of the data has to do.
@@ -62,6 +66,9 @@ pub enum Notice<'b> {
     /// As [`Notice::Down`]: the other end refused to let us have its stream. Whether because it
     /// is a primary already, and was asked to become one.
     Rejected(bool),
+    /// The primary has lost writes that this replica holds, and sends no snapshot. The owner ends
+    /// the connection with [`Link::decline`].
+    Lost(Loss),
 }
 
 /// What a primary offers instead of going on from our position.
@@ -76,6 +83,8 @@ pub struct Offer {
     pub holdfast: bool,
     /// Where the history began, if that was said.
     pub began: Option<u64>,
+    /// The primary has checked the replica's [`Claim`]: nothing that it lost is discarded.
+    pub checked: bool,
 }
 
 /// How much of a snapshot has come.
@@ -104,7 +113,7 @@ pub struct Link {
     /// Since when a primary of another make may not have seen that we have its snapshot.
     unseen: Option<Instant>,
     tokens: u64,
-    /// It has followed this primary before.
+    /// It has followed this primary in this process.
     met: bool,
     progress: Progress,
     /// The snapshot is from one of ours.
@@ -113,6 +122,8 @@ pub struct Link {
     reserve: Span,
     /// How long it rests after a failure.
     pause: Span,
+    /// The primary has answered `-LOADING` since it last refused a connection.
+    loading: bool,
 }
 
 #[derive(Debug)]
@@ -174,12 +185,13 @@ impl Link {
             holdfast: false,
             reserve: RETRY,
             pause: RETRY,
+            loading: false,
         }
     }
 
-    /// Our data is from this primary, by way of a file: it is not the first meeting.
-    pub fn meet(&mut self) {
-        self.met = true;
+    /// Treats the primary as a new one, whose data replaces the replica's.
+    pub fn forget_primary(&mut self) {
+        self.met = false;
     }
 
     /// Where it leads.
@@ -215,7 +227,7 @@ impl Link {
         matches!(self.state, State::Receiving(..)).then_some(self.progress)
     }
 
-    /// Whether it has followed this primary before.
+    /// Whether it has followed this primary in this process.
     pub fn has_met(&self) -> bool {
         self.met
     }
@@ -333,6 +345,7 @@ impl Link {
     pub fn connect_failed(&mut self, token: Token, why: NetError, now: Instant, out: &mut Out) {
         if self.reaching(token).is_some() {
             out.log(Level::Warning, format_args!("Error condition on socket for SYNC: {why}"));
+            self.loading = false;
             self.rest(now);
         }
     }
@@ -368,9 +381,14 @@ impl Link {
     /// As [`Link::drop_link`], after an offer that we do not take: the next one will hardly be
     /// better, and costs the other end something each time.
     pub fn decline(&mut self, now: Instant, out: &mut Out) {
-        self.drop_link(now, out);
-        self.state = State::Resting { until: now + self.reserve };
+        self.drop_for(self.reserve, now, out);
         self.reserve = Span(self.reserve.0 * 2).min(LONGEST);
+    }
+
+    /// As [`Link::drop_link`], with the next attempt after `pause`.
+    pub fn drop_for(&mut self, pause: Span, now: Instant, out: &mut Out) {
+        self.drop_link(now, out);
+        self.state = State::Resting { until: now + pause };
     }
 
     fn rest(&mut self, now: Instant) {
@@ -379,8 +397,9 @@ impl Link {
         self.pause = Span(self.pause.0 * 2).min(RETRY);
     }
 
-    /// The next attempt may succeed already.
+    /// The next attempt may succeed already; if it comes a moment too early, another follows soon.
     pub fn hurry(&mut self, now: Instant) {
+        self.pause = SOON;
         if let State::Resting { until } = &mut self.state {
             *until = now;
         }
@@ -401,6 +420,7 @@ impl Link {
         self.heard = now;
         self.down_since = None;
         self.met = true;
+        self.loading = false;
         self.reserve = RETRY;
         self.pause = SOON;
         self.owed = Owed::default();
@@ -505,7 +525,9 @@ impl Link {
             }
             State::Introducing { conn, awaited } => {
                 let conn = *conn;
-                if line.first() == Some(&b'-') && awaited.first() == Some(&Line::Auth) {
+                // A recovering primary only guesses that its replica has a password.
+                let required = awaited.first() == Some(&Line::Auth) && !terms.returned;
+                if line.first() == Some(&b'-') && required {
                     return self.refused("Unable to AUTH to MASTER", line, now, out);
                 }
                 // An old primary may not know a REPLCONF; it still can replicate.
@@ -527,6 +549,9 @@ impl Link {
 
     /// The primary's answer to PSYNC.
     fn answer<'b>(&mut self, conn: ConnId, line: &[u8], now: Instant, out: &mut Out) -> Notice<'b> {
+        if let Some(loss) = parse_loss(line) {
+            return Notice::Lost(loss);
+        }
         let mut words = line.split(|byte| *byte == b' ');
         match words.next() {
             Some(b"+FULLRESYNC") => {
@@ -538,11 +563,12 @@ impl Link {
                 out.log(Level::Notice, format_args!("Full resync from master: {id}:{position}"));
                 let holdfast = words.next() == Some(OURS);
                 let began = words.next().and_then(wire::number::parse_u64);
+                let checked = words.next() == Some(b"checked");
                 self.holdfast = holdfast;
                 self.newline = now;
                 self.progress = Progress::default();
                 self.state = State::Receiving(conn, Receive::Header);
-                Notice::Full(Offer { id, position, holdfast, began })
+                Notice::Full(Offer { id, position, holdfast, began, checked })
             }
             Some(b"+CONTINUE") => {
                 out.log(
@@ -555,6 +581,11 @@ impl Link {
                 Notice::Continue(words.next().and_then(ReplicationId::parse))
             }
             _ => {
+                // A restarted primary may have waited only for this handshake, and holds back its
+                // writes until a replica has reconnected.
+                if line.starts_with(b"-LOADING") && !core::mem::replace(&mut self.loading, true) {
+                    self.pause = SOON;
+                }
                 let primary = line.starts_with(b"-ERR PSYNC FAILOVER can't be sent to a master");
                 self.refused("Master is currently unable to PSYNC", line, now, out);
                 Notice::Rejected(primary)
@@ -604,6 +635,8 @@ fn introduce(
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
     let place = at.map(|(id, position)| format!("{PLACE}{id}:{position}"));
     words.extend(place.iter().flat_map(|place| ["capa", place.as_str()]));
+    let claim = terms.claim.map(Claim::encode);
+    words.extend(claim.iter().flat_map(|claim| ["capa", claim.as_str()]));
     words.extend(terms.returned.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
     awaited.push(Line::Replconf);

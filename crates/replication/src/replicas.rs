@@ -1,6 +1,7 @@
 //! The primary's end: its replicas, how far each is, and what each still has to be sent.
 
 use crate::backlog::{Backlog, Piece};
+use crate::claim::Claim;
 use crate::identity::{Identity, ReplicationId};
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -44,6 +45,8 @@ pub struct Replica {
     pub keyless: bool,
     /// It asked by SYNC: it never says how far it is.
     pub mute: bool,
+    /// It sent no claim, and may hold writes that this primary lost in a restart.
+    pub ahead: bool,
     /// Bytes of its snapshot that waited for it when last looked at.
     queued: usize,
 }
@@ -59,6 +62,8 @@ pub struct Introduction {
     pub place: Option<(ReplicationId, u64)>,
     /// It is a primary that has started again, and takes from us what its file lacks.
     pub returned: bool,
+    /// What a Holdfast replica reports about its data; older versions report only `place`.
+    pub claim: Option<Claim>,
 }
 
 /// How far a replica's attachment has come.
@@ -176,6 +181,7 @@ impl Replicas {
                 word => {
                     let place = crate::link::read_place(word);
                     replica.says.place = place.or(replica.says.place);
+                    replica.says.claim = Claim::parse(word).or(replica.says.claim);
                 }
             },
             b"rdb-only" => match number::parse_i64(value).ok_or(NUMBER)? {
@@ -262,6 +268,13 @@ impl Replicas {
     /// Whether one of ours has begun to follow the stream since this was last asked.
     pub fn take_joined(&mut self) -> bool {
         core::mem::take(&mut self.joined)
+    }
+
+    /// Sets [`Replica::ahead`].
+    pub fn mark_ahead(&mut self, conn: ConnId) {
+        if let Some(replica) = self.by_conn.get_mut(&conn) {
+            replica.ahead = true;
+        }
     }
 
     /// The replicas that wait for a snapshot.
@@ -416,6 +429,7 @@ impl Replica {
             snapshot_only: false,
             keyless: false,
             mute: false,
+            ahead: false,
             queued: 0,
         }
     }

@@ -146,6 +146,12 @@ impl Worker {
                 sync_folder_of(&to)?;
             }
             FileOp::Remove { path } => fs::remove_file(self.folder.join(path))?,
+            FileOp::Stat { path } => {
+                let metadata = fs::metadata(self.folder.join(path))?;
+                let modified = metadata.modified()?.duration_since(std::time::UNIX_EPOCH);
+                let modified_ns = modified.map_or(0, |since| since.as_nanos() as u64);
+                return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns });
+            }
             FileOp::MakeFolder { path } => {
                 let path = self.folder.join(path);
                 if !path.is_dir() {

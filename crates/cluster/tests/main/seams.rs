@@ -140,7 +140,8 @@ fn a_recovering_primary_does_not_wait_for_the_dead() {
     rig.run(Span::secs(4));
     assert_eq!(rig.writer(0), None);
     rig.kill(3);
-    rig.run(Span::millis(4 * TIMEOUT));
+    // Its own vote for the replica stands for twice the node timeout.
+    rig.run(Span::millis(TIMEOUT));
     assert_eq!(rig.writer(0), None);
     rig.wait("it serves again", Span::millis(2 * TIMEOUT), |rig| rig.writer(0) == Some(0));
 }

@@ -1,9 +1,10 @@
 //! A data plane without data: it answers the control plane and remembers what it was told.
 
 use cluster::Config;
-use cluster::mail::{Filter, Held, ToCluster, ToNode};
+use cluster::mail::{Filter, Held, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
+use restart::Start;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -86,10 +87,20 @@ impl Stub {
             self.move_on(now, &mut seen, out);
         }
         let offset = seen.offset;
-        let empty = offset == 0;
         let (linked, loading) = (true, false);
-        let state = ToCluster::State { offset, linked, data_age_ms: Some(0), empty, loading };
+        let state = ToCluster::State { offset, linked, data_age_ms: Some(0), loading };
         out.mail(self.cluster, Box::new(state));
+        // It has no replication handshakes to wait for, and nothing to copy.
+        out.mail(
+            self.cluster,
+            Box::new(ToCluster::Recovery(RecoveryReport {
+                start: if offset == 0 { Start::Missing } else { Start::Incomplete },
+                persistent: true,
+                answered: usize::MAX,
+                source: false,
+                failed: false,
+            })),
+        );
         if let Some(filter) = seen.filter.take() {
             out.mail(self.cluster, Box::new(ToCluster::Filter(filter)));
         }
@@ -172,7 +183,7 @@ impl Stub {
                 out.mail(from, Box::new(letter));
             }
             ToNode::ResumeWrites => self.paused = false,
-            ToNode::Tell => {}
+            ToNode::Tell | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);

@@ -105,6 +105,7 @@ pub(super) fn order(_: &[IpAddr]) -> Machines {
             (read(1), bytes(b"newer")),
             (close(1), DONE),
             (FileOp::Remove { path: "old".into() }, DONE),
+            (FileOp::Stat { path: "old".into() }, Err(FileErrorKind::NotFound)),
             (FileOp::Remove { path: "old".into() }, Err(FileErrorKind::NotFound)),
         ]
     })

@@ -4,6 +4,7 @@ use crate::files::aof::Progress;
 use crate::files::{Deed, Refused, Source};
 use crate::following::translate;
 use crate::node::Node;
+use crate::recovery::DataFile;
 use machine::{Action, FileError, FileOutput, Level, Now, Out, Span, Ticket};
 use std::sync::Arc;
 use store::command::Request;
@@ -29,7 +30,11 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        match self.files.aof_mut().step(ticket, result, &self.config.aof, now, out) {
+        let deed = self.files.aof_mut().step(ticket, result, &self.config.aof, now, out);
+        if self.files.aof_mut().take_manifest_touched() {
+            self.recovery.file_replaced(DataFile::Aof, &self.config, out);
+        }
+        match deed {
             Deed::Foreign | Deed::Wait => {}
             Deed::Load(parts) if parts.is_empty() => {
                 self.load_file(self.config.dbfilename.clone(), Source::Dump, now, out);

@@ -2,6 +2,7 @@
 
 use crate::ending::Exit;
 use crate::node::Node;
+use crate::recovery::DataFile;
 use crate::waiting::hold;
 use machine::{Action, Level, Now, Out, Signal, Span};
 
@@ -92,16 +93,11 @@ impl Node {
 
     /// Ends the process, after a save if `exit` says so or save points are set.
     fn leave(&mut self, exit: Exit, now: Now, out: &mut Out) -> Over {
-        // Before our replicas have given back what our file lacks there is nothing worth saving.
-        let whole = !self.files.is_loading() && !self.returning.is_on();
-        if !whole || !exit.save.unwrap_or(!self.config.save_points().is_empty()) {
-            // Who wants no save wants none of it back.
-            if exit.save == Some(false) && self.returning.remove_mark(self.config.port, out) {
-                self.pause.hold(hold::SHUTDOWN, true);
-                return Over::Later;
-            }
-            self.exit(out);
-            return Over::Now;
+        // Before a recovery has ended there is nothing worth saving.
+        let whole = !self.files.is_loading() && !self.recovery.is_undecided();
+        let saves = exit.save.unwrap_or(!self.config.save_points().is_empty());
+        if !whole || !saves || self.recovery.is_closing() {
+            return self.record_shutdown(false, now, out);
         }
         out.log(Level::Notice, format_args!("Saving the final RDB snapshot before exiting."));
         self.ending.await_save(exit);
@@ -113,12 +109,31 @@ impl Node {
         Over::Later
     }
 
-    /// A save has ended, perhaps the one that the process waits for.
-    pub(super) fn last_save_over(&mut self, ok: bool, out: &mut Out) {
+    /// Ends the process once its restart record shows a clean shutdown. `saved`: the dump has just
+    /// been written.
+    pub(super) fn record_shutdown(&mut self, saved: bool, now: Now, out: &mut Out) -> Over {
+        if !self.recovery.needs_closing() {
+            self.exit(out);
+            return Over::Now;
+        }
+        self.pause.hold(hold::SHUTDOWN, true);
+        // A dump that appeared after the record would look like the operator's.
+        self.abandon_snapshot(out);
+        // A replica goes on applying writes, and a paused script has more to come.
+        let last = !self.following.is_on()
+            && !self.recovery.is_undecided()
+            && self.scripting.paused().is_none();
+        let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
+        let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
+        self.recovery.close(complete.into_iter().flatten().collect(), aof_sync);
+        self.update_record(now, out);
+        Over::Later
+    }
+
+    /// A save has failed, perhaps the one that the process waits for.
+    pub(super) fn last_save_failed(&mut self, out: &mut Out) {
         let Some(exit) = self.ending.take_saving() else { return };
-        if ok && self.returning.remove_mark(self.config.port, out) {
-            // The file has everything: it ends when that is said.
-        } else if ok || exit.force {
+        if exit.force {
             self.exit(out);
         } else {
             self.pause.hold(hold::SHUTDOWN, false);

@@ -2,6 +2,7 @@
 //! anybody hears of it, since what was removed must not come back.
 
 use crate::node::Node;
+use crate::recovery::DataFile;
 use front::{Awaited, Session};
 use machine::{ConnId, FileError, FileOp, FileOutput, Gate, Level, Now, Out, Span, Ticket};
 
@@ -32,6 +33,7 @@ impl Node {
         let data = self.saved_form(false, now).without_keys();
         let path = self.config.dbfilename.clone();
         let ticket = out.file(FileOp::Replace { path, data });
+        self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
         self.files.empty_dumps().add(ticket, conn);
         Some(ticket)
     }
@@ -43,6 +45,7 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> bool {
+        self.recovery.make_authoritative();
         let inside = session.transaction.running.is_some();
         let conn = (!inside).then_some(session.conn);
         let Some(ticket) = self.forget_dump(conn, now, out) else { return false };

@@ -4,7 +4,8 @@ use crate::following::{Applying, Spot, leaves_data, terms, translate};
 use crate::node::Node;
 use front::Topic;
 use machine::{Action, Crash, Level, Now, Out};
-use replication::{Notice, Reached, ReplicationId, Terms};
+use replication::{Claim, Notice, Reached, ReplicationId, Terms};
+use restart::{Holding, Relation};
 use std::sync::Arc;
 use store::command::{Context, Data, Expired, Request};
 use store::events::Event;
@@ -16,7 +17,25 @@ use wire::request::Batch;
 /// The link.
 impl Node {
     fn terms(&self) -> Terms {
-        terms(&self.config, self.handover.asks(), self.returning.is_fetching())
+        terms(&self.config, self.handover.asks(), self.recovery.is_copying(), self.claim())
+    }
+
+    /// What this replica reports about its data in a handshake.
+    fn claim(&self) -> Option<Claim> {
+        let relation = self.following.relation(&self.config);
+        let reports = self.stream.was_placed() || relation == Relation::Accepting;
+        (reports && !self.following.is_up()).then(|| {
+            let (last_write, has_keys) = (self.stream.settled(), !self.data.keyspace.is_empty());
+            Claim {
+                id: self.stream.identity().id,
+                holding: Holding { relation, last_write, has_keys },
+            }
+        })
+    }
+
+    /// Whether the link must not connect yet: the data is not loaded, or is being saved first.
+    pub(crate) fn holds_link(&self) -> bool {
+        self.files.is_starting() || self.rescue.is_pending()
     }
 
     /// How far we are, and our disk is, in what our primary has.
@@ -27,8 +46,7 @@ impl Node {
 
     /// What is due by time.
     pub(crate) fn tick_link(&mut self, now: Now, out: &mut Out) {
-        if self.files.is_starting() || !self.following.is_on() {
-            // It is not known yet which data we have.
+        if self.holds_link() || !self.following.is_on() {
             return;
         }
         let (terms, reached) = (self.terms(), self.reached());
@@ -81,6 +99,11 @@ impl Node {
                     at = bytes.len();
                     break;
                 }
+                Notice::Lost(loss) => {
+                    self.keep_lost_writes(loss, now, out);
+                    at = bytes.len();
+                    break;
+                }
                 Notice::Full(offer) => {
                     self.accepted_by_primary();
                     self.receive(offer, now, out);
@@ -99,6 +122,7 @@ impl Node {
 
     /// The primary goes on from our position, maybe under a new id: it was promoted meanwhile.
     fn continued(&mut self, id: Option<ReplicationId>, out: &mut Out) {
+        self.following.continued();
         if let Some(id) = id.filter(|id| *id != self.stream.identity().id) {
             self.stream.rename(id);
             out.log(Level::Notice, format_args!("Master replication ID changed to {id}"));
@@ -173,11 +197,15 @@ impl Node {
         let base = applier.is_between_commands().then(|| self.stream.end());
         match applier.take(bytes, OfPrimary { node: self, now, out, base, done: 0 }) {
             Ok(taken) => {
-                if let Some(len) = taken.want {
+                if let Some(len) = taken.want.filter(|_| !self.stream.has_diverged()) {
                     out.want(len);
                 }
                 let applied = applier.pass_on(bytes, &taken, &mut self.stream);
                 self.following.put_applier(applier, applied);
+                if self.stream.has_diverged() {
+                    self.resync_diverged(now, out);
+                    return bytes.len();
+                }
                 taken.done
             }
             Err(error) => {
@@ -193,6 +221,21 @@ impl Node {
         }
     }
 
+    /// The data differs from the primary's, and only a full resync repairs that.
+    #[cold]
+    fn resync_diverged(&mut self, now: Now, out: &mut Out) {
+        let seconds = self.following.diverged(now.mono, out).as_millis() / 1000;
+        out.log(
+            Level::Warning,
+            format_args!(
+                "This replica has diverged from its primary at offset {}. Rejecting reads until a \
+                 full resync, which is requested in {seconds} seconds.",
+                self.stream.confirmed()
+            ),
+        );
+        self.stream_read_out(now, out);
+    }
+
     /// Applies one command of the stream.
     fn apply_command(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], now: Now, out: &mut Out) {
         let row = args.first().and_then(|name| command::lookup(name));
@@ -203,7 +246,7 @@ impl Node {
             return self.cannot_apply(args, out);
         };
         let began = out.ticks();
-        self.stream.note_change(!leaves_data(row.id));
+        self.stream.note_change(!leaves_data(row.id) || row.id == CommandId::Function);
         if !self.apply_row(row, args, bodies, now, out) {
             self.cannot_apply(args, out);
         }
@@ -309,8 +352,7 @@ impl Node {
     }
 
     /// A command of the stream that we cannot apply leaves us different from the primary: said
-    /// loudly, and never confirmed: nothing from here on counts for WAIT. The next link asks for
-    /// the whole data.
+    /// loudly, and never confirmed: nothing from here on counts for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
         self.statistics.unexpected += 1;
         self.stream.diverge();

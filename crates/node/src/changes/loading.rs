@@ -3,6 +3,7 @@
 use crate::files::{Fault, Loaded, Loading, Origin, Refused, Source};
 use crate::following::{Applying, Spot};
 use crate::node::Node;
+use crate::recovery::DataFile;
 use crate::stream::new_id;
 use machine::{Action, FileError, FileOp, FileOutput, Level, Now, Out, Ticket};
 use std::sync::Arc;
@@ -102,6 +103,8 @@ impl Node {
                     return self.reloaded(asked, out);
                 }
                 self.files.loaded_from(&mut loading);
+                let dump = loading.source() == Source::Dump;
+                self.recovery.note_loaded(if dump { DataFile::Rdb } else { DataFile::Aof });
                 self.restore_history(loading.origin(), now, out);
                 self.saved_state_loaded(true, now, out);
             }
@@ -146,6 +149,7 @@ impl Node {
 
     /// It is known which data we have. A link has waited for that, and for its place.
     pub(super) fn start_is_over(&mut self, now: Now, out: &mut Out) {
+        self.begin_recovery(now, out);
         self.tick_link(now, out);
         self.serves_if_loaded(out);
     }
@@ -158,6 +162,7 @@ impl Node {
         } else {
             let to = self.config.dbfilename.clone();
             out.file(FileOp::Rename { from: path, to });
+            self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
         }
         self.settle_in(settled, now, out);
     }
@@ -173,7 +178,6 @@ impl Node {
         let db = origin.db().min(self.data.keyspace.databases() - 1);
         self.stream.restore(id, new, position, db, self.config.repl_backlog_size);
         self.data.effects.record(primary);
-        self.following.meet();
         self.stream.unwanted_since(now.mono);
         out.log(
             Level::Notice,

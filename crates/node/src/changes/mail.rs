@@ -61,8 +61,13 @@ impl Node {
                 let target = Target { host: ip, port };
                 if self.following.target() != Some(&target) {
                     self.follow(target, now, out);
+                } else if self.recovery.is_copying() {
+                    // The source of the copy has been elected meanwhile.
+                    self.defer_to_primary(now, out);
                 }
             }
+            ToNode::CopyFromReplica => self.copy_from_replica(now, out),
+            ToNode::RetryCopies => self.recovery.retry_copies(),
             ToNode::Promote => {
                 self.await_lease(now);
                 self.take_role(now, out);
@@ -99,6 +104,9 @@ impl Node {
         let Some(clustering) = &mut self.clustering else { return };
         let generation = topology.generation;
         let first = clustering.topology().is_none();
+        if first && topology.me().primary.is_some() {
+            self.recovery.start_as_replica();
+        }
         let before = clustering.topology().cloned();
         let (served, serves) = clustering.show(topology);
         clustering.tell(ToCluster::Applied { generation }, out);
@@ -110,6 +118,7 @@ impl Node {
         if first {
             self.listeners.listen(&self.config, out);
         }
+        self.advance_recovery(now, out);
         self.redirect_blocked(out);
         self.redirect_listeners(before.as_deref(), out);
     }
@@ -210,7 +219,7 @@ impl Node {
     /// How replication stands.
     pub(crate) fn tell_state(&mut self, now: Now, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
-        if self.files.is_loading() {
+        if self.files.is_loading() || self.recovery.is_copying() {
             return clustering.tell(ToCluster::Loading, out);
         }
         let data_age_ms = self.data_age(now);
@@ -222,10 +231,15 @@ impl Node {
             offset,
             linked: self.following.is_up(),
             data_age_ms,
-            empty: self.data.keyspace.is_empty(),
-            loading: replica && (!self.stream.is_placed() || aside),
+            loading: replica && (!self.stream.has_place() || aside),
         };
         clustering.tell(state, out);
+        let persistent = self.config.aof.on || !self.config.save_points().is_empty();
+        if clustering.is_recovering()
+            && let Some(report) = self.recovery.report(persistent)
+        {
+            clustering.tell(ToCluster::Recovery(report), out);
+        }
     }
 
     /// Changed directives.

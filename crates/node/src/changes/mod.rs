@@ -4,7 +4,8 @@
 //! what our primary says, `syncs` are snapshots from it and to our replicas, `saving` and `loading`
 //! files, `aof` is the append-only one, `room` makes place in memory, `settings` takes over other
 //! ones, `mail` is the control plane's, `telling` is what clients are told unasked, `busy` what
-//! goes on beside a script, `ending` the end of the process.
+//! goes on beside a script, `recovery` applies the restart policy, `ending` is the end of the
+//! process.
 
 mod aof;
 mod busy;
@@ -14,6 +15,7 @@ mod flushing;
 pub(crate) mod link;
 mod loading;
 mod mail;
+mod recovery;
 mod reloading;
 mod role;
 mod room;

@@ -2,16 +2,22 @@
 
 use crate::handover::{self, Request};
 use crate::node::Node;
-use crate::returning::{Changed, Deed, Whereabouts};
 use crate::stream::new_id;
 use crate::waiting::hold;
 use front::Awaited;
-use machine::{FileError, FileOutput, Level, Now, Out, Ticket};
+use machine::{Level, Now, Out};
 use replication::Target;
 
 impl Node {
     /// Becomes a replica of `target`; the data stays until a snapshot has come whole.
     pub(crate) fn follow(&mut self, target: Target, now: Now, out: &mut Out) {
+        self.prepare_link(target, now, out);
+        self.defer_to_primary(now, out);
+        self.tick_link(now, out);
+    }
+
+    /// Takes the role of a replica of `target`. The link connects at its next tick.
+    pub(super) fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
         // What a transaction did before belongs to the history that ends here.
         self.stream.end_transaction();
         self.following.end(now.mono, out);
@@ -26,7 +32,6 @@ impl Node {
         self.data.effects.record(false);
         self.following.begin(target, self.random.number(), now.mono);
         self.adjust_oom(out);
-        self.tick_link(now, out);
     }
 
     /// Has those who wait for elements wait for the end of a pause, like those who come now.
@@ -57,6 +62,7 @@ impl Node {
             Level::Notice,
             format_args!("MASTER MODE enabled ({whose}). New replication ID is {id}"),
         );
+        self.update_record(now, out);
     }
 }
 
@@ -129,73 +135,6 @@ impl Node {
     pub(super) fn accepted_by_primary(&mut self) {
         if self.handover.done() {
             self.pause.hold(hold::FAILOVER, false);
-        }
-    }
-}
-
-/// A primary that starts again, and takes from its replicas what its file lacks.
-impl Node {
-    /// Goes on as far as it can.
-    pub(crate) fn advance_return(&mut self, now: Now, out: &mut Out) {
-        let at = Whereabouts {
-            following: &self.following,
-            serving: &self.serving,
-            end: self.stream.end(),
-            loading: self.files.is_loading(),
-        };
-        match self.returning.advance(&at, now.mono, out) {
-            Deed::Wait => {}
-            Deed::Serve => self.serves_if_loaded(out),
-            Deed::Next(why) => {
-                if let Some(why) = why {
-                    self.promote(why, now, out);
-                }
-                self.fetch_next(now, out);
-            }
-            Deed::ServeAgain { company } => {
-                if company {
-                    self.pause.hold(hold::COMPANY, true);
-                }
-                self.serves_if_loaded(out);
-            }
-            Deed::LetWrite => self.pause.hold(hold::COMPANY, false),
-        }
-    }
-
-    fn fetch_next(&mut self, now: Now, out: &mut Out) {
-        // Expired keys that were left out have moved our end, and are nothing that we gained.
-        let ours = if self.stream.is_placed() { self.stream.identity().began } else { 0 };
-        match self.returning.next(ours, now.mono, out) {
-            Some(target) => self.follow(target, now, out),
-            None => {
-                self.keep_mark(out);
-                self.advance_return(now, out);
-            }
-        }
-    }
-
-    /// Brings the mark beside the dump to what it should say.
-    pub(crate) fn keep_mark(&mut self, out: &mut Out) {
-        if self.ending.is_saving() {
-            return;
-        }
-        let primary = self.clustering.is_none() && !self.following.is_on();
-        let place = Some(self.stream.identity()).filter(|_| primary && self.stream.is_placed());
-        self.returning.keep_mark(self.config.port, place, self.serving.helpful(), out);
-    }
-
-    /// Takes the end of a file operation, if it is one on the mark.
-    pub(crate) fn mark_step(
-        &mut self,
-        ticket: Ticket,
-        result: &Result<FileOutput, FileError>,
-        out: &mut Out,
-    ) {
-        match self.returning.mark_step(ticket, result, out) {
-            Changed::Foreign | Changed::Done(false) => {}
-            // What came meanwhile.
-            Changed::Done(true) => self.keep_mark(out),
-            Changed::Leave => self.exit(out),
         }
     }
 }

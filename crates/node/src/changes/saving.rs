@@ -3,6 +3,7 @@
 use crate::files::Origin;
 use crate::files::aof::place;
 use crate::node::Node;
+use crate::recovery::DataFile;
 use crate::snapshot::{Form, Outcome, Saved, Weighing};
 use machine::{FileError, FileOutput, Letter, Level, Now, Out, Span, Ticket};
 
@@ -31,7 +32,14 @@ impl Node {
         );
     }
 
-    fn start_file(&mut self, temporary: String, path: String, form: Form, now: Now, out: &mut Out) {
+    pub(super) fn start_file(
+        &mut self,
+        temporary: String,
+        path: String,
+        form: Form,
+        now: Now,
+        out: &mut Out,
+    ) {
         let paths = (self.file_ids.next(), temporary, path);
         let (keyspace, form) = (&mut self.data.keyspace, (form, self.data.changes));
         self.snapshot.begin_file(keyspace, form, paths, now.mono, out);
@@ -63,7 +71,7 @@ impl Node {
 
     /// Starts a save when a save point is reached.
     pub(crate) fn check_save_points(&mut self, now: Now, out: &mut Out) {
-        if self.snapshot.is_on() {
+        if self.snapshot.is_on() || self.recovery.is_undecided() || self.recovery.is_closing() {
             return;
         }
         let due = self.files.due(&self.config, self.data.changes, now.wall.secs());
@@ -133,19 +141,25 @@ impl Node {
                 let (config, ids) = (&self.config.aof, &mut self.file_ids);
                 self.files.aof_mut().base_saved(config, ids, out);
             }
+            Outcome::Saved(_) if self.rescue.is_running() => self.rescue_saved(now, out),
             Outcome::Saved(Saved { took, changes, promised, .. }) => {
+                self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
                 self.data.changes = self.data.changes.saturating_sub(changes);
                 self.files.saved(took, now.wall.secs());
                 out.log(Level::Notice, format_args!("DB saved on disk"));
                 out.log(Level::Notice, format_args!("Background saving terminated with success"));
                 let (path, ids) = (&self.config.dbfilename, &mut self.file_ids);
                 self.serving.send_files(promised, path, ids, now.mono, out);
-                self.save_over(true, out);
+                self.save_over(true, now, out);
             }
         }
     }
 
     fn save_failed(&mut self, why: &str, now: Now, out: &mut Out) {
+        if self.rescue.is_running() {
+            self.rescue.failed(why, out);
+            return self.drop_snapshot();
+        }
         if self.snapshot.is_base() {
             self.drop_snapshot();
             return self.files.aof_mut().base_failed(why, now.mono, out);
@@ -154,14 +168,15 @@ impl Node {
         self.files.failed(self.ending.is_saving(), now.wall.secs());
         out.log(Level::Warning, format_args!("Background saving error: {why}"));
         self.serving.drop_promised(out);
-        self.save_over(false, out);
+        self.save_over(false, now, out);
     }
 
     /// Gives up a running save, or a snapshot to replicas: its data is being replaced.
     pub(crate) fn give_up_save(&mut self, out: &mut Out) {
-        let base = self.snapshot.is_base();
-        if self.abandon_snapshot(out) && !base {
-            self.save_over(false, out);
+        let awaited = !self.snapshot.is_base() && !self.rescue.is_running();
+        if self.abandon_snapshot(out) && awaited {
+            self.files.answer(false, &mut self.sessions, out);
+            self.last_save_failed(out);
         }
     }
 
@@ -169,6 +184,10 @@ impl Node {
     pub(super) fn abandon_snapshot(&mut self, out: &mut Out) -> bool {
         let running = self.snapshot.is_on();
         if running {
+            if self.snapshot.is_save() && !self.rescue.is_running() {
+                // Its last step, which replaces the dump, may have been requested already.
+                self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
+            }
             self.snapshot.abandon(out);
             if self.snapshot.is_base() {
                 self.files.aof_mut().base_given_up();
@@ -180,13 +199,18 @@ impl Node {
 
     /// Lets go of what a snapshot held that is over.
     pub(super) fn drop_snapshot(&mut self) {
+        self.rescue.interrupt();
         let held = self.snapshot.clear(&mut self.data.keyspace);
         self.memory.settle(held);
     }
 
     /// A save has ended: those who waited for it hear so, and the process ends if it was the last.
-    fn save_over(&mut self, ok: bool, out: &mut Out) {
+    fn save_over(&mut self, ok: bool, now: Now, out: &mut Out) {
         self.files.answer(ok, &mut self.sessions, out);
-        self.last_save_over(ok, out);
+        if !ok {
+            self.last_save_failed(out);
+        } else if self.ending.take_saving().is_some() {
+            self.record_shutdown(true, now, out);
+        }
     }
 }

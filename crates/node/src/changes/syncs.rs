@@ -3,11 +3,13 @@
 use crate::files::{Origin, Source};
 use crate::following::{Incoming, Settled, Switched};
 use crate::node::Node;
+use crate::recovery::{Purpose, WAYS_OUT};
 use crate::serving::{Announced, Sync};
 use crate::snapshot::Form;
 use crate::stream::new_id;
 use machine::{ConnId, FileError, FileOutput, Level, Now, Out, Ticket};
-use replication::{Identity, Offer};
+use replication::{Identity, Offer, Target};
+use restart::{Late, Loss};
 use store::rdb::{LoadOptions, Settings};
 
 /// From our primary.
@@ -20,23 +22,13 @@ impl Node {
     /// A snapshot is about to come.
     pub(super) fn receive(&mut self, offer: Offer, now: Now, out: &mut Out) {
         self.following.abandon_snapshot(out);
-        if self.returning.expects_more(offer.position) {
+        if self.recovery.expects_more(offer.position) {
             let text = "Our replica has less by now than it said it had";
             out.log(Level::Warning, format_args!("{text}: its snapshot is refused"));
             return self.decline(None, now, out);
         }
-        if self.is_behind(offer) {
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "The primary came back with another history that began at position {}, behind \
-                     ours ({}); its snapshot is refused and our keys are kept. REPLICAOF again, or \
-                     replica-accept-empty-primary yes, accepts it.",
-                    offer.began.unwrap_or(offer.position),
-                    self.stream.settled()
-                ),
-            );
-            return self.decline(Some("behind"), now, out);
+        if self.is_behind(offer) && self.protects(Loss::Behind) {
+            return self.keep_lost_writes(Loss::Behind, now, out);
         }
         let aside = match self.config.repl.diskless_load.as_str() {
             "swapdb" => true,
@@ -62,34 +54,64 @@ impl Node {
     }
 
     /// The offer is not taken; the link is tried again, less and less often.
-    fn decline(&mut self, why: Option<&'static str>, now: Now, out: &mut Out) {
+    fn decline(&mut self, why: Option<Loss>, now: Now, out: &mut Out) {
         self.following.decline(why, now.mono, out);
         self.stream_read_out(now, out);
     }
 
-    /// On a reconnect, a primary of ours is in a history that we do not know, and that began before
-    /// the place we have come to: what it lost, we hold. How far it has come since says nothing; a
-    /// primary that does not say where it began is judged by that all the same. Others may count
-    /// differently.
+    /// A full resync would discard writes that the primary lost in a restart.
+    pub(super) fn keep_lost_writes(&mut self, loss: Loss, now: Now, out: &mut Out) {
+        let Some(Target { host, port }) = self.following.target() else { return };
+        let what = match loss {
+            Loss::Empty => "empty",
+            Loss::Behind => "with older data than this replica has",
+        };
+        let event = format_args!("The primary {host}:{port} restarted {what}");
+        let relation = self.following.relation(&self.config);
+        match restart::late_replica(self.restart_mode(), relation, loss) {
+            // The relation has changed since the handshake; the next one reports that.
+            Late::Resync => return self.drop_link(now, out),
+            Late::SaveAndResync => {
+                let next = "Saving this replica's data to a separate file before the resync";
+                out.log(Level::Warning, format_args!("{event}. {next}."));
+                self.rescue.request(Purpose::LateReplica);
+            }
+            Late::Refuse => out.log(
+                Level::Warning,
+                format_args!("{event}. Refusing to resync. To resolve this: {WAYS_OUT}."),
+            ),
+        }
+        self.decline(Some(loss), now, out);
+    }
+
+    /// Whether this replica would keep writes that its primary has lost.
+    fn protects(&self, loss: Loss) -> bool {
+        let relation = self.following.relation(&self.config);
+        restart::late_replica(self.restart_mode(), relation, loss) != Late::Resync
+    }
+
+    /// Whether a snapshot may come from a primary that lost data. Redis, Valkey and older versions
+    /// of Holdfast do not check the replica's claim; but a restart changes the replication ID.
+    fn is_suspect(&self, offer: Offer) -> bool {
+        !offer.checked && offer.id != self.stream.identity().id
+    }
+
+    /// Whether an older Holdfast primary is in a history that began before this replica's last
+    /// write. Offsets of Redis and Valkey cannot be compared in this way.
     fn is_behind(&self, offer: Offer) -> bool {
-        let Identity { id, previous, .. } = self.stream.identity();
-        let known = offer.id == id || previous.is_some_and(|(id, _)| offer.id == id);
-        // After a start of our own we come from a file, as it does.
-        let live = self.following.fresh().is_some();
-        offer.holdfast
-            && live
-            && self.following.has_met()
-            && !known
+        let previous = self.stream.identity().previous;
+        self.is_suspect(offer)
+            && offer.holdfast
+            && previous.is_none_or(|(id, _)| offer.id != id)
             && self.stream.is_placed()
             && offer.began.unwrap_or(offer.position) < self.stream.settled()
-            && !self.config.replica_accept_empty_primary
     }
 
     /// Bytes of the snapshot: checked, and put where they go.
     pub(super) fn take_snapshot(&mut self, part: &[u8], end: bool, now: Now, out: &mut Out) {
         let databases = self.data.keyspace.databases();
-        let keys = match self.following.take_snapshot(part, end, databases, out) {
-            Ok(Some(keys)) => keys,
+        let (offer, keys) = match self.following.take_snapshot(part, end, databases, out) {
+            Ok(Some(whole)) => whole,
             Ok(None) => return self.following.pace_snapshot(&self.config.rdb, now.mono, out),
             Err(why) => {
                 out.log(
@@ -99,19 +121,9 @@ impl Node {
                 return self.drop_link(now, out);
             }
         };
-        let would_lose_data = self.following.has_met()
-            && !self.data.keyspace.is_empty()
-            && !self.config.replica_accept_empty_primary;
-        if keys == 0 && would_lose_data {
-            out.log(
-                Level::Warning,
-                format_args!(
-                    "The primary came back without data; its empty snapshot is refused and our \
-                     keys are kept. REPLICAOF again, or replica-accept-empty-primary yes, accepts \
-                     it."
-                ),
-            );
-            return self.decline(Some("empty"), now, out);
+        let wipes = keys == 0 && !self.data.keyspace.is_empty();
+        if wipes && self.is_suspect(offer) && self.protects(Loss::Empty) {
+            return self.keep_lost_writes(Loss::Empty, now, out);
         }
         if self.following.reads_aside().is_some() {
             self.switch_data(now, out);
@@ -273,14 +285,7 @@ impl Node {
     /// Says to replicas what their snapshot will be, and whether it comes by way of a file.
     fn offer_snapshot(&mut self, conns: &[ConnId], position: u64, file: bool, out: &mut Out) {
         let Identity { id, began, .. } = self.stream.identity();
-        // Ours are told that the history is our own, and where it began; others do not look so far.
-        // In a cluster it is known who replaces whom.
-        let word = match &self.clustering {
-            _ if self.following.is_on() => String::new(),
-            Some(_) => String::from(" holdfast"),
-            None => format!(" holdfast {began}"),
-        };
-        self.serving.offer(conns, &Announced { id, position, word, file }, out);
+        self.serving.offer(conns, &Announced { id, position, began, file }, out);
     }
 
     /// Reads on in files that are sent to replicas.

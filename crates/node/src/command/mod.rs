@@ -75,6 +75,10 @@ impl Node {
                 self.slowlog.clear();
                 reply.ok();
             }
+            // A replica may still take over, or supply its data, and the keys would be back.
+            CommandId::Flushall | CommandId::Flushdb if self.recovery.is_undecided() => {
+                reply.error("CLUSTERDOWN The cluster is down");
+            }
             CommandId::Flushall => {
                 let all = 0..self.data.keyspace.databases();
                 if self.flush(all, &args[1..], reply)

@@ -1,6 +1,7 @@
 //! The commands between primaries and replicas, and what ROLE and INFO tell of both.
 
 use crate::node::Node;
+use crate::recovery::WAYS_OUT;
 use crate::request::Visit;
 use front::Session;
 use machine::{Action, Level, Now};
@@ -91,12 +92,7 @@ impl Node {
             // stream is applied.
             Answer::Silence | Answer::Acknowledge => {}
         }
-        if self.returning.is_on()
-            && let Some(place) = self.serving.place(session)
-            && self.returning.heard(place, visit.out)
-        {
-            self.advance_return(visit.now, visit.out);
-        }
+        self.replica_introduced(session, visit.now, visit.out);
     }
 
     /// PSYNC: goes on from where the replica is, or leaves it to wait for a snapshot.
@@ -113,6 +109,11 @@ impl Node {
         }
         if let Some(why) = self.no_sync_now(session, visit) {
             return Reply::new(visit.buffer, session.protocol).error(why);
+        }
+        if let Some(loss) = self.check_replica(session, visit.now, visit.out) {
+            self.update_record(visit.now, visit.out);
+            return Reply::new(visit.buffer, session.protocol)
+                .error(&replication::loss_error(loss));
         }
         let who = self.serving.name(session);
         visit.out.log(Level::Notice, format_args!("Replica {who} asks for synchronization"));
@@ -165,7 +166,8 @@ impl Node {
 
     /// Why this replica cannot have our stream now.
     fn no_sync_now(&self, session: &Session, visit: &Visit<'_>) -> Option<&'static str> {
-        if self.clustering.as_ref().is_some_and(|clustering| clustering.is_recovering()) {
+        let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
+        if recovering || self.recovery.is_undecided() {
             return Some("LOADING this primary does not know yet whether its data is current");
         }
         if self.handover.is_on() {
@@ -239,6 +241,7 @@ impl Node {
                 line(name, &value);
             }
         }
+        self.recovery.info(&mut line);
         line("master_failover_state", &self.handover.name());
         line("master_replid", &self.stream.identity().id);
         match self.stream.identity().previous {
@@ -274,7 +277,7 @@ impl Node {
         line("master_sync_in_progress", &u8::from(link.is_syncing()));
         let paused = self.following.paused() as u64;
         line("slave_read_repl_offset", &(self.stream.end() + paused));
-        line("slave_repl_offset", &self.stream.end());
+        line("slave_repl_offset", &self.stream.confirmed());
         if let Some(progress) = link.progress() {
             let total = progress.total.unwrap_or(0);
             line("master_sync_total_bytes", &total);
@@ -289,8 +292,14 @@ impl Node {
             let seconds = now.mono.since(since).as_millis() / 1000;
             line("master_link_down_since_seconds", &seconds);
         }
-        if let Some(why) = self.following.refused() {
-            line("master_refused", &why);
+        if let Some(loss) = self.following.refused() {
+            line("master_refused", &loss.name());
+            if self.clustering.is_none() {
+                line("master_refused_hint", &WAYS_OUT);
+            }
+        }
+        if self.stream.has_diverged() {
+            line("master_diverged", &1);
         }
         line("slave_priority", &self.config.repl.priority);
         line("slave_read_only", &u8::from(self.config.replica_read_only));

@@ -225,7 +225,7 @@ impl Loading {
                 self.loader.expect(*len);
             }
             Ok(FileOutput::Bytes(bytes)) => return self.feed(bytes, bytes.len() < len, out),
-            Ok(FileOutput::Done) => {}
+            Ok(FileOutput::Done | FileOutput::Metadata { .. }) => {}
             Err(error) if error.kind == FileErrorKind::NotFound && self.source == Source::Dump => {
                 return Loaded::Missing;
             }

@@ -139,8 +139,8 @@ impl Following {
         self.incoming = Some(incoming);
     }
 
-    /// Bytes of the snapshot: checked, and put where they go. How many keys it has, if these are
-    /// the last.
+    /// Bytes of the snapshot: checked, and put where they go. If these are the last: its offer, and
+    /// how many keys it has.
     ///
     /// # Errors
     /// It is no sound snapshot.
@@ -150,12 +150,12 @@ impl Following {
         end: bool,
         databases: u32,
         out: &mut Out,
-    ) -> Result<Option<u64>, String> {
+    ) -> Result<Option<(Offer, u64)>, String> {
         let Some(incoming) = &mut self.incoming else { return Ok(None) };
         incoming.check(part, end, databases)?;
         incoming.store(part, end, out);
         incoming.whole = end;
-        Ok(end.then_some(incoming.keys))
+        Ok(end.then_some((incoming.offer, incoming.keys)))
     }
 
     /// Whether a snapshot is being read beside our data; if so, whether that is served meanwhile.

@@ -2,6 +2,7 @@
 
 mod applier;
 mod dialect;
+mod divergence;
 mod incoming;
 
 pub(crate) use applier::{Applier, Applying, Spot, each, leaves_data};
@@ -10,8 +11,10 @@ pub(crate) use incoming::{Incoming, Settled, Switched};
 
 use crate::config::Config;
 use core::net::IpAddr;
+use divergence::Backoff;
 use machine::{Action, ConnId, Instant, NetError, Out, Span, Token};
-use replication::{Link, Notice, Reached, ReplicationId, Target, Terms};
+use replication::{Claim, Link, Notice, Reached, ReplicationId, Target, Terms};
+use restart::{Loss, Relation};
 use std::sync::Arc;
 
 /// How much of the stream is taken in while a pause keeps it from being applied.
@@ -34,7 +37,10 @@ pub(crate) struct Following {
     /// When our primary was last heard while we followed its stream, in this process.
     fresh: Option<Instant>,
     /// `master_refused`: why the last snapshot offered was not taken.
-    refused: Option<&'static str>,
+    refused: Option<Loss>,
+    /// How the data that was loaded at startup is related to the link's primary.
+    stored: Option<Relation>,
+    divergence: Backoff,
 }
 
 /// Who is followed.
@@ -73,7 +79,8 @@ impl Following {
 
     /// Becomes a replica of `target`. `random` keeps the link's tokens apart from earlier ones.
     pub(crate) fn begin(&mut self, target: Target, random: u64, now: Instant) {
-        self.refused = None;
+        (self.refused, self.stored) = (None, None);
+        self.divergence = Backoff::default();
         self.link = Some(Link::new(target, now, random >> 16 | LINK_TOKENS));
     }
 
@@ -87,20 +94,33 @@ impl Following {
         self.applier = None;
     }
 
-    /// Our data is from this primary, by way of a file: it is not the first meeting.
-    pub(crate) fn meet(&mut self) {
-        if let Some(link) = &mut self.link {
-            link.meet();
+    /// The data was loaded at startup, and is related to the link's primary in this way.
+    pub(crate) fn resume_from_file(&mut self, relation: Relation) {
+        self.stored = Some(relation);
+    }
+
+    /// How this replica is related to its primary.
+    pub(crate) fn relation(&self, config: &Config) -> Relation {
+        if config.replica_accept_empty_primary {
+            Relation::Accepting
+        } else if self.link.as_ref().is_some_and(Link::has_met) {
+            Relation::Live
+        } else {
+            self.stored.unwrap_or(Relation::New)
         }
     }
 
-    /// Whether this primary was followed before, with data that is still here.
-    pub(crate) fn has_met(&self) -> bool {
-        self.link.as_ref().is_some_and(Link::has_met)
+    /// The data has been saved elsewhere: the primary's may replace it.
+    pub(crate) fn accept_loss(&mut self, now: Instant) {
+        self.stored = None;
+        if let Some(link) = &mut self.link {
+            link.forget_primary();
+            link.hurry(now);
+        }
     }
 
     /// Why the last snapshot offered was not taken.
-    pub(crate) fn refused(&self) -> Option<&'static str> {
+    pub(crate) fn refused(&self) -> Option<Loss> {
         self.refused
     }
 }
@@ -188,12 +208,23 @@ impl Following {
     }
 
     /// An offered snapshot is not taken. The link is tried again, less and less often.
-    pub(crate) fn decline(&mut self, why: Option<&'static str>, now: Instant, out: &mut Out) {
+    pub(crate) fn decline(&mut self, why: Option<Loss>, now: Instant, out: &mut Out) {
         self.refused = why.or(self.refused);
         self.drop_link(now, out);
         if let Some(link) = &mut self.link {
             link.decline(now, out);
         }
+    }
+
+    /// A command of the primary could not be applied: ends the connection. The time until the full
+    /// resync.
+    pub(crate) fn diverged(&mut self, now: Instant, out: &mut Out) -> Span {
+        let pause = self.divergence.next(now);
+        self.note_freshness();
+        if let Some(link) = &mut self.link {
+            link.drop_for(pause, now, out);
+        }
+        pause
     }
 
     /// The connection ended. What has come whole is loaded all the same.
@@ -217,6 +248,11 @@ impl Following {
 
 /// The stream.
 impl Following {
+    /// The primary has accepted a partial resync.
+    pub(crate) fn continued(&mut self) {
+        self.refused = None;
+    }
+
     /// Bytes of the stream came.
     pub(crate) fn hear(&mut self, now: Instant) {
         if let Some(link) = &mut self.link {
@@ -310,7 +346,7 @@ impl Following {
 
 /// What a replica says of itself; `asks`: its primary is to become its replica, `returned`: it
 /// takes back from a replica what it lost.
-pub(crate) fn terms(config: &Config, asks: bool, returned: bool) -> Terms {
+pub(crate) fn terms(config: &Config, asks: bool, returned: bool, claim: Option<Claim>) -> Terms {
     let some = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
     let announced = config.repl.announce_port;
     Terms {
@@ -318,9 +354,13 @@ pub(crate) fn terms(config: &Config, asks: bool, returned: bool) -> Terms {
         source: config.repl.source.parse().ok(),
         announce_ip: Some(config.repl.announce_ip.clone()).filter(|ip| !ip.is_empty()),
         user: some(&config.masteruser),
-        password: some(&config.masterauth),
+        // A primary often has no `masterauth`. Its replica has just logged in with this password,
+        // and most likely requires the same.
+        password: some(&config.masterauth)
+            .or_else(|| some(&config.requirepass).filter(|_| returned)),
         timeout: Span::secs(config.repl_timeout),
         failover: asks,
         returned,
+        claim,
     }
 }

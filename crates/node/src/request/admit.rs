@@ -56,6 +56,8 @@ pub(crate) struct Reasons {
     pub(crate) lonely: bool,
     /// We are a read-only replica.
     pub(crate) readonly: bool,
+    /// This replica could not apply a command of its primary.
+    pub(crate) diverged: bool,
     /// The client may use DEBUG.
     pub(crate) debug: bool,
 }
@@ -116,6 +118,7 @@ impl Node {
             unwritten: self.files.aof().broken().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
             lonely: !self.following.is_on() && self.serving.lacks_replicas(&self.config.repl),
+            diverged: self.stream.has_diverged(),
             debug: self.config.process.debug_command.to(session.is_local()),
             readonly: self.following.is_on()
                 && self.config.replica_read_only
@@ -139,7 +142,7 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 pub(crate) const UNWRITTEN: &str = "MISCONF Errors writing to the AOF file: ";
 
 /// Gates and their errors, in the order in which Redis looks at them.
-const GATES: [Gate; 15] = [
+const GATES: [Gate; 16] = [
     (
         gate::PROTECTED,
         |reasons| !reasons.debug,
@@ -162,6 +165,11 @@ const GATES: [Gate; 15] = [
         "READONLY You can't write against a read only replica.",
     ),
     (gate::UNSUBSCRIBED, |_| true, gate::SUBSCRIBED),
+    (
+        gate::FRESH,
+        |reasons| reasons.diverged,
+        "MASTERDOWN This replica has diverged from its master and is waiting for a full resync.",
+    ),
     (
         gate::FRESH,
         |_| true,

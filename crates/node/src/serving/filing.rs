@@ -69,7 +69,7 @@ impl Filings {
                 out.chunk(filing.conn, Arc::from(&bytes[..n]), 0..n);
                 return Step::Sent(n as u64);
             }
-            Ok(FileOutput::Done) => {}
+            Ok(FileOutput::Done | FileOutput::Metadata { .. }) => {}
             Err(error) => return Step::Failed(filing.conn, error.to_string()),
         }
         Step::Sent(0)

@@ -27,6 +27,8 @@ pub(crate) struct Serving {
     blank: Instant,
     /// Replicas that were heard within `min-replicas-max-lag`.
     good: usize,
+    /// A replica has sent PSYNC since this was last taken.
+    attached: bool,
 }
 
 /// What becomes of the stream's writer when a replica has gone.
@@ -77,10 +79,14 @@ impl Serving {
         self.replicas.take_joined()
     }
 
-    /// How many replicas of our make follow the stream.
-    pub(crate) fn helpful(&self) -> usize {
-        let helps = |replica: &Replica| replica.holdfast && replica.stage == Stage::Online;
-        self.replicas.iter().filter(|(_, replica)| helps(replica)).count()
+    /// A replica that decides by itself may hold writes that this primary has lost.
+    pub(crate) fn mark_ahead(&mut self, conn: ConnId) {
+        self.replicas.mark_ahead(conn);
+    }
+
+    /// Whether a replica has sent PSYNC since this was last asked.
+    pub(crate) fn take_attached(&mut self) -> bool {
+        std::mem::take(&mut self.attached)
     }
 
     /// Whether anybody follows the stream.
@@ -149,6 +155,7 @@ impl Serving {
     ) -> Verdict {
         let Some(backlog) = stream.backlog() else { return Verdict::Full };
         let verdict = self.replicas.psync(conn, asked, &stream.identity(), backlog, now);
+        self.attached = true;
         self.counts[usize::from(verdict == Verdict::Continue)] += 1;
         verdict
     }

@@ -3,7 +3,8 @@
 use super::Serving;
 use front::{Session, Sessions};
 use machine::{ConnId, Instant};
-use replication::{Replica, Stage, Target};
+use replication::{Claim, Introduction, Replica, Stage, Target};
+use restart::Relation;
 use std::fmt::Write;
 use wire::reply::Reply;
 
@@ -84,15 +85,24 @@ impl Serving {
         })
     }
 
-    /// Where the replica of a session is reached, and the place in a history it says it is at.
-    pub(crate) fn place(
-        &self,
-        session: &Session,
-    ) -> Option<(Target, replication::ReplicationId, u64)> {
-        let replica = self.replicas.get(session.conn)?;
-        let (id, position) = replica.says.place?;
-        let host = replica.says.ip.clone().unwrap_or_else(|| without_port(&session.remote()));
-        Some((Target { host, port: replica.says.port }, id, position))
+    /// The address and the handshake of a Holdfast replica that has not been given the stream yet.
+    pub(crate) fn introduction(&self, session: &Session) -> Option<(Target, &Introduction)> {
+        let introduced = |it: &&Replica| it.holdfast && it.stage == Stage::Introduced;
+        let says = &self.replicas.get(session.conn).filter(introduced)?.says;
+        let host = says.ip.clone().unwrap_or_else(|| without_port(&session.remote()));
+        Some((Target { host, port: says.port }, says))
+    }
+
+    /// The replicas that could supply lost writes after a crash.
+    pub(crate) fn recovery_sources(&self, sessions: &Sessions) -> Vec<Target> {
+        let accepts = |claim: Claim| claim.holding.relation == Relation::Accepting;
+        let source = |it: &Replica| it.holdfast && !it.says.claim.is_some_and(accepts);
+        let replicas = self.replicas.iter().filter(|(_, replica)| source(replica));
+        replicas
+            .map(|(conn, it)| Target { host: host_of(conn, it, sessions), port: it.says.port })
+            // A session is not in the table while its own command runs.
+            .filter(|replica| !replica.host.is_empty())
+            .collect()
     }
 }
 

@@ -18,8 +18,8 @@ pub(crate) struct Sync {
 pub(crate) struct Announced {
     pub(crate) id: ReplicationId,
     pub(crate) position: u64,
-    /// What is added for replicas of our make.
-    pub(crate) word: String,
+    /// The offset at which the replication ID began.
+    pub(crate) began: u64,
     /// It comes by way of a file.
     pub(crate) file: bool,
 }
@@ -64,11 +64,17 @@ impl Serving {
 
     /// Says to replicas what their snapshot will be.
     pub(crate) fn offer(&mut self, conns: &[ConnId], announced: &Announced, out: &mut Out) {
-        let Announced { id, position, word, file } = announced;
+        let Announced { id, position, began, file } = announced;
         for conn in conns {
             let Some(replica) = self.replicas.get(*conn) else { continue };
             if !replica.mute {
-                let word = if replica.holdfast { word.as_str() } else { "" };
+                // A Holdfast replica that sends no claim refuses the snapshot if it has writes
+                // beyond this offset, so it is told the true one only when those were lost.
+                let began = if replica.ahead { *began } else { i64::MAX as u64 };
+                let word = match replica.holdfast {
+                    true => format!(" holdfast {began} checked"),
+                    false => String::new(),
+                };
                 out.queue(*conn, format!("+FULLRESYNC {id} {position}{word}\r\n").as_bytes());
             }
             self.replicas.snapshot_began(*conn, *position, *file);

@@ -30,7 +30,7 @@ pub(crate) mod hold {
     /// We have taken over and the lease is on its way.
     pub(crate) const LEASE: u8 = 8;
     /// We have started again, and our replicas are on their way back.
-    pub(crate) const COMPANY: u8 = 16;
+    pub(crate) const RECONNECT: u8 = 16;
     /// A script has paused.
     pub(crate) const SCRIPT: u8 = 32;
 }

@@ -128,13 +128,25 @@ impl Deployment {
     /// Ends a server's process and starts it again. Whoever is a replica then may be where its file
     /// was taken.
     pub(crate) fn restart(&mut self, server: usize) {
+        self.restart_after(server, Span::millis(100));
+    }
+
+    /// The same, with this much time between the two processes.
+    pub(crate) fn restart_after(&mut self, server: usize, pause: Span) {
         self.world.kill(self.machines[server]);
-        self.world.run_for(Span::millis(100));
+        self.world.run_for(pause);
         self.world.restart(self.machines[server]);
         self.offsets.retain(|(of, _), _| *of != server);
         // The client does not know yet that its connection is gone.
         self.try_ask(server, line("PING"));
         self.wait(server, "loading", "0");
+    }
+
+    /// Sends a SHUTDOWN command, and waits until the process has exited.
+    pub(crate) fn shut_down(&mut self, server: usize, command: &str) {
+        assert!(self.try_ask(server, line(command)).is_none(), "{command}: {}", self.tail());
+        let machine = self.machines[server];
+        assert!(self.world.run_until(Span::secs(30), |world| !world.is_alive(machine)));
     }
 
     /// As [`Deployment::restart`], and what the disk had not taken yet is lost.

@@ -40,14 +40,24 @@ fn a_short_cut_is_taken_up_and_a_long_one_needs_a_snapshot() {
     }
 }
 
-#[test]
-fn an_empty_primary_is_refused_until_it_is_accepted() {
-    let mut d = Deployment::new(1, 2);
+/// A primary that restarted in an empty directory, and a replica that came too late to help it.
+fn emptied(seed: u64) -> Deployment {
+    let mut d = Deployment::new(seed, 2);
     d.ask(0, "SET kept 1");
     d.attach(1, 0);
+    d.world.pause(d.machines[1]);
     d.world.kill(d.machines[0]);
-    d.world.restart(d.machines[0]);
+    d.world.remove_file(d.hosts[0], "replicas-6379.conf");
+    d.restart(0);
+    d.world.run_for(Span::secs(4));
+    d.world.resume(d.machines[1]);
     d.wait(1, "master_refused", "empty");
+    d
+}
+
+#[test]
+fn an_empty_primary_is_refused_until_it_is_accepted() {
+    let mut d = emptied(1);
     d.world.run_for(Span::secs(20));
     assert_eq!(d.ask(1, "GET kept"), "1");
     assert_eq!(d.info(1, "master_link_status"), "down");
@@ -58,14 +68,12 @@ fn an_empty_primary_is_refused_until_it_is_accepted() {
 }
 
 #[test]
-fn an_empty_primary_that_gets_data_is_followed_again() {
-    let mut d = Deployment::new(2, 2);
-    d.ask(0, "SET kept 1");
-    d.attach(1, 0);
-    d.world.kill(d.machines[0]);
-    d.world.restart(d.machines[0]);
-    d.wait(1, "master_refused", "empty");
+fn an_empty_primary_that_gets_data_is_still_refused() {
+    let mut d = emptied(2);
     d.ask(0, "SET new 1");
+    d.world.run_for(Span::secs(20));
+    assert_eq!(d.ask(1, "KEYS *"), "kept");
+    assert_eq!(d.ask(1, "CONFIG SET replica-accept-empty-primary yes"), "OK");
     d.assert_equal(1, 0);
     assert_eq!(d.info(1, "master_refused"), "");
 }

@@ -13,6 +13,7 @@ mod listeners;
 mod logs;
 mod memory;
 mod migrate;
+mod policy;
 mod pressure;
 mod restarts;
 mod returns;

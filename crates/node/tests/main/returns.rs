@@ -112,17 +112,7 @@ fn an_end_in_order_is_not_followed_by_questions() {
     assert_eq!(d.logged(0, "bye bye"), 1);
     d.world.cut(d.hosts[0], d.hosts[1]);
     d.restart(0);
-    assert_eq!(d.logged(0, "Waiting for our replicas"), 0);
-    assert_eq!(d.ask(0, "GET a"), "1");
-    // Who wants no save wants nothing back.
-    d.world.heal_all();
-    d.assert_equal(1, 0);
-    d.ask(0, "SET a 2");
-    let desk = d.client(0);
-    desk.borrow_mut().outgoing.push_back(line("SHUTDOWN NOSAVE"));
-    d.world.run_for(Span::secs(1));
-    assert_eq!(d.logged(0, "bye bye"), 2);
-    d.restart(0);
+    assert_eq!(d.logged(0, "Waiting up to"), 0);
     assert_eq!(d.ask(0, "GET a"), "1");
 }
 
@@ -146,5 +136,5 @@ fn who_was_never_followed_asks_nobody() {
     d.chatter(0, writer(3));
     d.world.run_for(Span::secs(1));
     d.restart(0);
-    assert_eq!(d.logged(0, "Waiting for our replicas"), 0);
+    assert_eq!(d.logged(0, "Waiting up to"), 0);
 }

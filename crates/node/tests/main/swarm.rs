@@ -13,6 +13,11 @@ struct Tree {
     /// Whom each server follows; the primary itself.
     above: [usize; SERVERS],
     writers: u64,
+    /// A dump that some server once saved.
+    backup: Option<Vec<u8>>,
+    /// The primary has crashed since its data was last chosen on purpose, so a replica that missed
+    /// its recovery may refuse it.
+    crashed: bool,
 }
 
 impl Tree {
@@ -35,6 +40,7 @@ impl Tree {
     /// Another server is the primary now, and the old one follows it.
     fn turn(&mut self, new: usize, d: &mut Deployment) {
         let old = std::mem::replace(&mut self.primary, new);
+        self.crashed = false;
         self.above[new] = new;
         self.above[old] = new;
         self.write(d);
@@ -66,7 +72,7 @@ fn follow(d: &mut Deployment, tree: &Tree, server: usize) {
 /// One fault, or the end of some.
 fn disturb(d: &mut Deployment, tree: &mut Tree) {
     let (a, b) = (draw(d, SERVERS), draw(d, SERVERS));
-    match draw(d, 16) {
+    match draw(d, 20) {
         0 | 1 if a != b => d.world.cut(d.hosts[a], d.hosts[b]),
         2 if a != b => d.world.cut_one_way(d.hosts[a], d.hosts[b]),
         3 if a != b => d.world.reset(d.hosts[a], d.hosts[b]),
@@ -94,12 +100,23 @@ fn disturb(d: &mut Deployment, tree: &mut Tree) {
         9 | 10 => {
             // A save that runs already does as well.
             d.ask(a, "SAVE");
+            let dump = d.world.file(d.hosts[a], "dump.rdb").map(<[u8]>::to_vec);
+            tree.backup = tree.backup.take().or(dump);
         }
         11 if a != tree.primary => {
             d.crash(a);
             follow(d, tree, a);
         }
-        12 => d.restart(tree.primary),
+        12 => {
+            d.restart(tree.primary);
+            tree.crashed = true;
+        }
+        15 => {
+            order(d, tree.primary, "FLUSHALL");
+            tree.crashed = false;
+        }
+        16 => restore(d, tree),
+        17 | 18 => restart_quickly(d, tree),
         13 => hand_over(d, tree),
         14 => {
             let way = ["yes", "no"][draw(d, 2)];
@@ -113,6 +130,41 @@ fn disturb(d: &mut Deployment, tree: &mut Tree) {
             d.world.link(from, to).bandwidth = Some(bandwidth);
         }
     }
+}
+
+/// The primary is stopped, and starts from a backup: what was written since stays away.
+fn restore(d: &mut Deployment, tree: &mut Tree) {
+    let (primary, Some(backup)) = (tree.primary, &tree.backup) else { return };
+    let key = format!("after-backup:{}", d.world.time());
+    order(d, primary, &format!("SET {key} 1"));
+    d.shut_down(primary, ["SHUTDOWN NOSAVE NOW", "SHUTDOWN SAVE NOW"][tree.writers as usize % 2]);
+    d.world.write_file(d.hosts[primary], "dump.rdb", backup);
+    d.restart(primary);
+    // A backup without keys and without a replication ID is the same as no file.
+    if d.info(primary, "startup_data") == "missing" {
+        tree.crashed = true;
+        return;
+    }
+    tree.crashed = false;
+    d.world.run_for(Span::secs(4));
+    assert_eq!(d.ask(primary, &format!("EXISTS {key}")), ":0", "{}", d.tail());
+}
+
+/// A supervisor restarts the killed primary within 200 ms: a replicated write survives.
+fn restart_quickly(d: &mut Deployment, tree: &mut Tree) {
+    let primary = tree.primary;
+    d.world.heal_all();
+    // The writers swap databases 0 and 1, and flush those up to 2.
+    order(d, primary, "SELECT 3");
+    let value = d.world.time().to_string();
+    order(d, primary, &format!("SET replicated {value}"));
+    let replicated = d.ask(primary, "WAIT 1 2000") != ":0";
+    let pause = draw(d, 201) as u64;
+    d.restart_after(primary, Span::millis(pause));
+    tree.crashed = true;
+    order(d, primary, "SELECT 3");
+    assert!(!replicated || d.ask(primary, "GET replicated") == value, "{}", d.tail());
+    order(d, primary, "SELECT 0");
 }
 
 /// FAILOVER: afterwards exactly one of those who took part is a primary.
@@ -141,7 +193,8 @@ fn story(seed: u64) {
     let usual: fn(&mut Config) = |_| {};
     let narrow: fn(&mut Config) = |config| config.clients.output.replica.hard = 40_000;
     let mut d = Deployment::with(seed, SERVERS, if seed % 3 == 2 { narrow } else { usual });
-    let mut tree = Tree { primary: 0, above: [0; SERVERS], writers: seed };
+    let mut tree =
+        Tree { primary: 0, above: [0; SERVERS], writers: seed, backup: None, crashed: false };
     tree.write(&mut d);
     for server in 1..SERVERS {
         tree.above[server] = draw(&mut d, server);
@@ -157,8 +210,10 @@ fn story(seed: u64) {
     d.hush();
     d.world.run_for(Span::secs(20));
     for server in (0..SERVERS).filter(|server| *server != tree.primary) {
-        // A primary that came back with older data, or none, is accepted by an order only.
-        if !d.info(server, "master_refused").is_empty() {
+        // The one wait that needs an operator. Both ends report it, and only a crash causes it.
+        if !d.info(server, "master_refused").is_empty() && tree.above[server] == tree.primary {
+            assert!(tree.crashed, "{server} refuses without a reason: {}", d.tail());
+            assert_ne!(d.info(tree.primary, "refusing_replicas"), "");
             follow(&mut d, &tree, server);
         }
     }

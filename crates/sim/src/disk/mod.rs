@@ -114,6 +114,12 @@ impl Disk {
             FileOp::Remove { path } => {
                 self.names.take(&path).ok_or_else(|| error(FileErrorKind::NotFound))?;
             }
+            FileOp::Stat { path } => {
+                let node = self.open(&path, OpenMode::Read)?;
+                // Replacing a file makes a new node, so its number serves as the time.
+                let len = self.files[&node].bytes().len() as u64;
+                return Ok(FileOutput::Metadata { len, modified_ns: node });
+            }
             durable => return self.perform_durably(durable),
         }
         Ok(FileOutput::Done)

@@ -74,14 +74,9 @@ fn cuts(stage: &mut Stage) -> Result<()> {
     stage.sh("rm -f 6379/dump.rdb 6379/replicas-6379.conf")?;
     stage.serve(stage.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
     if stage.side == Side::Ours {
-        let refuses = || -> Result<bool> {
-            Ok(stage.field(REPLICA, "master_link_status")? == "down"
-                && stage.log(REPLICA)?.to_lowercase().contains("empty"))
-        };
-        until("the replica refuses", refuses)?;
-    } else {
-        linked(stage, REPLICA)?;
+        until("the primary has its data back", || Ok(stage.say(PRIMARY, "get few")? == "1"))?;
     }
+    linked(stage, REPLICA)?;
     let kept = stage.say(REPLICA, "get few")?;
     ensure!(kept == "1" || stage.side == Side::Real, "the replica has lost its data: {kept}");
     stage.fact("empty", kept);

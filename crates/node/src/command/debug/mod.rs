@@ -160,6 +160,7 @@ impl Node {
             }
             (b"change-repl-id", []) => {
                 self.stream.begin(new_id(&mut self.random));
+                self.recovery.make_authoritative();
                 reply.ok();
             }
             (b"replicate", [_, ..]) => {

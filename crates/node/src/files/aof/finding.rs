@@ -133,7 +133,9 @@ impl Finding {
             (stage, Err(error)) => {
                 Found::Failed(format!("cannot read {}: {error}", stage.path(config)))
             }
-            (Stage::Manifest(_), Ok(FileOutput::Done)) => Found::Going,
+            (Stage::Manifest(_), Ok(FileOutput::Done | FileOutput::Metadata { .. })) => {
+                Found::Going
+            }
         }
     }
 

@@ -55,6 +55,8 @@ pub(crate) struct Aof {
     size_before: u64,
     /// All bytes after the last rewrite, or at the start.
     size_after_rewrite: u64,
+    /// The manifest may have been replaced since this was last taken.
+    manifest_touched: bool,
 }
 
 #[derive(Default)]
@@ -263,8 +265,9 @@ impl Aof {
                 Deed::Wait
             }
             Stage::Opening(chain, file) => {
-                let file = *file;
-                match chain.step(ticket, result, out) {
+                let (file, step) = (*file, chain.step(ticket, result, out));
+                self.manifest_touched |= matches!(step, Step::Done(_) | Step::Failed(_));
+                match step {
                     Step::Foreign => Deed::Foreign,
                     Step::Going => Deed::Wait,
                     Step::Failed(why) => self.open_failed(why, file, result, out),
@@ -277,10 +280,17 @@ impl Aof {
                 }
             }
             Stage::On | Stage::Joining | Stage::Apart => {
-                self.rewrite_step((ticket, result), config, now, out)
+                let deed = self.rewrite_step((ticket, result), config, now, out);
+                self.manifest_touched |= !matches!(deed, Deed::Foreign);
+                deed
             }
             Stage::Off | Stage::Loading => Deed::Foreign,
         }
+    }
+
+    /// Whether the manifest may have been replaced since this was last asked.
+    pub(crate) fn take_manifest_touched(&mut self) -> bool {
+        std::mem::take(&mut self.manifest_touched)
     }
 
     /// The data is known: it can be read, and is written anew when the disk allows it. But who may
@@ -396,6 +406,12 @@ impl Aof {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
             writer.finish(stream, out);
         }
+    }
+
+    /// Writes and syncs everything, if the file holds every write then: the ticket of the sync.
+    pub(crate) fn sync_all(&mut self, stream: &Stream, out: &mut Out) -> Option<Ticket> {
+        let on = self.is_on();
+        self.writer.as_mut().filter(|_| on).map(|writer| writer.finish(stream, out))
     }
 
     /// It is not wanted any more. What is there stays.

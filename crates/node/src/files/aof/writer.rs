@@ -281,14 +281,14 @@ impl Writer {
         self.since = now;
     }
 
-    /// Everything is to be on the disk, since the process ends.
-    pub(super) fn finish(&mut self, stream: &Stream, out: &mut Out) {
+    /// Everything is to be on the disk, since the process ends. The ticket of the last sync.
+    pub(super) fn finish(&mut self, stream: &Stream, out: &mut Out) -> Ticket {
         self.write(stream, None, out);
         if let Some((file, _)) = self.retired {
             out.file(FileOp::Sync { file });
         }
         self.release(out);
-        out.file(FileOp::Sync { file: self.file });
+        out.file(FileOp::Sync { file: self.file })
     }
 
     /// Takes the end of a file operation.

@@ -15,6 +15,7 @@ use crate::deployment::{Deployment, Health, Outcome, Shape};
 use crate::server::Settings;
 use machine::Span;
 use node::config::Aof;
+use sim::desk::show;
 use sim::{Door, Entry};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -30,13 +31,15 @@ pub(crate) fn play(text: &str) -> (String, Outcome<()>) {
         Ok(read) => read,
         Err(why) => return (String::new(), Err(why)),
     };
-    let mut scenario = Scenario { deployment: Deployment::new(seed, shape) };
+    let mut scenario = Scenario { deployment: Deployment::new(seed, shape), backup: Vec::new() };
     let outcome = scenario.steps(lines.filter(|line| !line.is_empty()));
     (scenario.transcript(), outcome)
 }
 
 struct Scenario {
     deployment: Deployment,
+    /// The dump that `backup` copied.
+    backup: Vec<u8>,
 }
 
 /// `deployment name=value ...`
@@ -202,7 +205,37 @@ impl Scenario {
                     d.power_on(number(word, count)?);
                 }
             }
-            _ => return self.act_on_network(&words),
+            _ => return self.act_as_operator(&words),
+        }
+        Ok(())
+    }
+
+    /// What an operator does with commands and files.
+    fn act_as_operator(&mut self, words: &[&str]) -> Outcome<()> {
+        let d = &mut self.deployment;
+        let count = d.servers.len();
+        match words {
+            ["terminate", server] => d.terminate(number(server, count)?)?,
+            ["send", server, command @ ..] => {
+                d.answer(number(server, count)?, &command.join(" "))?;
+            }
+            ["verify", server, command @ .., "=", expected] => {
+                let reply = show(&d.answer(number(server, count)?, &command.join(" "))?);
+                if reply != *expected {
+                    return Err(format!("the reply is {reply}"));
+                }
+            }
+            ["backup", server] => {
+                let server = number(server, count)?;
+                d.order(server, "SAVE")?;
+                let dump = d.world.file(d.servers[server].host, "dump.rdb");
+                self.backup = dump.ok_or("there is no dump")?.to_vec();
+            }
+            ["restore", server] => {
+                let host = d.servers[number(server, count)?].host;
+                d.world.write_file(host, "dump.rdb", &self.backup);
+            }
+            _ => return self.act_on_network(words),
         }
         Ok(())
     }
@@ -327,6 +360,13 @@ fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
         [server, "writes", "nothing"] => {
             let server = number(server, count)?;
             Ok((0..16384).all(|slot| !d.servers[server].writes(slot, d.world.time())))
+        }
+        [server, "has", file] => {
+            Ok(d.world.file(d.servers[number(server, count)?].host, file).is_some())
+        }
+        [server, "logged", text @ ..] => {
+            let (host, text) = (format!("s{}", number(server, count)?), text.join(" "));
+            Ok(d.world.transcript().iter().any(|it| it.host == host && it.text.contains(&text)))
         }
         ["epoch", epoch] => {
             let epoch: u64 = epoch.parse().map_err(|_| "epoch NUMBER")?;

@@ -1,0 +1,186 @@
+//! The restart policy in action: startup recovery, the restart record, and copies of data that is
+//! about to be replaced.
+
+use crate::node::Node;
+use crate::recovery::{Purpose, Role, Surroundings, Task};
+use crate::waiting::hold;
+use front::Session;
+use machine::{FileError, FileOutput, Now, Out, Ticket};
+use restart::{Loss, Mode};
+
+/// Startup recovery.
+impl Node {
+    /// How this node is deployed.
+    pub(crate) fn restart_mode(&self) -> Mode {
+        if self.clustering.is_some() { Mode::Cluster } else { Mode::Standalone }
+    }
+
+    /// The saved state has been loaded.
+    pub(super) fn begin_recovery(&mut self, now: Now, out: &mut Out) {
+        if !self.recovery.is_loading() {
+            return;
+        }
+        if self.following.is_on() {
+            self.recovery.skip(&self.stream, !self.data.keyspace.is_empty());
+            self.defer_to_primary(now, out);
+        } else {
+            self.recovery.classify(&self.stream, !self.data.keyspace.is_empty(), now.mono, out);
+        }
+        self.update_record(now, out);
+        self.advance_recovery(now, out);
+        // A clean or restored primary must end its recovery before a replica is elected for it.
+        self.tell_state(now, out);
+    }
+
+    /// This node has become a replica for good, not just to copy lost writes.
+    pub(super) fn defer_to_primary(&mut self, now: Now, out: &mut Out) {
+        self.recovery.demote();
+        self.pause.hold(hold::RECONNECT, false);
+        let relation = self.following.target().and_then(|it| self.recovery.take_relation(it));
+        if let Some(relation) = relation.filter(|_| self.stream.is_placed()) {
+            self.following.resume_from_file(relation);
+        }
+        self.keep_operator_files(now, out);
+        self.serves_if_loaded(out);
+    }
+
+    /// A Holdfast replica may have reported its data with REPLCONF.
+    pub(crate) fn replica_introduced(&mut self, session: &Session, now: Now, out: &mut Out) {
+        let Some((replica, says)) = self.serving.introduction(session) else { return };
+        if self.recovery.handshake(replica, says, now.mono, out) {
+            self.serving.drop_all(out);
+            let keyspace = &self.data.keyspace;
+            if !keyspace.is_empty() || !keyspace.functions.is_empty() {
+                self.rescue.request(Purpose::AcceptedWrites);
+            }
+            self.update_record(now, out);
+        }
+        self.advance_recovery(now, out);
+    }
+
+    /// Why a replica must not resync from this primary, if there is a reason.
+    pub(crate) fn check_replica(
+        &mut self,
+        session: &Session,
+        now: Now,
+        out: &mut Out,
+    ) -> Option<Loss> {
+        let (replica, says) = self.serving.introduction(session)?;
+        let own = (self.stream.identity(), !self.data.keyspace.is_empty());
+        let loss = self.recovery.check_replica((replica, says), own, now.mono, out);
+        if self.recovery.may_have_lost(says, own.0) {
+            self.serving.mark_ahead(session.conn);
+        }
+        loss
+    }
+
+    /// Takes all steps of the recovery that are due.
+    pub(crate) fn advance_recovery(&mut self, now: Now, out: &mut Out) {
+        while self.recovery.is_pending() && !self.files.is_loading() && !self.recovery.is_closing()
+        {
+            let node = Surroundings {
+                following: &self.following,
+                stream: &self.stream,
+                has_replica: self.serving.is_followed(),
+                rescuing: self.rescue.is_pending(),
+                released: self.clustering.as_ref().is_some_and(|it| !it.is_recovering()),
+            };
+            match self.recovery.advance(&node, now.mono, out) {
+                Task::None => return,
+                task => self.carry_out(task, now, out),
+            }
+        }
+    }
+
+    /// The cluster's control plane asks for a copy from the best replica.
+    pub(super) fn copy_from_replica(&mut self, now: Now, out: &mut Out) {
+        let task = self.recovery.start_copy(now.mono, out);
+        self.carry_out(task, now, out);
+    }
+
+    fn carry_out(&mut self, task: Task, now: Now, out: &mut Out) {
+        match task {
+            Task::None => {}
+            Task::StartCopy(source) => {
+                self.keep_operator_files(now, out);
+                self.prepare_link(source, now, out);
+                self.tick_link(now, out);
+            }
+            Task::EndCopy(why) => self.promote(why, now, out),
+            Task::Record => self.update_record(now, out),
+            Task::Serve { hold_writes } => {
+                self.pause.hold(hold::RECONNECT, hold_writes);
+                self.serves_if_loaded(out);
+            }
+            Task::ReleaseWrites => self.pause.hold(hold::RECONNECT, false),
+        }
+    }
+}
+
+/// The restart record.
+impl Node {
+    /// Brings it up to date.
+    pub(crate) fn update_record(&mut self, now: Now, out: &mut Out) {
+        let role = match self.following.target() {
+            Some(primary) => Role::Replica(self.following.is_up().then(|| primary.clone())),
+            None => Role::Primary(self.serving.recovery_sources(&self.sessions)),
+        };
+        self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
+    }
+
+    /// Takes the result of a file operation, if it concerns the record or a rescued file.
+    pub(crate) fn recovery_step(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        now: Now,
+        out: &mut Out,
+    ) {
+        self.rescue.step(ticket, result, out);
+        if !self.recovery.file_step(ticket, result, out) {
+            return;
+        }
+        if !self.files.aof().is_on() {
+            self.recovery.aof_failed();
+        }
+        self.update_record(now, out);
+        if self.recovery.is_closed() {
+            self.exit(out);
+        }
+    }
+}
+
+/// Copies of data that is about to be replaced.
+impl Node {
+    /// Replication would overwrite files that the operator has put in place.
+    fn keep_operator_files(&mut self, now: Now, out: &mut Out) {
+        let (dump, aof) = self.recovery.take_external();
+        if dump {
+            self.rescue.keep_dump(&self.config, now, out);
+        }
+        // An AOF is appended to, so a second name would not preserve it.
+        if aof && !self.data.keyspace.is_empty() {
+            self.rescue.request(Purpose::OperatorAof);
+        }
+    }
+
+    /// At a turn's end: starts the save that is wanted, once no other snapshot runs.
+    pub(crate) fn advance_rescue(&mut self, now: Now, out: &mut Out) {
+        if self.snapshot.is_on() || self.files.is_loading() || self.recovery.is_closing() {
+            return;
+        }
+        if let Some(path) = self.rescue.start(&self.config, now) {
+            let temporary = self.config.temporary_dump("", self.vitals.pid);
+            let form = self.saved_form(false, now);
+            self.start_file(temporary, path, form, now, out);
+        }
+    }
+
+    /// That save is complete.
+    pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
+        if self.rescue.saved(&self.config, out) == Some(Purpose::LateReplica) {
+            self.following.accept_loss(now.mono);
+        }
+        self.tick_link(now, out);
+    }
+}

@@ -1,0 +1,481 @@
+//! Startup recovery: collects the facts for the [restart policy](restart) and tracks its progress.
+//!
+//! ```text
+//! loading ─┬─► waiting ◄─► copying
+//!          │    │   ▲
+//!          ▼    ▼   └── a replica of the previous process, soon after a start without files
+//!          recording ─► reconnecting ─► done
+//! ```
+//!
+//! A primary copies lost writes by replicating from its own replica for a moment. In a cluster the
+//! control plane decides when to copy and when to serve, because a failover may come first.
+
+mod attempt;
+mod disk;
+mod late;
+mod record;
+mod rescue;
+mod roster;
+mod upkeep;
+
+pub(crate) use record::DataFile;
+pub(crate) use rescue::{Purpose, Rescue};
+pub(crate) use roster::WAYS_OUT;
+pub(crate) use upkeep::Role;
+
+use crate::config::Config;
+use crate::following::Following;
+use crate::stream::Stream;
+use attempt::Attempt;
+use cluster::mail::RecoveryReport;
+use disk::Disk;
+use machine::{FileId, Instant, Level, Out, Span};
+use replication::{Introduction, Link, ReplicationId, Target};
+use restart::{Files, Mode, Relation, Retained, STANDALONE_WAIT_MS, Situation, Start, Step};
+use roster::Roster;
+use std::fmt::Display;
+
+const WAIT: Span = Span::millis(STANDALONE_WAIT_MS);
+/// A copy fails when it makes no progress for this long.
+const COPY_TIMEOUT: Span = Span::secs(3);
+/// How long writes wait for a replica to reconnect, so that a second crash does not lose them.
+const RECONNECT: Span = Span::millis(1500);
+
+/// See the module's documentation.
+pub(crate) struct Recovery {
+    mode: Mode,
+    stage: Stage,
+    disk: Disk,
+    roster: Roster,
+    /// The data file that was loaded at startup.
+    loaded: Option<DataFile>,
+    start: Start,
+    /// None after a start that needs no recovery, and once the operator has overridden it.
+    attempt: Option<Attempt>,
+    /// Until when a primary that started without files still recovers from a replica.
+    window: Option<Instant>,
+    /// While the node has this replication ID, any other ID may be that of its previous process.
+    unrecorded: Option<ReplicationId>,
+    /// The node started as a replica, and its first link has not been related to its data yet.
+    started_as_replica: bool,
+}
+
+enum Stage {
+    Loading,
+    /// For replicas, outside a cluster until then.
+    Waiting(Option<Instant>),
+    Copying(Transfer),
+    /// The record must show the new replication ID before any write is accepted under it.
+    Recording,
+    /// Reads are served. Writes wait for a replica, until then.
+    Reconnecting(Instant),
+    Done,
+}
+
+/// A copy from a replica.
+struct Transfer {
+    source: Target,
+    /// The offset that the replica reported.
+    goal: u64,
+    /// This node's offset, once it is in the replica's replication stream.
+    reached: Option<u64>,
+    progressed: Instant,
+}
+
+/// What the node has to do.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Task {
+    None,
+    /// Replicate from this replica.
+    StartCopy(Target),
+    /// Become a primary again, for this reason.
+    EndCopy(&'static str),
+    /// Update the record.
+    Record,
+    /// Accept clients, and hold back their writes if so.
+    Serve {
+        hold_writes: bool,
+    },
+    ReleaseWrites,
+}
+
+/// The state of the node that a recovery depends on.
+pub(crate) struct Surroundings<'n> {
+    pub(crate) following: &'n Following,
+    pub(crate) stream: &'n Stream,
+    /// A replica receives the replication stream.
+    pub(crate) has_replica: bool,
+    /// The dataset is being saved before a copy replaces it.
+    pub(crate) rescuing: bool,
+    /// The cluster's control plane has ended the recovery.
+    pub(crate) released: bool,
+}
+
+/// The start.
+impl Recovery {
+    pub(crate) fn new(mode: Mode) -> Self {
+        Recovery {
+            mode,
+            stage: Stage::Loading,
+            disk: Disk::default(),
+            roster: Roster::default(),
+            loaded: None,
+            start: Start::Missing,
+            attempt: None,
+            window: None,
+            unrecorded: None,
+            started_as_replica: false,
+        }
+    }
+
+    /// Reads the record. To be called before the data is loaded.
+    pub(crate) fn begin(&mut self, file: FileId, config: &Config, out: &mut Out) {
+        self.disk.begin(file, config, out);
+    }
+
+    /// The configuration, or nodes.conf, makes this node a replica.
+    pub(crate) fn start_as_replica(&mut self) {
+        self.started_as_replica = true;
+    }
+
+    /// The data came from this file.
+    pub(crate) fn note_loaded(&mut self, file: DataFile) {
+        self.loaded = Some(file);
+    }
+
+    /// The data is loaded, on a node that is a replica and needs no recovery.
+    pub(crate) fn skip(&mut self, stream: &Stream, has_keys: bool) {
+        (self.start, self.stage) = (self.judge_files(stream, has_keys), Stage::Done);
+    }
+
+    fn judge_files(&self, stream: &Stream, has_keys: bool) -> Start {
+        let files =
+            Files { unchanged: self.is_unchanged(), blank: !has_keys && !stream.is_placed() };
+        restart::classify(self.mode, self.disk.shutdown(self.loaded), files)
+    }
+
+    fn is_unchanged(&self) -> bool {
+        self.loaded.is_some_and(|file| self.disk.was_unchanged(file))
+    }
+
+    /// The data is loaded, on a primary: decides whether it needs a recovery.
+    pub(crate) fn classify(
+        &mut self,
+        stream: &Stream,
+        has_keys: bool,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        self.start = self.judge_files(stream, has_keys);
+        self.roster.update(self.disk.record.replicas.clone(), 0, now);
+        self.stage = Stage::Recording;
+        match self.start {
+            Start::Clean => {}
+            Start::Restored => {
+                self.disk.record.gaps.clear();
+                let why = match self.disk.was_found() {
+                    true => String::from("The data files were replaced after a clean shutdown"),
+                    false => format!("There is no '{}'", self.disk.path()),
+                };
+                let text = "serving the loaded data; replicas with other data will resync";
+                out.log(Level::Notice, format_args!("{why}: {text}"));
+            }
+            Start::Incomplete | Start::Missing => {
+                let retained = self.retained_by_files(stream);
+                self.attempt = Some(Attempt::new(self.disk.record.history, retained));
+                self.begin_wait(now, out);
+            }
+        }
+    }
+
+    fn retained_by_files(&self, stream: &Stream) -> Retained {
+        let unchanged = self.is_unchanged();
+        let shared = |(id, offset)| self.disk.record.history.is_none_or(|it| it.shares(id, offset));
+        match stream.identity().previous.filter(|_| stream.is_placed()) {
+            _ if self.start == Start::Missing => Retained::Nothing,
+            // Not the end of the stream, which deletions of expired keys have moved.
+            Some(saved) if unchanged || shared(saved) => Retained::UpTo(saved.1),
+            // An AOF has every write, also those made before there was a replication stream.
+            None if unchanged && self.loaded == Some(DataFile::Aof) => Retained::UpTo(stream.end()),
+            _ => Retained::Unknown,
+        }
+    }
+
+    fn begin_wait(&mut self, now: Instant, out: &mut Out) {
+        let count = self.disk.record.replica_count;
+        if self.mode == Mode::Cluster {
+            self.stage = Stage::Waiting(None);
+        } else if count > 0 {
+            self.stage = Stage::Waiting(Some(now + WAIT));
+            out.log(
+                Level::Notice,
+                format_args!(
+                    "Waiting up to {STANDALONE_WAIT_MS} ms for {count} replicas, which may have \
+                     newer data than the files"
+                ),
+            );
+        } else {
+            self.conclude();
+            self.window = Some(now + WAIT).filter(|_| self.start == Start::Missing);
+        }
+    }
+
+    /// The node is, or becomes, a replica: its primary's data counts from now on.
+    pub(crate) fn demote(&mut self) {
+        if !self.is_loading() {
+            self.make_authoritative();
+            (self.stage, self.roster) = (Stage::Done, Roster::default());
+        }
+    }
+
+    /// The operator has determined the data, so no replica holds anything that is missing.
+    pub(crate) fn make_authoritative(&mut self) {
+        (self.attempt, self.window, self.unrecorded) = (None, None, None);
+        self.disk.record.gaps.clear();
+        self.roster.clear_refusals();
+    }
+
+    /// Once, for a node that started as a replica: how its data is related to this primary.
+    pub(crate) fn take_relation(&mut self, primary: &Target) -> Option<Relation> {
+        if self.is_loading() || !std::mem::take(&mut self.started_as_replica) {
+            return None;
+        }
+        // A replica's files are its primary's to replace.
+        for file in DataFile::ALL {
+            self.disk.take_external(file);
+        }
+        Some(match &self.disk.record.primary {
+            Some(recorded) if recorded == primary => Relation::Stored,
+            Some(_) => Relation::New,
+            None => Relation::Unverified,
+        })
+    }
+
+    /// Which files are the operator's and have no copy yet: the dump, and the loaded AOF.
+    pub(crate) fn take_external(&mut self) -> (bool, bool) {
+        if self.is_loading() {
+            return (false, false);
+        }
+        let aof = self.disk.take_external(DataFile::Aof) && self.loaded == Some(DataFile::Aof);
+        (self.disk.take_external(DataFile::Rdb), aof)
+    }
+}
+
+/// Its state.
+impl Recovery {
+    /// Whether the data has not been loaded and classified yet.
+    pub(crate) fn is_loading(&self) -> bool {
+        matches!(self.stage, Stage::Loading)
+    }
+
+    /// Whether other data may still replace what was loaded.
+    pub(crate) fn is_undecided(&self) -> bool {
+        matches!(self.stage, Stage::Loading | Stage::Waiting(_) | Stage::Copying(_))
+    }
+
+    /// Whether clients get `-LOADING`. A waiting cluster primary answers `-CLUSTERDOWN` instead,
+    /// and takes the operator's commands.
+    pub(crate) fn blocks_clients(&self) -> bool {
+        match self.stage {
+            Stage::Loading | Stage::Copying(_) | Stage::Recording => true,
+            Stage::Waiting(_) => self.mode == Mode::Standalone,
+            Stage::Reconnecting(_) | Stage::Done => false,
+        }
+    }
+
+    /// Whether [`Recovery::advance`] has anything left to do.
+    #[inline]
+    pub(crate) fn is_pending(&self) -> bool {
+        !matches!(self.stage, Stage::Done)
+    }
+
+    /// Whether this primary replicates from its own replica.
+    pub(crate) fn is_copying(&self) -> bool {
+        matches!(self.stage, Stage::Copying(_))
+    }
+
+    /// Whether the source of a copy had reported more than this offset.
+    pub(crate) fn expects_more(&self, offset: u64) -> bool {
+        matches!(&self.stage, Stage::Copying(transfer) if offset < transfer.goal)
+    }
+
+    /// When something is due at the latest.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match &self.stage {
+            Stage::Waiting(until) => *until,
+            Stage::Copying(transfer) => Some(transfer.progressed + COPY_TIMEOUT),
+            Stage::Reconnecting(until) => Some(*until),
+            Stage::Loading | Stage::Recording | Stage::Done => None,
+        }
+    }
+
+    /// What the cluster's control plane needs for its decision; none while that would be stale.
+    pub(crate) fn report(&self, persistent: bool) -> Option<RecoveryReport> {
+        let attempt = self.attempt.as_ref();
+        (!self.is_loading() && !self.is_copying()).then(|| RecoveryReport {
+            start: self.start,
+            persistent,
+            answered: attempt.map_or(0, Attempt::answered),
+            source: attempt.is_some_and(|attempt| attempt.source().is_some()),
+            failed: attempt.is_some_and(Attempt::has_failed),
+        })
+    }
+
+    /// The lines of INFO.
+    pub(crate) fn info(&self, line: &mut dyn FnMut(&str, &dyn Display)) {
+        let state = match self.stage {
+            Stage::Loading => return,
+            Stage::Waiting(_) => "waiting",
+            Stage::Copying(_) => "copying",
+            _ if self.attempt.as_ref().is_some_and(Attempt::has_failed) => "failed",
+            _ => "done",
+        };
+        line("startup_data", &self.start.name());
+        line("startup_recovery", &state);
+        self.roster.info(line);
+    }
+}
+
+/// Its progress.
+impl Recovery {
+    /// A Holdfast replica has introduced itself. Whether that makes a primary that already serves
+    /// start a recovery.
+    pub(crate) fn handshake(
+        &mut self,
+        replica: Target,
+        says: &Introduction,
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        let undecided = self.is_undecided();
+        let Some(attempt) = &mut self.attempt else { return false };
+        let has_keys = says.claim.is_none_or(|claim| claim.holding.has_keys);
+        let reopens = !undecided
+            && self.window.is_some_and(|until| now < until)
+            && has_keys
+            && attempt.usable_data(says).is_some_and(|(id, _)| Some(id) != self.unrecorded);
+        if reopens {
+            let Target { host, port } = &replica;
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "This primary started without data, but its replica {host}:{port} has some. \
+                     Rejecting commands until the data is copied from the best replica."
+                ),
+            );
+            self.stage = Stage::Waiting(self.window);
+            self.disk.wanted = true;
+            // After another crash the files may hold the few accepted writes and nothing else.
+            self.disk.record.history = None;
+        }
+        if undecided || reopens {
+            attempt.answer(replica, says, out);
+        }
+        reopens
+    }
+
+    /// Takes the next step, if one is due.
+    pub(crate) fn advance(&mut self, node: &Surroundings<'_>, now: Instant, out: &mut Out) -> Task {
+        match self.stage {
+            Stage::Waiting(None) if node.released => self.conclude(),
+            Stage::Waiting(Some(until)) => match self.next_step(until <= now) {
+                Step::Serve => self.conclude(),
+                Step::Copy => self.start_copy(now, out),
+                Step::Wait | Step::AwaitFailover | Step::AwaitOperator => Task::None,
+            },
+            Stage::Copying(_) => self.advance_copy(node, now, out),
+            // A node without a record has nothing on disk that could mislead its next process.
+            Stage::Recording if self.disk.is_settled() || !self.disk.was_found() => {
+                let answered = self.attempt.as_ref().is_some_and(|it| it.answered() > 0);
+                let hold_writes = answered && self.mode == Mode::Standalone;
+                if self.attempt.as_ref().is_some_and(Attempt::lacks_history) {
+                    self.unrecorded = Some(node.stream.identity().id);
+                }
+                self.stage =
+                    if hold_writes { Stage::Reconnecting(now + RECONNECT) } else { Stage::Done };
+                Task::Serve { hold_writes }
+            }
+            Stage::Reconnecting(until) if node.has_replica || until <= now => {
+                self.stage = Stage::Done;
+                Task::ReleaseWrites
+            }
+            _ => Task::None,
+        }
+    }
+
+    fn next_step(&self, expired: bool) -> Step {
+        let Some(attempt) = &self.attempt else { return Step::Serve };
+        restart::next_step(Situation {
+            mode: self.mode,
+            start: self.start,
+            persistent: false,
+            successor: false,
+            source: attempt.source().is_some(),
+            // In the window it is unknown how many replicas there are.
+            outstanding: self.window.is_some() || attempt.awaits(&self.disk.record),
+            expired,
+        })
+    }
+
+    /// Starts to copy from the replica that is furthest ahead, if there is one.
+    pub(crate) fn start_copy(&mut self, now: Instant, out: &mut Out) -> Task {
+        let source = self.attempt.as_ref().and_then(Attempt::source);
+        let (Stage::Waiting(_), Some((source, goal))) = (&self.stage, source) else {
+            return Task::None;
+        };
+        let Target { host, port } = &source;
+        out.log(
+            Level::Notice,
+            format_args!("Copying lost writes from replica {host}:{port}, up to offset {goal}"),
+        );
+        let transfer = Transfer { source: source.clone(), goal, reached: None, progressed: now };
+        self.stage = Stage::Copying(transfer);
+        Task::StartCopy(source)
+    }
+
+    fn advance_copy(&mut self, node: &Surroundings<'_>, now: Instant, out: &mut Out) -> Task {
+        let (Stage::Copying(transfer), Some(attempt)) = (&mut self.stage, &mut self.attempt) else {
+            return Task::None;
+        };
+        let link = |is: fn(&Link) -> bool| node.following.link().is_some_and(is);
+        let reached = link(Link::is_following).then(|| node.stream.confirmed());
+        // A replica that is saving delays its answer to PSYNC.
+        let busy = node.rescuing || link(Link::is_asking) || link(Link::is_syncing);
+        if busy || reached > transfer.reached {
+            (transfer.reached, transfer.progressed) = (reached.max(transfer.reached), now);
+        }
+        let complete = transfer.reached >= Some(transfer.goal);
+        if !complete && !node.released && now.since(transfer.progressed) < COPY_TIMEOUT {
+            return Task::None;
+        }
+        attempt.retained = transfer.reached.map_or(attempt.retained, Retained::UpTo);
+        if !complete {
+            attempt.fail(&transfer.source);
+            let Target { host, port } = &transfer.source;
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Could not copy lost writes from replica {host}:{port}. Check that it accepts \
+                     connections from this node (masterauth, protected-mode, bind)."
+                ),
+            );
+        }
+        self.stage = Stage::Waiting((self.mode == Mode::Standalone).then_some(now));
+        Task::EndCopy(if complete { "lost writes were copied" } else { "the copy failed" })
+    }
+
+    /// Lets replicas from which a copy has failed be tried again.
+    pub(crate) fn retry_copies(&mut self) {
+        if let (Stage::Waiting(_), Some(attempt)) = (&self.stage, &mut self.attempt) {
+            attempt.forget_failures(|_| true);
+        }
+    }
+
+    fn conclude(&mut self) -> Task {
+        (self.stage, self.window) = (Stage::Recording, None);
+        if let Some(attempt) = &self.attempt {
+            attempt.record_gaps(&mut self.disk.record);
+        }
+        Task::Record
+    }
+}

@@ -1,0 +1,103 @@
+//! What a restarted primary does until it serves.
+
+use crate::{Mode, Start};
+
+/// How long a primary outside a cluster waits for its replicas, which reconnect at least once a
+/// second. In a cluster the limit is `cluster-node-timeout`.
+pub const STANDALONE_WAIT_MS: u64 = 3000;
+
+/// What a restarted primary knows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Situation {
+    /// How it is deployed.
+    pub mode: Mode,
+    /// The state of its data.
+    pub start: Start,
+    /// It is configured with save points or an AOF.
+    pub persistent: bool,
+    /// A replica with newer data can still be elected in its place.
+    pub successor: bool,
+    /// It can copy newer data from a replica.
+    pub source: bool,
+    /// A recorded replica has not answered, or has newer data that could not be obtained.
+    pub outstanding: bool,
+    /// The time to wait for replicas is over.
+    pub expired: bool,
+}
+
+/// What it does next.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// Recovery is over: it is authoritative.
+    Serve,
+    /// It waits for replicas, until the time is over.
+    Wait,
+    /// It lets a replica take over.
+    AwaitFailover,
+    /// It copies from the replica with the highest offset.
+    Copy,
+    /// It waits for replicas without a limit, and logs the command that ends the wait.
+    AwaitOperator,
+}
+
+/// Decides the next step of a recovery.
+pub fn next_step(situation: Situation) -> Step {
+    let Situation { mode, start, persistent, .. } = situation;
+    // Serving an empty shard would turn a missing volume into the loss of all its keys.
+    let lost_files = mode == Mode::Cluster && persistent && start == Start::Missing;
+    match situation {
+        _ if start.is_authoritative() => Step::Serve,
+        Situation { successor: true, .. } => Step::AwaitFailover,
+        Situation { outstanding: true, expired: false, .. } => Step::Wait,
+        Situation { source: true, .. } => Step::Copy,
+        Situation { outstanding: true, .. } if lost_files => Step::AwaitOperator,
+        _ => Step::Serve,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CRASHED: Situation = Situation {
+        mode: Mode::Cluster,
+        start: Start::Incomplete,
+        persistent: true,
+        successor: false,
+        source: false,
+        outstanding: true,
+        expired: false,
+    };
+
+    #[test]
+    fn clean_and_restored_files_wait_for_no_replica() {
+        for start in [Start::Clean, Start::Restored] {
+            let situation = Situation { start, successor: true, source: true, ..CRASHED };
+            assert_eq!(next_step(situation), Step::Serve);
+        }
+    }
+
+    #[test]
+    fn the_best_replica_is_chosen_only_after_the_wait() {
+        let ahead = Situation { source: true, ..CRASHED };
+        assert_eq!(next_step(ahead), Step::Wait);
+        assert_eq!(next_step(Situation { expired: true, ..ahead }), Step::Copy);
+        assert_eq!(next_step(Situation { outstanding: false, ..ahead }), Step::Copy);
+        assert_eq!(next_step(Situation { successor: true, ..ahead }), Step::AwaitFailover);
+        assert_eq!(next_step(Situation { outstanding: false, ..CRASHED }), Step::Serve);
+    }
+
+    #[test]
+    fn only_a_persistent_cluster_primary_without_files_waits_without_a_limit() {
+        let lost = Situation { start: Start::Missing, expired: true, ..CRASHED };
+        assert_eq!(next_step(lost), Step::AwaitOperator);
+        for other in [
+            Situation { mode: Mode::Standalone, ..lost },
+            Situation { persistent: false, ..lost },
+            Situation { start: Start::Incomplete, ..lost },
+            Situation { outstanding: false, ..lost },
+        ] {
+            assert_eq!(next_step(other), Step::Serve, "{other:?}");
+        }
+    }
+}
