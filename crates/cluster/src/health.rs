@@ -41,7 +41,7 @@ pub(crate) struct Health {
     /// When we began to look.
     pub(crate) first: Instant,
     /// When we were last among a minority.
-    minority: Option<Instant>,
+    pub(crate) minority: Option<Instant>,
     /// Some member may be stepping down: see [`crate::stepdown`].
     pub(crate) stepdowns: bool,
 }
