@@ -42,6 +42,20 @@ impl Reach {
         reach
     }
 
+    /// Begins one to addresses that the caller has looked up itself.
+    ///
+    /// # Errors
+    /// There is no address.
+    pub fn to_addresses(
+        (addresses, port): (&[IpAddr], u16),
+        source: Option<IpAddr>,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<Self, NetError> {
+        let mut reach = Reach { token, port, source, resolving: true };
+        reach.resolved(addresses, out).map(|()| reach)
+    }
+
     /// What its events are known by.
     pub fn token(&self) -> Token {
         self.token
@@ -52,10 +66,18 @@ impl Reach {
         self.resolving
     }
 
-    /// The look-up ended: connects to the first address. Without one the attempt has failed.
+    /// The look-up ended: connects to the first address that accepts. Without an address the
+    /// attempt has failed.
     pub fn resolved(&mut self, addresses: &[IpAddr], out: &mut Out) -> Result<(), NetError> {
-        let ip = addresses.first().ok_or(NetError::NotFound)?;
-        self.connect(*ip, out);
+        match addresses {
+            [] => return Err(NetError::NotFound),
+            [ip] => self.connect(*ip, out),
+            _ => {
+                self.resolving = false;
+                let to = addresses.iter().map(|ip| SocketAddr::new(*ip, self.port)).collect();
+                out.act(Action::ConnectAny { token: self.token, to, from: self.source });
+            }
+        }
         Ok(())
     }
 
@@ -128,7 +150,8 @@ mod tests {
         let addresses = [IpAddr::from([10, 0, 0, 1]), HERE];
         assert_eq!(reach.resolved(&addresses, &mut out), Ok(()));
         assert!(!reach.is_resolving());
-        assert!(connects(&asked(&mut out), "10.0.0.1:6379"));
+        let all = addresses.map(|ip| SocketAddr::new(ip, 6379));
+        assert!(matches!(asked(&mut out), Action::ConnectAny { to, .. } if to == all));
     }
 
     #[test]

@@ -229,6 +229,17 @@ pub enum Action {
         /// Local address to come from, if that is possible.
         from: Option<IpAddr>,
     },
+    /// Connects to the first of several addresses that accepts; answered as [`Action::Connect`] is,
+    /// once. The next address is tried when one fails or stays silent for a moment. If all fail,
+    /// the error is that of the first.
+    ConnectAny {
+        /// The attempt's name.
+        token: Token,
+        /// The addresses, in order of preference.
+        to: Vec<SocketAddr>,
+        /// Local address to come from, if that is possible.
+        from: Option<IpAddr>,
+    },
     /// Connects to a Unix socket of this host; answered as [`Action::Connect`] is.
     ConnectLocal {
         /// The attempt's name.
@@ -249,6 +260,11 @@ pub enum Action {
         conn: ConnId,
         /// Whether to write what is queued first.
         flush: bool,
+    },
+    /// Closes the sending side of a connection that has no queued output. Input still arrives.
+    HalfClose {
+        /// Which.
+        conn: ConnId,
     },
     /// Stops reading from a connection, so that its sender is held up. Its end is noticed only
     /// when reads go on, unless writing to it fails first.

@@ -2,9 +2,9 @@
 
 use crate::clock::span;
 use crate::crash;
-use crate::driver::{Driver, Later};
+use crate::driver::Driver;
+use crate::net;
 use crate::stream::Stream;
-use crate::{net, offload};
 use machine::{Action, CloseReason, ConnId, Level, Machine};
 use std::time::Duration;
 
@@ -41,10 +41,11 @@ impl<M: Machine> Driver<M> {
             Action::ConnectLocal { token, path } => {
                 self.begin_to_connect(token, net::connecting_local(&path));
             }
-            Action::Resolve { token, host } => {
-                let asked = offload::resolve(token, host, self.notifier.clone());
-                if asked.is_err() {
-                    self.later.push_back(Later::Unresolved(token));
+            Action::ConnectAny { token, to, from } => self.begin_race(token, to, from),
+            Action::Resolve { token, host } => self.offload.resolve(token, host),
+            Action::HalfClose { conn } => {
+                if let Some(conn) = self.conns.get(conn) {
+                    net::half_close(conn.stream.fd());
                 }
             }
             Action::Close { conn, flush } => self.close(conn, flush),

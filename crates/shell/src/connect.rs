@@ -1,24 +1,86 @@
-//! Connecting to others.
+//! Outgoing connections, to one address or to the first of several that accepts.
 
 use crate::conn::Conn;
 use crate::driver::{Driver, Later};
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
-use machine::{ConnId, Event, Machine, NetError, Token};
+use machine::{ConnId, Event, Instant, Machine, NetError, Span, Token};
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
 use rustix::net::sockopt;
+use std::net::{IpAddr, SocketAddr};
+
+/// How long an address may stay silent before the next one is tried concurrently.
+const STAGGER: Span = Span::millis(200);
+
+/// An attempt to connect to one of several addresses.
+pub(crate) struct Race {
+    addresses: Vec<SocketAddr>,
+    from: Option<IpAddr>,
+    /// How many addresses have been started.
+    started: usize,
+    /// The sockets that are connecting, with the index of their address.
+    open: Vec<(ConnId, usize)>,
+    /// When the next address is started.
+    pub(crate) next: Option<Instant>,
+    /// The error of the first address, which is the one reported.
+    error: NetError,
+}
 
 impl<M: Machine> Driver<M> {
     /// Takes on a socket that is being connected.
     pub(crate) fn begin_to_connect(&mut self, token: Token, socket: Result<OwnedFd, Errno>) {
-        let made = socket.map_err(net::net_error).and_then(|fd| {
-            net::tune(&fd, self.sockets.keepalive);
-            let conn = Conn::new(AnyStream::Socket(Socket(fd)), Some(token));
-            self.adopt(conn).ok_or(NetError::Other(0))
-        });
-        if let Err(why) = made {
+        if let Err(why) = self.adopt_connecting(token, socket) {
             self.later.push_back(Later::ConnectFailed(token, why));
+        }
+    }
+
+    fn adopt_connecting(
+        &mut self,
+        token: Token,
+        socket: Result<OwnedFd, Errno>,
+    ) -> Result<ConnId, NetError> {
+        let fd = socket.map_err(net::net_error)?;
+        net::tune(&fd, self.sockets.keepalive);
+        let conn = Conn::new(AnyStream::Socket(Socket(fd)), Some(token));
+        self.adopt(conn).ok_or(NetError::Other(0))
+    }
+
+    /// Begins to connect to the first of these addresses that accepts.
+    pub(crate) fn begin_race(&mut self, token: Token, to: Vec<SocketAddr>, from: Option<IpAddr>) {
+        let (open, error) = (Vec::new(), NetError::NotFound);
+        self.advance_race(token, Race { addresses: to, from, started: 0, open, next: None, error });
+    }
+
+    /// Starts the next address, or reports failure if none is left and none is connecting.
+    fn advance_race(&mut self, token: Token, mut race: Race) {
+        while let Some(to) = race.addresses.get(race.started) {
+            let index = race.started;
+            race.started += 1;
+            match self.adopt_connecting(token, net::connecting(to, race.from)) {
+                Ok(id) => {
+                    race.open.push((id, index));
+                    break;
+                }
+                Err(why) if index == 0 => race.error = why,
+                Err(_) => {}
+            }
+        }
+        race.next = (race.started < race.addresses.len()).then_some(self.now.mono + STAGGER);
+        if race.open.is_empty() {
+            self.later.push_back(Later::ConnectFailed(token, race.error));
+        } else {
+            self.sockets.races.insert(token, race);
+        }
+    }
+
+    /// Starts the next address of every attempt that has waited long enough.
+    #[cold]
+    pub(crate) fn advance_races(&mut self) {
+        let now = self.now.mono;
+        let is_due = |_: &Token, race: &mut Race| race.next.is_some_and(|at| at <= now);
+        for (token, race) in self.sockets.races.extract_if(.., is_due).collect::<Vec<_>>() {
+            self.advance_race(token, race);
         }
     }
 
@@ -33,15 +95,35 @@ impl<M: Machine> Driver<M> {
         };
         let peer = net::peer(fd);
         if let Some(why) = failure {
-            self.conns.remove(id);
-            self.conns.retire(id);
-            self.call(Event::ConnectFailed { token, why });
+            self.connect_failed(id, token, why);
             return false;
         }
         // No error and no peer: still under way.
         let Ok(peer) = peer else { return false };
         conn.connecting = None;
+        let open = self.sockets.races.remove(&token).map(|race| race.open).unwrap_or_default();
+        for (loser, _) in open.into_iter().filter(|(other, _)| *other != id) {
+            self.discard(loser);
+        }
         self.call(Event::Connected { conn: id, token, peer: &peer });
         true
+    }
+
+    fn connect_failed(&mut self, id: ConnId, token: Token, why: NetError) {
+        self.discard(id);
+        let Some(mut race) = self.sockets.races.remove(&token) else {
+            return self.call(Event::ConnectFailed { token, why });
+        };
+        if race.open.contains(&(id, 0)) {
+            race.error = why;
+        }
+        race.open.retain(|(other, _)| *other != id);
+        self.advance_race(token, race);
+    }
+
+    /// Closes a socket that the machine has not seen.
+    fn discard(&mut self, id: ConnId) {
+        self.conns.remove(id);
+        self.conns.retire(id);
     }
 }

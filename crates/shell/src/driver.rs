@@ -4,8 +4,9 @@ use crate::accept::Listener;
 use crate::background::Background;
 use crate::clock::{Clock, monotonic, stopwatch};
 use crate::conn::Conns;
+use crate::connect::Race;
 use crate::files::Files;
-use crate::notes::{Note, Notes, Notifier, notes};
+use crate::notes::{Note, Notes, notes};
 use crate::offload::Offload;
 use crate::options::{Allocator, LogSink, Options};
 use crate::round::Round;
@@ -16,7 +17,7 @@ use machine::{
     Out, Span, TURN_CONNS, Ticket, Token, Vitals,
 };
 use mio::{Events, Poll, Waker};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -40,13 +41,13 @@ pub(crate) enum Later {
     Listening(Token, Option<SocketAddr>),
     ListenFailed(Token, NetError),
     ConnectFailed(Token, NetError),
-    Unresolved(Token),
 }
 
-/// What sockets are made with: see [`Options`].
+/// What sockets are made with (see [`Options`]), and the attempts that have several addresses.
 pub(crate) struct Sockets {
     pub(crate) keepalive: Option<Duration>,
     pub(crate) also_at: Vec<(IpAddr, bool)>,
+    pub(crate) races: BTreeMap<Token, Race>,
 }
 
 /// What lies outside the driver and is told things, or asked.
@@ -87,7 +88,6 @@ pub struct Driver<M: Machine> {
     pub(crate) acknowledged: u64,
     pub(crate) files: Files,
     pub(crate) offload: Offload,
-    pub(crate) notifier: Notifier,
     notes: Notes,
     pub(crate) post: Post,
     pub(crate) address: Address,
@@ -134,8 +134,7 @@ impl<M: Machine> Driver<M> {
             gates_moved: false,
             acknowledged: 0,
             files: Files::new(options.folder, notifier.clone())?,
-            offload: Offload::new(notifier.clone())?,
-            notifier,
+            offload: Offload::new(notifier, options.children)?,
             notes,
             post: options.post,
             address: options.address,
@@ -144,7 +143,11 @@ impl<M: Machine> Driver<M> {
             vitals: vitals::constants(),
             next_vitals: Instant(0),
             background: Background::new(),
-            sockets: Sockets { keepalive: options.keepalive, also_at: options.also_at },
+            sockets: Sockets {
+                keepalive: options.keepalive,
+                also_at: options.also_at,
+                races: BTreeMap::new(),
+            },
             linger: options.linger,
             exit: None,
         })
@@ -215,6 +218,7 @@ impl<M: Machine> Driver<M> {
         for listener in self.listeners.iter().flatten() {
             until = listener.retry.map_or(until, |at| until.min(at));
         }
+        until = self.sockets.races.values().filter_map(|race| race.next).fold(until, Instant::min);
         // The poll rounds up to its own unit, so it never returns just before the deadline.
         Some(Duration::from_nanos(until.since(monotonic()).0))
     }
@@ -325,6 +329,9 @@ impl<M: Machine> Driver<M> {
                 self.accept(index);
             }
         }
+        if !self.sockets.races.is_empty() {
+            self.advance_races();
+        }
         if self.closing {
             self.end_lingering();
         }
@@ -384,7 +391,6 @@ impl<M: Machine> Driver<M> {
                 Later::Listening(token, address) => self.call(Event::Listening { token, address }),
                 Later::ListenFailed(token, why) => self.call(Event::ListenFailed { token, why }),
                 Later::ConnectFailed(token, why) => self.call(Event::ConnectFailed { token, why }),
-                Later::Unresolved(token) => self.call(Event::Resolved { token, addresses: &[] }),
             }
         }
     }
@@ -392,6 +398,7 @@ impl<M: Machine> Driver<M> {
     fn send_vitals(&mut self) {
         self.next_vitals = self.now.mono + VITALS_EVERY;
         vitals::measure(&mut self.vitals, self.told.memory);
+        self.offload.programs.reap_orphans();
         keeper::keep(self.vitals.memory_resident);
         let vitals = std::mem::take(&mut self.vitals);
         self.machine.handle(self.now, Event::Vitals(&vitals), &mut self.out);

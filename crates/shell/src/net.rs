@@ -110,6 +110,12 @@ pub(crate) fn gather(fd: impl AsFd, on: bool) {
     let _ = sockopt::set_tcp_nodelay(fd, !on);
 }
 
+/// Closes the sending side.
+pub(crate) fn half_close(fd: impl AsFd) {
+    // A socket that ended in this moment refuses; its end shows when it is read.
+    let _ = rustix::net::shutdown(fd, rustix::net::Shutdown::Write);
+}
+
 /// Both ends of a connection that we have made, or that came over TCP.
 pub(crate) fn peer(fd: impl AsFd) -> Result<Peer, Errno> {
     let fd = fd.as_fd();

@@ -3,10 +3,10 @@
 use crate::allocator::counted;
 use crate::courtesy::{Pauses, give_way};
 use crate::notes::{Note, Notifier};
-use crate::programs::{self, NOT_STARTED, Programs};
+use crate::programs::{self, ChildOptions, NOT_STARTED, Programs};
+use crate::resolver::Resolver;
 use machine::{Job, Ticket, Token};
 use std::io;
-use std::net::ToSocketAddrs;
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 
@@ -31,12 +31,14 @@ pub(crate) struct Offload {
     /// For jobs that the machine waits for, from the first one on.
     awaited: Option<Jobs>,
     pub(crate) programs: Programs,
+    resolver: Resolver,
 }
 
 impl Offload {
-    pub(crate) fn new(notifier: Notifier) -> io::Result<Self> {
+    pub(crate) fn new(notifier: Notifier, children: ChildOptions) -> io::Result<Self> {
         let usual = start("jobs", true, notifier.clone())?;
-        Ok(Offload { notifier, usual, awaited: None, programs: Programs::default() })
+        let (programs, resolver) = (Programs::new(children), Resolver::default());
+        Ok(Offload { notifier, usual, awaited: None, programs, resolver })
     }
 
     pub(crate) fn run(&mut self, ticket: Ticket, job: Job) {
@@ -52,6 +54,11 @@ impl Offload {
         if self.programs.run(ticket, words, self.notifier.clone()).is_err() {
             self.notifier.send(Note::Program(ticket, NOT_STARTED));
         }
+    }
+
+    /// Looks a host name up.
+    pub(crate) fn resolve(&self, token: Token, host: String) {
+        self.resolver.resolve(token, host, &self.notifier);
     }
 
     /// Looks for a program.
@@ -78,19 +85,4 @@ fn start(name: &str, courteous: bool, notifier: Notifier) -> io::Result<Jobs> {
         });
     })?;
     Ok(sender)
-}
-
-/// Looks a name up on a thread of its own: a slow resolver holds up no other look-up.
-pub(crate) fn resolve(token: Token, host: String, notifier: Notifier) -> io::Result<()> {
-    thread::Builder::new().name("resolve".into()).spawn(move || {
-        let _guard = AbortOnPanic;
-        let mut addresses = Vec::new();
-        for address in (host.as_str(), 0).to_socket_addrs().into_iter().flatten() {
-            if !addresses.contains(&address.ip()) {
-                addresses.push(address.ip());
-            }
-        }
-        notifier.send(Note::Resolved(token, addresses));
-    })?;
-    Ok(())
 }

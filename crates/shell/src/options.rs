@@ -1,6 +1,6 @@
 //! What a driver is told when it is made.
 
-use crate::Post;
+use crate::{ChildOptions, Post};
 use machine::{Address, Level};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -44,6 +44,8 @@ pub struct Options {
     pub also_at: Vec<(IpAddr, bool)>,
     /// How long a connection being closed may take to write what is queued.
     pub linger: Duration,
+    /// How child processes are treated.
+    pub children: ChildOptions,
 }
 
 impl Default for Options {
@@ -59,6 +61,7 @@ impl Default for Options {
             keepalive: Some(Duration::from_secs(300)),
             also_at: Vec::new(),
             linger: Duration::from_secs(10),
+            children: ChildOptions::default(),
         }
     }
 }

@@ -1,26 +1,50 @@
-//! Programs that a machine has run, each watched by a thread.
+//! Child processes that a machine runs, each waited for by a thread.
 
 use crate::notes::{Note, Notifier};
 use crate::offload::AbortOnPanic;
+use crate::sys;
 use machine::{Course, Ticket};
 use rustix::fs::{Access, access};
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
+use rustix::process::{kill_process, waitid, waitpid};
 use std::collections::BTreeMap;
 use std::io;
-use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-/// What is told of a program that could not be started.
+/// What is reported of a program that could not be started.
 pub(crate) const NOT_STARTED: Course = Course::Ended { status: 2, signal: 0 };
 
-/// Those that run. A signal goes to the process itself, not to whoever has its number by then.
-#[derive(Clone, Default)]
-pub(crate) struct Programs(Arc<Mutex<BTreeMap<Ticket, OwnedFd>>>);
+/// How a driver treats child processes.
+#[derive(Clone, Copy, Default)]
+pub struct ChildOptions {
+    /// Environment variables that children do not inherit.
+    pub private_variables: &'static [&'static str],
+    /// Whether to also reap children that the driver did not start. A process with PID 1 inherits
+    /// every orphan of its container.
+    pub reap_orphans: bool,
+}
+
+/// The running programs; no PID: it is being started. A program is reaped and removed under one
+/// lock, so a PID in the table cannot belong to another process.
+type Running = BTreeMap<Ticket, Option<Pid>>;
+
+/// See the module's documentation.
+#[derive(Clone)]
+pub(crate) struct Programs {
+    running: Arc<Mutex<Running>>,
+    options: ChildOptions,
+}
 
 impl Programs {
+    pub(crate) fn new(options: ChildOptions) -> Self {
+        Programs { running: Arc::default(), options }
+    }
+
     /// Starts one, and reports when it has begun and ended.
     pub(crate) fn run(
         &self,
@@ -28,41 +52,61 @@ impl Programs {
         words: Vec<String>,
         notifier: Notifier,
     ) -> io::Result<()> {
-        let running = self.clone();
+        let programs = self.clone();
         thread::Builder::new().name("program".into()).spawn(move || {
             let _guard = AbortOnPanic;
-            let course = running.watch(ticket, &words, &notifier);
-            running.all(|all| drop(all.remove(&ticket)));
+            programs.running().insert(ticket, None);
+            let course = programs.watch(ticket, &words, &notifier).unwrap_or_else(|| {
+                programs.running().remove(&ticket);
+                NOT_STARTED
+            });
             notifier.send(Note::Program(ticket, course));
         })?;
         Ok(())
     }
 
-    fn watch(&self, ticket: Ticket, words: &[String], notifier: &Notifier) -> Course {
-        let Some((path, args)) = words.split_first() else { return NOT_STARTED };
-        let started = Command::new(path).args(args).stdin(Stdio::null()).spawn();
-        let Ok(mut child) = started else { return NOT_STARTED };
-        let pid = child.id();
-        let handle = Pid::from_raw(pid as i32).map(|pid| pidfd_open(pid, PidfdFlags::empty()));
-        if let Some(Ok(handle)) = handle {
-            self.all(|all| drop(all.insert(ticket, handle)));
+    fn watch(&self, ticket: Ticket, words: &[String], notifier: &Notifier) -> Option<Course> {
+        let (path, args) = words.split_first()?;
+        // A path without a slash names a file in the working directory, not one on PATH.
+        let mut command = Command::new(Path::new(".").join(path));
+        for name in self.options.private_variables {
+            command.env_remove(name);
         }
-        notifier.send(Note::Program(ticket, Course::Begun { pid }));
-        child.wait().map_or(NOT_STARTED, ended)
+        let mut child = command.args(args).stdin(Stdio::null()).spawn().ok()?;
+        let pid = Pid::from_child(&child);
+        self.running().insert(ticket, Some(pid));
+        notifier.send(Note::Program(ticket, Course::Begun { pid: child.id() }));
+        let exited = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        retry_on_intr(|| waitid(WaitId::Pid(pid), exited)).ok()?;
+        let mut running = self.running();
+        running.remove(&ticket);
+        child.wait().ok().map(ended)
     }
 
     /// Ends one at once.
     pub(crate) fn kill(&self, ticket: Ticket) {
-        self.all(|all| {
-            if let Some(handle) = all.get(&ticket) {
-                // It has ended by itself otherwise, which is reported.
-                let _ = pidfd_send_signal(handle, Signal::KILL);
-            }
-        });
+        if let Some(Some(pid)) = self.running().get(&ticket) {
+            // It may have exited just now, which is reported.
+            let _ = kill_process(*pid, Signal::KILL);
+        }
     }
 
-    fn all(&self, work: impl FnOnce(&mut BTreeMap<Ticket, OwnedFd>)) {
-        work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+    /// Reaps the children that have exited and that no thread waits for, if the options ask for it.
+    pub(crate) fn reap_orphans(&self) {
+        if !self.options.reap_orphans {
+            return;
+        }
+        let running = self.running();
+        while let Some(pid) = sys::exited_child() {
+            let is_awaited = running.values().any(|own| own.is_none_or(|own| own == pid));
+            if is_awaited || waitpid(Some(pid), WaitOptions::NOHANG).is_err() {
+                return;
+            }
+        }
+    }
+
+    fn running(&self) -> MutexGuard<'_, Running> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

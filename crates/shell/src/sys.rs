@@ -4,7 +4,7 @@
 //! aligned value of the type it expects, which it fills before returning success.
 
 use crate::permitted;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
@@ -89,6 +89,18 @@ pub(crate) fn start_writing(file: &File) {
     unsafe {
         libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE)
     };
+}
+
+/// A child that has exited and has not been reaped; it stays that way.
+pub(crate) fn exited_child() -> Option<Pid> {
+    let mut info = MaybeUninit::<libc::siginfo_t>::zeroed();
+    let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
+    // SAFETY: see the module's invariant; without such a child the PID in `info` stays zero.
+    let pid = unsafe {
+        libc::waitid(libc::P_ALL, 0, info.as_mut_ptr(), options);
+        info.assume_init().si_pid()
+    };
+    Pid::from_raw(pid)
 }
 
 /// A civil date in local time.

@@ -33,6 +33,11 @@ impl Process {
                 core.network.listeners.retain(|_, (p, _, t)| (*p, *t) != (id, token));
             }
             Action::Connect { token, to, from } => self.connect(token, to, from, core),
+            // A name in this world has one address.
+            Action::ConnectAny { token, to, from } => match to.first() {
+                Some(to) => self.connect(token, *to, from, core),
+                None => self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core),
+            },
             // No host of this world has such a socket.
             Action::ConnectLocal { token, .. } => {
                 self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
@@ -42,6 +47,7 @@ impl Process {
                 self.later(200_000, Incoming::Resolved(token, found), core);
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
+            Action::HalfClose { conn } => self.half_close(conn, core),
             Action::PauseReads { conn } => {
                 if let Some(conn) = self.conn(conn) {
                     conn.paused = true;
@@ -151,6 +157,12 @@ impl Process {
         }
         core.transmit(stream, 0, Packet::Syn);
         core.schedule(core.time + CONNECT_PATIENCE, Happening::ConnectTimeout(stream));
+    }
+
+    fn half_close(&mut self, id: ConnId, core: &mut Core) {
+        if let Some(conn) = self.conn(id) {
+            core.transmit(conn.stream, conn.side, Packet::Fin);
+        }
     }
 
     fn close(&mut self, id: ConnId, flush: bool, core: &mut Core) {

@@ -116,6 +116,32 @@ pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
     alloc::vec![host, leaver]
 }
 
+pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
+    let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Accepted { .. } => out.keep_half_open(),
+        Event::Finished { conn } => {
+            out.queue(conn, b"bye");
+            out.close_after_flush(conn);
+        }
+        Event::Closed { .. } => cx.pass(),
+        _ => {}
+    });
+    let mut got = 0;
+    let asker = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } => out.act(Action::HalfClose { conn }),
+        Event::Received { bytes, .. } => {
+            got += bytes.len();
+            out.consumed(bytes.len());
+        }
+        Event::Closed { .. } => {
+            cx.check(got == 3, "the reply was lost");
+            cx.pass();
+        }
+        _ => {}
+    });
+    alloc::vec![host, asker]
+}
+
 pub(super) fn closed_once(ips: &[IpAddr]) -> Machines {
     let (mut gone, mut closing) = (0, false);
     let closer = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {

@@ -1,5 +1,6 @@
 //! The driver keeps the contract's promises.
 
 mod conformance;
+mod connect;
 mod process;
 mod turns;
