@@ -204,6 +204,25 @@ impl Forwarder {
         }
     }
 
+    /// A client that half-closes still gets its replies: the half-close is forwarded after its
+    /// requests, and the server closes the connection when it has replied.
+    fn finished(&mut self, conn: ConnId, out: &mut Out) {
+        let Some(client) = self.pairs.end_mut(conn).filter(|end| !end.is_server) else {
+            return out.close(conn);
+        };
+        client.finished = true;
+        out.tell_drained(client.other);
+    }
+
+    fn drained(&mut self, conn: ConnId, out: &mut Out) {
+        let Some(sender) = self.pairs.other(conn) else { return };
+        match self.pairs.end_mut(sender).is_some_and(|end| end.finished) {
+            true if out.queued(conn) > 0 => out.tell_drained(conn),
+            true => out.act(Action::HalfClose { conn }),
+            false => out.act(Action::ResumeReads { conn: sender }),
+        }
+    }
+
     fn closed(&mut self, conn: ConnId, out: &mut Out) {
         if let Some(other) = self.pairs.part(conn) {
             return out.close_after_flush(other);
@@ -229,11 +248,9 @@ impl Machine for Forwarder {
         let mono = now.mono;
         match event {
             Event::Received { conn, bytes } => self.received(conn, bytes, out),
-            Event::Drained { conn } => {
-                if let Some(conn) = self.pairs.other(conn) {
-                    out.act(Action::ResumeReads { conn });
-                }
-            }
+            Event::Started => out.keep_half_open(),
+            Event::Drained { conn } => self.drained(conn, out),
+            Event::Finished { conn } => self.finished(conn, out),
             Event::Accepted { conn, listener, peer } => {
                 self.accepted((conn, peer), listener, mono, out);
             }

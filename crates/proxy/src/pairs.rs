@@ -10,6 +10,8 @@ pub(crate) struct End {
     pub(crate) is_server: bool,
     /// By which route they came together.
     pub(crate) route: String,
+    /// It has closed its sending side.
+    pub(crate) finished: bool,
 }
 
 /// See the module's documentation. A connection is looked up with every piece of it.
@@ -29,13 +31,18 @@ impl Pairs {
         Some(self.ends.get(conn.0 as usize)?.as_ref()?.other)
     }
 
+    pub(crate) fn end_mut(&mut self, conn: ConnId) -> Option<&mut End> {
+        self.ends.get_mut(conn.0 as usize)?.as_mut()
+    }
+
     pub(crate) fn join(&mut self, client: ConnId, server: ConnId, route: &str) {
         for (conn, other) in [(client, server), (server, client)] {
             let at = conn.0 as usize;
             if self.ends.len() <= at {
                 self.ends.resize_with(at + 1, || None);
             }
-            let end = End { other, is_server: conn == server, route: route.into() };
+            let end =
+                End { other, is_server: conn == server, route: route.into(), finished: false };
             self.ends[at] = Some(end);
         }
         self.count += 1;

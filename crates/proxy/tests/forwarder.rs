@@ -220,3 +220,23 @@ fn strangers_are_not_passed_on_to_a_server_that_would_refuse_them() {
         assert_eq!(bench.sent_to(CLIENT).starts_with("-DENIED"), refused);
     }
 }
+
+#[test]
+fn a_half_close_is_forwarded_after_the_requests_and_replies_still_arrive() {
+    let mut bench = Bench::new();
+    bench.call(Event::Started);
+    assert!(bench.out.keeps_half_open());
+    bench.accept(CLIENT);
+    bench.connect(SERVER);
+    bench.call(Event::Received { conn: CLIENT, bytes: b"PING" });
+    bench.call(Event::Finished { conn: CLIENT });
+    assert_eq!(bench.sent_to(SERVER), "PING");
+    bench.call(Event::Drained { conn: SERVER });
+    assert!(matches!(bench.actions.last(), Some(Action::HalfClose { conn: SERVER })));
+    bench.call(Event::Received { conn: SERVER, bytes: b"+PONG" });
+    assert_eq!(bench.sent_to(CLIENT), "+PONG");
+    assert!(!bench.closes(CLIENT) && !bench.closes(SERVER));
+    bench.call(Event::Finished { conn: SERVER });
+    bench.call(Event::Closed { conn: SERVER, why: CloseReason::Local });
+    assert!(bench.closes(CLIENT) && bench.closes(SERVER));
+}
