@@ -11,11 +11,17 @@ pub(crate) const SENTINEL: Address = Address(0);
 /// The forwarder's.
 pub(crate) const FORWARDER: Address = Address(1);
 
-/// How many clients can be passed on, beside the Sentinel's own: each takes two files.
-pub(crate) fn room(clients: u32) -> Result<usize, std::io::Error> {
-    let own = u64::from(clients) + SPARE_FILES;
-    let limit = shell::raise_open_files(own + 2 * u64::from(clients))?;
-    Ok((limit.saturating_sub(own) / 2).min(u64::from(clients)) as usize)
+/// Descriptors that are kept free for the Sentinel's links to servers and other Sentinels.
+const LINK_FILES: u64 = 96;
+
+/// How many clients the Sentinel's port and the proxy ports may each have while both are in use.
+/// A Sentinel client takes one descriptor and a proxied client two.
+pub(crate) fn client_limit(maxclients: u32) -> Result<u32, std::io::Error> {
+    let wanted = 3 * u64::from(maxclients);
+    let limit = shell::raise_open_files(wanted + SPARE_FILES + LINK_FILES)?;
+    let available = limit.saturating_sub(SPARE_FILES);
+    let available = available - LINK_FILES.min(available / 4);
+    Ok((available.min(wanted) / 3).max(1) as u32)
 }
 
 /// Runs it. When it ends, so does the process: whoever started that sees that something is wrong.

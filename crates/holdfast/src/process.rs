@@ -11,6 +11,10 @@ const ARGUMENTS: &str = "HOLDFAST_ARGUMENTS";
 /// Set for a process that goes to the background.
 const DETACHED: &str = "HOLDFAST_DETACHED";
 
+/// Variables that are meant for this process alone. A program that inherited them would take this
+/// process's arguments for its own.
+pub(crate) const PRIVATE_VARIABLES: &[&str] = &[ARGUMENTS, DETACHED];
+
 /// The arguments handed over by [`retitle`] or [`detach`].
 pub(crate) fn handed_over() -> Option<Vec<Vec<u8>>> {
     let text = std::env::var(ARGUMENTS).ok()?;

@@ -3,14 +3,14 @@
 
 use crate::control::bound;
 use crate::forwarding;
-use crate::process::PidFile;
+use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::server::{Logs, allow_clients, enter_folder};
 use crate::supervisor;
 use machine::{Level, ListenOn};
 use node::config::{Config, Foreign};
 use rustix::fs::{Access, access};
 use sentinel::{Place, Sentinel, Settings, Setup, Words};
-use shell::{Driver, Options, Post};
+use shell::{ChildOptions, Driver, Options, Post};
 use std::net::SocketAddr;
 
 /// Runs one until it is told to stop.
@@ -31,6 +31,7 @@ pub(crate) fn run(
     }
     let _pid_file = PidFile::write(&config);
     allow_clients(&mut config, &mut log)?;
+    let clients_with_proxy = forwarding::client_limit(config.clients.most)?;
     let mut seed = [0; 8];
     let mut run_id = [0; 20];
     getrandom::fill(&mut seed)?;
@@ -42,6 +43,7 @@ pub(crate) fn run(
         source: config.repl.source.parse().ok(),
         password: config.requirepass.clone(),
         clients: config.clients.most,
+        clients_with_proxy: Some(clients_with_proxy),
         run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
         version: node::REDIS_VERSION,
         path: config.process.source.path.clone(),
@@ -52,7 +54,7 @@ pub(crate) fn run(
         bind: bound(&config),
         backlog: place.backlog,
         source: place.source,
-        clients: forwarding::room(config.clients.most)?,
+        clients: clients_with_proxy as usize,
     };
     forwarding::start(forwarder, post.clone(), logs.sink(logs.least())?)?;
     let machine = Sentinel::new(Setup { settings, place, seed: u64::from_le_bytes(seed) });
@@ -63,6 +65,7 @@ pub(crate) fn run(
         address: forwarding::SENTINEL,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
+        children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },
         ..Options::default()
     };
     Ok(Driver::new(machine, options)?.run()?)

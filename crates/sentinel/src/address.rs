@@ -2,8 +2,10 @@
 
 use core::net::IpAddr;
 
-fn is_ip(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok()
+/// The IP address that a host is, with or without brackets; none: it is a name.
+pub(crate) fn parse_ip(host: &str) -> Option<IpAddr> {
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    bare.unwrap_or(host).parse().ok()
 }
 
 /// A host and its port.
@@ -18,13 +20,19 @@ pub(crate) struct Address {
 
 impl Address {
     pub(crate) fn new(host: &str, port: u16) -> Self {
-        let ip = if is_ip(host) { host } else { "" };
+        let ip = if parse_ip(host).is_some() { host.trim_matches(['[', ']']) } else { "" };
         Address { host: host.into(), ip: ip.into(), port }
     }
 
     /// One that was told to us, if names mean anything here or it is none.
     pub(crate) fn told(host: &str, port: u16, names: bool) -> Option<Self> {
-        (names && !host.is_empty() || is_ip(host)).then(|| Address::new(host, port))
+        (names && !host.is_empty() || host.parse::<IpAddr>().is_ok())
+            .then(|| Address::new(host, port))
+    }
+
+    /// Whether its host is a name.
+    pub(crate) fn is_named(&self) -> bool {
+        parse_ip(&self.host).is_none()
     }
 
     /// Whether somebody means it by these.

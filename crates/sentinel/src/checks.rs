@@ -1,6 +1,7 @@
-//! Scripts that SENTINEL SET names are looked for before they are taken: a typing error is to be
-//! heard of now, and not when the primary is dead.
+//! Requests that wait for a check: the scripts of SENTINEL SET must exist, and the host name of
+//! SENTINEL MONITOR must resolve. A typing error is reported now, not when the primary is down.
 
+use crate::monitor::MonitorRequest;
 use crate::sentinel::Sentinel;
 use crate::set::Outcome;
 use front::Awaited;
@@ -18,6 +19,7 @@ struct Check {
 #[derive(Default)]
 pub(crate) struct Checks {
     all: Vec<Check>,
+    pub(crate) monitors: Vec<MonitorRequest>,
 }
 
 impl Checks {
@@ -41,6 +43,7 @@ impl Checks {
 
     /// Whose connection is over hears nothing, and changes nothing.
     pub(crate) fn forget(&mut self, conn: ConnId) {
+        self.monitors.retain(|request| request.conn != conn);
         for check in self.all.iter_mut().filter(|check| check.conn == conn) {
             check.conn = ConnId(u32::MAX);
         }
@@ -70,19 +73,24 @@ impl Sentinel {
             }
         };
         match outcome {
-            Outcome::Refused(text) => {
-                let text = format!("-{text}\r\n");
-                self.sessions.answer_late(check.conn, Awaited::Folder, text.as_bytes(), out);
-            }
-            // It is answered when it is saved.
-            _ => {
-                if let Some(session) = self.sessions.get_mut(check.conn) {
-                    session.waiting.begin(Awaited::Rewrite);
-                }
-                self.state.hold(check.conn, b"+OK\r\n".to_vec(), true);
-                self.sessions.end_wait(check.conn, Awaited::Folder, out);
-            }
+            Outcome::Refused(text) => self.refuse_checked(check.conn, &text, out),
+            _ => self.confirm_checked(check.conn, out),
         }
         true
+    }
+
+    /// Replies with an error to a request that waited for a check.
+    pub(crate) fn refuse_checked(&mut self, conn: ConnId, error: &str, out: &mut Out) {
+        let reply = format!("-{error}\r\n");
+        self.sessions.answer_late(conn, Awaited::Folder, reply.as_bytes(), out);
+    }
+
+    /// Replies OK to such a request, once its change is saved.
+    pub(crate) fn confirm_checked(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(session) = self.sessions.get_mut(conn) {
+            session.waiting.begin(Awaited::Rewrite);
+        }
+        self.state.hold(conn, b"+OK\r\n".to_vec(), true);
+        self.sessions.end_wait(conn, Awaited::Folder, out);
     }
 }

@@ -1,6 +1,5 @@
 //! SENTINEL and its subcommands.
 
-use crate::address::Address;
 use crate::events::PRIMARY;
 use crate::failover::choose;
 use crate::group::{Group, Member};
@@ -66,7 +65,7 @@ impl Sentinel {
                 }
                 None => reply.null_array(),
             },
-            CommandId::SentinelMonitor => self.monitor(words, now, &mut reply, out),
+            CommandId::SentinelMonitor => self.monitor(words, session, visit),
             CommandId::SentinelFlushconfig => {
                 self.state.save();
                 reply.ok();
@@ -170,32 +169,6 @@ impl Sentinel {
         self.state.save();
     }
 
-    fn monitor(&mut self, words: &[&[u8]], now: Instant, reply: &mut Reply<'_>, out: &mut Out) {
-        let [name, host, port, quorum] = words else { return };
-        let Some(quorum) = parse_i64(quorum) else { return reply.error("ERR Invalid quorum") };
-        let Some(port) = parse_i64(port) else { return reply.error("ERR Invalid port") };
-        if quorum <= 0 {
-            return reply.error("ERR Quorum must be 1 or greater.");
-        }
-        let Ok(port) = u16::try_from(port) else { return reply.error("ERR Invalid port number.") };
-        let Some(address) = Address::told(&word(host), port, self.settings.resolve_names) else {
-            return reply.error("ERR Invalid IP address or hostname specified");
-        };
-        let name = match crate::settings::text(name) {
-            Ok("") => return reply.error("ERR A master needs a name"),
-            Ok(name) if !self.groups.contains_key(name) => String::from(name),
-            Ok(_) => return reply.error("ERR Duplicate master name."),
-            Err(why) => return reply.error(&format!("ERR {why}")),
-        };
-        let mut group = Group::new(&name, address, quorum as usize, now);
-        group.terms.down_after = self.periods.default_down_after;
-        group.terms.failover_timeout = self.periods.default_failover_timeout;
-        self.tell_monitor(&group, out);
-        self.groups.insert(name, group);
-        self.state.save();
-        reply.ok();
-    }
-
     /// What another Sentinel asks: whether a primary is down for us, and, if it names one, whom we
     /// want to lead.
     fn is_down_by_address(
@@ -211,8 +184,14 @@ impl Sentinel {
             return reply.error("ERR value is not an integer or out of range");
         };
         let (host, candidate) = (word(host), word(candidate));
+        if self.settings.resolve_names {
+            // The other Sentinel repeats its question, and the name is known by then.
+            self.wires.names.refresh(&host, now, out);
+        }
+        let names = &self.wires.names;
         let is_it = |group: &&Group| {
-            u16::try_from(port).is_ok_and(|port| group.primary.address.is(&host, port))
+            u16::try_from(port)
+                .is_ok_and(|port| names.refers_to(&host, port, &group.primary.address))
         };
         let group = self.groups.values().find(is_it);
         let is_down = group.is_some_and(|group| group.primary.down.now.is_some());

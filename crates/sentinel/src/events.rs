@@ -24,11 +24,11 @@ impl Group {
         let (name, primary) = (&self.name, place(&self.primary.address));
         let (kind, word, address) = match about {
             About::Server(Member::Primary) => return format!("master {name} {primary}"),
-            About::Server(Member::Replica(word)) => {
-                let server = self.replicas.get(word);
-                ("slave", word.as_str(), server.map(|server| &server.address))
+            About::Server(Member::Replica(key)) => {
+                let address = self.replicas.get(key).map(|server| &server.address);
+                ("slave", address.map_or_else(|| key.clone(), |at| at.word(names)), address)
             }
-            About::Fellow(id, address) => ("sentinel", id, Some(address)),
+            About::Fellow(id, address) => ("sentinel", id.into(), Some(address)),
         };
         let address = address.map(place).unwrap_or_default();
         format!("{kind} {word} {address} @ {name} {primary}")

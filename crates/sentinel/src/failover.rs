@@ -6,10 +6,12 @@
 //! ```
 
 use crate::address::Address;
+use crate::backoff::Attempt;
 use crate::events::{About, PRIMARY};
 use crate::group::{Fellow, Group, Member, Terms};
 use crate::handover::Handover;
 use crate::link::Asked;
+use crate::pause::Pause;
 use crate::periods::Periods;
 use crate::sentinel::Sentinel;
 use crate::server::{Reconf, Role, Server};
@@ -23,6 +25,8 @@ pub(crate) enum Stage {
     SelectReplica,
     Promote,
     WaitPromotion,
+    /// The replica is a primary; whether the old one has come back is being checked.
+    Verify,
     /// From here on it cannot be given up.
     Reconfigure,
     Over,
@@ -35,7 +39,7 @@ impl Stage {
             Stage::WaitStart => "wait_start",
             Stage::SelectReplica => "select_slave",
             Stage::Promote => "send_slaveof_noone",
-            Stage::WaitPromotion => "wait_promotion",
+            Stage::WaitPromotion | Stage::Verify => "wait_promotion",
             Stage::Reconfigure => "reconf_slaves",
             Stage::Over => "update_config",
         }
@@ -53,6 +57,9 @@ pub(crate) struct Failover {
     /// A person wants it: nobody has to agree.
     pub(crate) forced: bool,
     pub(crate) handover: Handover,
+    pub(crate) pause: Pause,
+    /// The primary was unreachable when the replica was told to take over, so it may come back.
+    pub(crate) primary_unreachable: bool,
     /// The chosen replica, by its word.
     pub(crate) promoted: Option<String>,
 }
@@ -127,7 +134,14 @@ pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<S
         let says = &server.says;
         // One that takes itself for a primary has strayed, and the others' data is not its own.
         let strayed = server.role == Role::Primary;
-        (strayed, says.priority, Reverse(says.offset), says.run_id.is_none(), says.run_id.clone())
+        let last_resort = (says.diverged, strayed);
+        (
+            last_resort,
+            says.priority,
+            Reverse(says.offset),
+            says.run_id.is_none(),
+            says.run_id.clone(),
+        )
     });
     best.map(|(word, _)| word.clone())
 }
@@ -145,7 +159,7 @@ impl Sentinel {
         let epoch = self.settings.epoch;
         self.report((Level::Warning, "+new-epoch"), group, &epoch.to_string(), out);
         self.event((Level::Warning, "+try-failover"), (group, PRIMARY), "", out);
-        group.tried = Some(self.soon(now));
+        group.attempt = Some(Attempt::new(now, self.soon(now)));
         group.failover = Some(Failover {
             epoch,
             stage: Stage::WaitStart,
@@ -153,6 +167,8 @@ impl Sentinel {
             since: now,
             forced,
             handover: Handover::No,
+            pause: Pause::No,
+            primary_unreachable: false,
             promoted: None,
         });
     }
@@ -164,23 +180,8 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) -> bool {
-        if group.lost.now.is_none() || group.failover.is_some() {
-            return false;
-        }
-        let pause = Span(group.terms.failover_timeout.0 * 2);
-        if let Some(tried) = group.tried.filter(|tried| now.since(*tried) < pause) {
-            if group.delay_logged.replace(tried) != Some(tried) {
-                let left = (tried + pause).since(now).as_millis().div_ceil(1000);
-                let text = format_args!(
-                    "Next failover delay: I will not start a failover of '{}' for another {left} \
-                     seconds",
-                    group.name
-                );
-                out.log(Level::Warning, text);
-            }
-            return false;
-        }
-        if group.lost.now.is_some_and(|since| now < since + self.turn(group)) {
+        let Some(lost) = group.lost.now.filter(|_| group.failover.is_none()) else { return false };
+        if now < lost.max(group.next_attempt(now, out)) + self.turn(group) {
             return false;
         }
         self.start_failover(group, false, now, out);
@@ -207,6 +208,7 @@ impl Sentinel {
                 self.wait_for_handover(group, now, out);
                 self.give_up_late(group, now, out);
             }
+            Stage::Verify => self.verify_promotion(group, now, out),
             Stage::Reconfigure => self.reconfigure(group, now, out),
             Stage::Over => {}
         }
@@ -217,7 +219,7 @@ impl Sentinel {
         let leader = self.leader(group, epoch, now, out);
         if leader.as_ref() != Some(&self.settings.id) && !forced {
             let patience = self.periods.election.min(group.terms.failover_timeout);
-            if group.tried.is_none_or(|tried| now.since(tried) > patience) {
+            if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > patience) {
                 self.give_up(group, "-failover-abort-not-elected", out);
             }
             return;
@@ -242,6 +244,9 @@ impl Sentinel {
             return;
         }
         let Some(word) = choose(group, &self.periods, now) else {
+            if let Some(attempt) = &mut group.attempt {
+                attempt.lacked_replica = true;
+            }
             return self.give_up(group, "-failover-abort-no-good-slave", out);
         };
         if let Some(failover) = &mut group.failover {
@@ -254,14 +259,28 @@ impl Sentinel {
         self.event((Level::Notice, "+failover-state-send-slaveof-noone"), (group, about), "", out);
     }
 
-    fn promote(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+    pub(crate) fn promote(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(word) = group.failover.as_ref().and_then(|f| f.promoted.clone()) else { return };
-        if !self.ask_handover(group, &word, now, out) {
+        let is_sent = if group.needs_handover() {
+            self.ask_handover(group, out)
+        } else {
             let Some((terms, server)) = group.parts(&Member::Replica(word.clone())) else { return };
-            if server.link.is_down() || !direct(terms, server, None, out) {
-                return self.give_up_late(group, now, out);
-            }
-            self.enter(group, Stage::WaitPromotion, now);
+            !server.link.is_down() && direct(terms, server, None, out)
+        };
+        if !is_sent {
+            let is_drained =
+                group.failover.as_ref().is_some_and(|f| f.handover == Handover::Drained);
+            // The offsets would be out of date by the time the replica is connected again.
+            return match is_drained {
+                true => self.give_up(group, "-failover-abort-slave-timeout", out),
+                false => self.give_up_late(group, now, out),
+            };
+        }
+        if let Some(failover) = &mut group.failover {
+            let link = &group.primary.link;
+            failover.primary_unreachable =
+                link.has_ended() || link.silence(now) > group.terms.down_after;
+            failover.enter(Stage::WaitPromotion, now);
         }
         let event = (Level::Notice, "+failover-state-wait-promotion");
         self.event(event, (group, About::Server(&Member::Replica(word))), "", out);
@@ -277,19 +296,20 @@ impl Sentinel {
 
     pub(crate) fn give_up(&mut self, group: &mut Group, why: &str, out: &mut Out) {
         self.event((Level::Warning, why), (group, PRIMARY), "", out);
+        group.resume_primary(out);
         if group.failover.take().is_some_and(|failover| failover.forced) {
             // Whatever happens next is another matter.
-            group.tried = None;
+            group.attempt = None;
         }
     }
 
     /// The chosen replica says that it is the primary: everybody is told.
-    pub(crate) fn promoted(&mut self, group: &mut Group, word: &str, now: Instant, out: &mut Out) {
+    pub(crate) fn promoted(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &mut group.failover else { return };
         failover.enter(Stage::Reconfigure, now);
         group.config_epoch = failover.epoch;
         self.state.save();
-        let chosen = Member::Replica(word.into());
+        let chosen = Member::Replica(failover.promoted.clone().unwrap_or_default());
         self.event((Level::Warning, "+promoted-slave"), (group, About::Server(&chosen)), "", out);
         if self.settings.simulated.after_promotion {
             return self.crash(out);
@@ -299,7 +319,8 @@ impl Sentinel {
         let (from, to) = (group.primary.address.clone(), group.address().clone());
         self.send_clients(group, "leader", &from, &to);
         group.hurry_hello();
-        self.end_handover(group, out);
+        self.pulse.wake(now);
+        self.begin_demotion(group, now, out);
     }
 
     /// Has the script run that sends a group's clients elsewhere.
@@ -338,7 +359,9 @@ impl Sentinel {
                 continue;
             }
             let whom = Some((primary.shown(names), primary.port));
-            let waits = server.reconf == Reconf::No && !server.link.is_down();
+            // Until its run ID is known, it may be the new primary under another address.
+            let is_ready = !server.link.is_down() && server.is_identified();
+            let waits = server.reconf == Reconf::No && is_ready;
             if waits && (free > 0 || late) && direct(terms, server, whom, out) {
                 server.reconf = Reconf::Sent(now);
                 free = free.saturating_sub(1);
@@ -352,6 +375,11 @@ impl Sentinel {
     /// Ends a failover when all replicas that can be reached follow the new primary, or it is late.
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
+        // The end of the failover closes all links, and paused clients wait for what is on this one.
+        let since = group.failover.as_ref().map_or(now, |failover| failover.since);
+        if group.is_releasing_old_primary() && now.since(since) < Span::millis(100) {
+            return;
+        }
         // If the new primary is dead by now, it has to be replaced in its turn.
         let late = late || promoted.down.now.is_some();
         let chosen = group.failover.as_ref().and_then(|failover| failover.promoted.as_ref());
@@ -394,6 +422,9 @@ impl Sentinel {
     fn switch(&mut self, group: &mut Group, to: Address, now: Instant, out: &mut Out) {
         let names = self.settings.announce_names;
         let old = group.primary.address.clone();
+        // Other Sentinels may announce the IP address of a server whose name is known.
+        let mut known = group.replicas.values().map(|server| &server.address);
+        let to = known.find(|at| !to.is_named() && at.is_same(&to)).cloned().unwrap_or(to);
         let place = |address: &Address| format!("{} {}", address.shown(names), address.port);
         let text = format!("{} {} {}", group.name, place(&old), place(&to));
         self.report((Level::Warning, "+switch-master"), group, &text, out);
@@ -410,7 +441,7 @@ impl Sentinel {
         self.forget_servers(group, out);
         group.primary = Server::new(to, Role::Primary, now);
         for address in replicas {
-            if let Some(word) = group.add_replica(address, names, now) {
+            if let Some(word) = group.add_replica(address, now) {
                 let member = Member::Replica(word);
                 self.event((Level::Notice, "+slave"), (group, About::Server(&member)), "", out);
             }
@@ -430,7 +461,7 @@ impl Sentinel {
         group.replicas.clear();
         group.failover = None;
         // The next failover need not wait.
-        group.tried = None;
+        group.attempt = None;
         group.vote.0 = None;
         group.lost.now = None;
     }

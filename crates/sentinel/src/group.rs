@@ -1,8 +1,10 @@
 //! A primary, its replicas, and the other Sentinels that watch it.
 
 use crate::address::Address;
+use crate::backoff::Attempt;
 use crate::failover::{Failover, Stage};
 use crate::info::Report;
+use crate::old_primary::Replaced;
 use crate::server::{Role, Server, Since};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
@@ -79,7 +81,7 @@ impl Login {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Member {
     Primary,
-    /// By its word.
+    /// By its key in [`Group::replicas`], which stays when its address changes.
     Replica(String),
 }
 
@@ -128,10 +130,8 @@ pub(crate) struct Group {
     pub(crate) replicas: BTreeMap<String, Server>,
     pub(crate) fellows: BTreeMap<String, Fellow>,
     pub(crate) failover: Option<Failover>,
-    /// When the last failover was tried, by us or by whom we voted for.
-    pub(crate) tried: Option<Instant>,
-    /// The try after which it was logged that we wait.
-    pub(crate) delay_logged: Option<Instant>,
+    pub(crate) attempt: Option<Attempt>,
+    pub(crate) replaced: Option<Replaced>,
 }
 
 impl Group {
@@ -147,8 +147,8 @@ impl Group {
             replicas: BTreeMap::new(),
             fellows: BTreeMap::new(),
             failover: None,
-            tried: None,
-            delay_logged: None,
+            attempt: None,
+            replaced: None,
         }
     }
 
@@ -170,6 +170,16 @@ impl Group {
         std::iter::once(Member::Primary).chain(replicas).collect()
     }
 
+    /// The primary and the replicas.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = &Server> {
+        std::iter::once(&self.primary).chain(self.replicas.values())
+    }
+
+    /// The same, for changing.
+    pub(crate) fn servers_mut(&mut self) -> impl Iterator<Item = &mut Server> {
+        std::iter::once(&mut self.primary).chain(self.replicas.values_mut())
+    }
+
     /// A server, if it is still one of the group.
     pub(crate) fn server(&self, member: &Member) -> Option<&Server> {
         match member {
@@ -187,20 +197,18 @@ impl Group {
         Some((&self.terms, server))
     }
 
-    /// Adds a replica, unless there is one at its address; its word.
-    pub(crate) fn add_replica(
-        &mut self,
-        address: Address,
-        names: bool,
-        now: Instant,
-    ) -> Option<String> {
-        let word = address.word(names);
-        let known = |server: &Server| server.address.is_same(&address);
-        if self.replicas.contains_key(&word) || self.replicas.values().any(known) {
+    /// Adds a replica, unless there is one at its address; its key.
+    pub(crate) fn add_replica(&mut self, address: Address, now: Instant) -> Option<String> {
+        if self.replicas.values().any(|server| server.address.is_same(&address)) {
             return None;
         }
-        self.replicas.insert(word.clone(), Server::new(address, Role::Replica, now));
-        Some(word)
+        let mut key = address.word(true);
+        // The replica that was added under this key may have moved to another address.
+        while self.replicas.contains_key(&key) {
+            key.push('+');
+        }
+        self.replicas.insert(key.clone(), Server::new(address, Role::Replica, now));
+        Some(key)
     }
 
     /// The replica that is to be the primary, or is it already.
@@ -225,9 +233,12 @@ impl Group {
         count > self.voters() / 2 && well.all(|fellow| fellow.heard > since)
     }
 
-    /// Whether the primary has lost data that a replica has, and does not give up for it: replicas
-    /// of our make say so.
+    /// Whether the primary has lost data that it does not recover by itself, and a Holdfast replica
+    /// that has the data refuses to resync.
     pub(crate) fn is_refused(&self) -> bool {
+        if self.primary.refreshed.is_none() || self.primary.says.dataset.is_authoritative {
+            return false;
+        }
         let refuses = |server: &Server| {
             server.says.refuses
                 && server.down.now.is_none()
@@ -238,6 +249,9 @@ impl Group {
 
     /// What a server said of itself before this is too old, if clients wait for what it says.
     pub(crate) fn news_since(&self, member: &Member, now: Instant) -> Option<Instant> {
+        if self.is_being_demoted(member, now) {
+            return Some(now);
+        }
         let Some(failover) = &self.failover else {
             // Whether a primary that came back has everything is seen by its replicas.
             let is_back = now.since(self.primary.link.since()) < Span::secs(5);
@@ -245,6 +259,7 @@ impl Group {
         };
         match (failover.stage, member) {
             (Stage::WaitStart | Stage::SelectReplica, _) => Some(failover.began),
+            (Stage::Promote | Stage::WaitPromotion | Stage::Verify, Member::Primary) => Some(now),
             (Stage::WaitPromotion, Member::Replica(word)) => {
                 (failover.promoted.as_ref() == Some(word)).then_some(now)
             }
@@ -274,9 +289,9 @@ impl Group {
     pub(crate) fn is_emptied(&self, says: &Report) -> bool {
         let strayed = says.role == Some(Role::Primary);
         // What clients have written to it since is no reason to give up the rest.
-        let emptied = (says.unlinked || strayed) && !says.filled || strayed && says.alone;
-        let others = || self.replicas.values().chain([&self.primary]);
-        emptied && others().any(|server| server.says.filled)
+        let emptied = (says.unlinked || strayed) && !says.filled
+            || strayed && says.dataset.previous.is_none();
+        emptied && self.servers().any(|server| server.says.filled)
     }
 
     /// Whether this is the new primary of a failover that is not quite over.
@@ -309,7 +324,7 @@ mod tests {
     #[test]
     fn who_started_without_data_is_empty_if_others_have_some() {
         let mut group = Group::new("db", Address::new("10.0.0.1", 1), 2, Instant(0));
-        let word = group.add_replica(Address::new("10.0.0.2", 1), false, Instant(0));
+        let word = group.add_replica(Address::new("10.0.0.2", 1), Instant(0));
         let started = Report { unlinked: true, ..Report::default() };
         let back = Report { role: Some(Role::Primary), ..Report::default() };
         assert!(!group.is_emptied(&started) && !group.is_emptied(&back));

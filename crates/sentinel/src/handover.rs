@@ -1,71 +1,78 @@
-//! A failover that a person wants while the primary is well: the primary is asked to hand its role
-//! over, by FAILOVER. It holds writers back until the replica has everything, so nothing is lost.
-//! A pause holds them back further, until they are disconnected: libraries find the new primary and
-//! ask again then, and hand a refusal to the program.
+//! SENTINEL FAILOVER while the primary is up, without losing writes.
+//!
+//! The Sentinel pauses writes and sends FAILOVER, so that the primary gives up its role once the
+//! replica has caught up. If the primary aborts that early, because it cannot connect to the
+//! replica as a replica itself, the Sentinel compares the offsets and promotes the replica.
 
-use crate::failover::{Failover, Stage, direct};
-use crate::group::{Group, Member};
+use crate::failover::{Failover, Stage};
+use crate::group::Group;
 use crate::link::Asked;
+use crate::pause;
 use crate::sentinel::Sentinel;
 use crate::server::Role;
 use machine::{Instant, Level, Out, Span};
 use wire::value::Value;
 
-/// Whether the primary does it.
+/// How far a manual failover has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Handover {
-    /// It has not been asked.
+    /// FAILOVER has not been sent.
     No,
-    Asked,
-    /// It cannot: the replica is promoted without it.
+    Sent,
+    /// The primary has replied OK.
+    Accepted,
+    /// The primary has aborted FAILOVER; it is paused until the replica has caught up.
+    Draining,
+    /// The replica has caught up with the paused primary.
+    Drained,
+    /// The primary cannot take part: the replica is promoted without it.
     Unable,
 }
 
-/// For how long a primary holds writers back at most; then it goes on as before.
-const PATIENCE: Span = Span::secs(2);
+const TIMED_OUT: &str = "-failover-abort-slave-timeout";
 
-/// For how long writers are held back at most, if we do not come to disconnect them.
-const PAUSE: Span = Span::millis(2500);
+/// The TIMEOUT of FAILOVER: how long the replica has to catch up.
+const TIMEOUT: Span = Span::secs(2);
+/// A FAILOVER that is aborted sooner than this has not timed out.
+const EARLY_ABORT: Span = Span::millis(1500);
 
-/// Refusals of a primary that does not know the command, may not be asked for it, or is stuck in a
-/// script. After any other the replica must not be promoted behind its back.
+/// Errors of a primary that does not know the command, does not permit it, or is busy with a
+/// script. After any other error the replica must not be promoted without the primary.
 const UNABLE: [&str; 3] = ["ERR unknown command", "NOPERM", "BUSY"];
-/// Refusals since the replica is not connected, which it may be in a moment.
+/// Errors for a replica that is not connected, which it may be in a moment.
 const EARLY: [&str; 2] = ["ERR FAILOVER target", "ERR FAILOVER requires connected replicas"];
-/// For how long it is waited for.
+/// How long such a replica is waited for.
 const ATTACHING: Span = Span::secs(3);
 
+impl Group {
+    /// Whether the running failover has to go through the primary.
+    pub(crate) fn needs_handover(&self) -> bool {
+        let is_manual = |failover: &Failover| failover.forced && failover.handover == Handover::No;
+        self.failover.as_ref().is_some_and(is_manual) && self.primary.down.now.is_none()
+    }
+}
+
 impl Sentinel {
-    /// Asks the primary to hand over to a replica, if that may work; whether it was asked.
-    pub(crate) fn ask_handover(
-        &self,
-        group: &mut Group,
-        word: &str,
-        now: Instant,
-        out: &mut Out,
-    ) -> bool {
-        let Some(to) = group.replicas.get(word).map(|server| server.address.clone()) else {
-            return false;
-        };
-        let Some(failover) = group.failover.as_mut().filter(|failover| {
-            failover.forced && failover.handover == Handover::No && group.primary.down.now.is_none()
-        }) else {
-            return false;
-        };
-        let (port, patience) = (to.port.to_string(), PATIENCE.as_millis().to_string());
-        let (terms, pause) = (&group.terms, PAUSE.as_millis().to_string());
-        let pause = [terms.name("CLIENT"), "PAUSE", &pause, "WRITE"];
-        let words = [terms.name("FAILOVER"), "TO", &to.host, &port, "TIMEOUT", &patience];
-        let link = &mut group.primary.link;
-        if !link.ask(&pause, Asked::Nothing, out) || !link.ask(&words, Asked::Handover, out) {
+    /// Sends FAILOVER to the primary; whether its link was ready for that.
+    pub(crate) fn ask_handover(&self, group: &mut Group, out: &mut Out) -> bool {
+        let link = &group.primary.link;
+        let Some(replica) = group.promoted().filter(|_| link.is_connected()) else { return false };
+        if link.awaits(&Asked::Hello(group.name.clone())) {
             return false;
         }
-        failover.handover = Handover::Asked;
-        failover.enter(Stage::WaitPromotion, now);
+        let listed = group.listed_address(replica, &self.wires.names);
+        let host = String::from(listed.unwrap_or(replica.address.shown(false)));
+        let (port, timeout) = (replica.address.port.to_string(), TIMEOUT.as_millis().to_string());
+        group.pause_primary(out);
+        let words = [group.terms.name("FAILOVER"), "TO", &host, &port, "TIMEOUT", &timeout];
+        group.primary.link.ask(&words, Asked::Handover, out);
+        if let Some(failover) = &mut group.failover {
+            failover.handover = Handover::Sent;
+        }
         true
     }
 
-    /// The primary's answer.
+    /// The primary's reply to FAILOVER.
     pub(crate) fn handover_answered(
         &mut self,
         group: &mut Group,
@@ -74,18 +81,18 @@ impl Sentinel {
         out: &mut Out,
     ) {
         let waits = |failover: &&mut Failover| {
-            failover.stage == Stage::WaitPromotion && failover.handover == Handover::Asked
+            failover.stage == Stage::WaitPromotion && failover.handover == Handover::Sent
         };
         let Some(failover) = group.failover.as_mut().filter(waits) else { return };
         let Value::Error(text) = reply else {
-            // Its time runs from here.
-            failover.enter(Stage::WaitPromotion, now);
-            return;
+            failover.handover = Handover::Accepted;
+            // Its timeout runs from here.
+            return failover.enter(Stage::WaitPromotion, now);
         };
         let text = String::from_utf8_lossy(text);
-        let_write(group, out);
+        group.resume_primary(out);
         let Some(failover) = &mut group.failover else { return };
-        let name = &group.name;
+        let (name, primary) = (&group.name, group.primary.address.word(true));
         let is_early = EARLY.iter().any(|early| text.starts_with(early));
         if is_early && now.since(failover.began) < ATTACHING {
             failover.handover = Handover::No;
@@ -95,69 +102,93 @@ impl Sentinel {
             failover.handover = Handover::Unable;
             failover.enter(Stage::Promote, now);
             let text = format_args!(
-                "The primary of '{name}' cannot hand its role over ({text}): its replica takes it, \
-                 and what has not reached the replica is lost"
+                "Primary {primary} of '{name}' cannot run FAILOVER ({text}): promoting the replica \
+                 directly; writes that have not reached it are lost"
             );
             return out.log(Level::Warning, text);
         }
-        let text = format_args!("The primary of '{name}' does not hand its role over: {text}");
+        let text = format_args!(
+            "Primary {primary} of '{name}' rejected FAILOVER and remains the primary: {text}"
+        );
         out.log(Level::Warning, text);
-        self.give_up(group, "-failover-abort-slave-timeout", out);
+        self.give_up(group, TIMED_OUT, out);
     }
 
-    /// Gives up if the primary has. If it has died over it, its replica takes the role.
+    /// Follows a FAILOVER that has been sent. If the primary goes down, the replica is promoted.
     pub(crate) fn wait_for_handover(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let (name, primary) = (&group.name, &group.primary);
         let Some(failover) = &mut group.failover else { return };
-        if failover.handover != Handover::Asked {
+        if !matches!(failover.handover, Handover::Sent | Handover::Accepted | Handover::Draining) {
             return;
         }
+        let address = primary.address.word(true);
         if primary.down.now.is_some() {
-            let text = format_args!("The primary of '{name}' has not handed its role over in time");
+            let text = format_args!(
+                "Primary {address} of '{name}' went down during FAILOVER: promoting the replica \
+                 directly"
+            );
             out.log(Level::Warning, text);
             failover.handover = Handover::Unable;
             return failover.enter(Stage::Promote, now);
         }
-        let late = failover.since + PATIENCE + Span::millis(500);
-        // Its answer may still be on the way.
-        let answered = !primary.link.awaits(&Asked::Handover);
-        let keeps = primary.role == Role::Primary && primary.refreshed.is_some_and(|at| at > late);
-        if answered && keeps {
-            let text = format_args!(
-                "The primary of '{name}' keeps its role: its replica did not have everything in \
-                 time"
-            );
-            out.log(Level::Warning, text);
-            self.give_up(group, "-failover-abort-slave-timeout", out);
+        if failover.handover == Handover::Draining {
+            return self.wait_for_drain(group, now, out);
         }
-    }
-
-    /// The role was handed over. The old primary's clients are to ask anew where to go, and would
-    /// otherwise learn it only by being refused.
-    pub(crate) fn end_handover(&mut self, group: &mut Group, out: &mut Out) {
-        if group.failover.as_ref().is_none_or(|failover| failover.handover != Handover::Asked) {
+        // The reply is lost if the connection has ended.
+        let is_answered = !primary.link.awaits(&Asked::Handover);
+        let is_fresh = primary.refreshed > Some(failover.since);
+        if !is_answered || !is_fresh || primary.role != Role::Primary || primary.says.failing_over {
             return;
         }
-        let (names, to) = (self.settings.announce_names, group.address().clone());
-        if let Some((terms, primary)) = group.parts(&Member::Primary) {
-            direct(terms, primary, Some((to.shown(names), to.port)), out);
-            let_write(group, out);
+        if failover.handover == Handover::Accepted && now.since(failover.since) >= EARLY_ABORT {
+            return self.abort_for_lag(group, out);
+        }
+        let text = format_args!(
+            "Primary {address} of '{name}' did not complete FAILOVER, usually because it cannot \
+             authenticate to the replica: promoting the replica once it has caught up. Check \
+             'masterauth' and the log on {address}, which cannot replicate otherwise"
+        );
+        out.log(Level::Warning, text);
+        failover.handover = Handover::Draining;
+        failover.enter(Stage::WaitPromotion, now);
+        failover.pause = pause::Pause::No;
+        group.pause_primary(out);
+    }
+
+    fn wait_for_drain(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        let Some(since) = group.failover.as_ref().map(|failover| failover.since) else { return };
+        if pause::may_have_ended(since, now) {
+            return self.abort_for_lag(group, out);
+        }
+        let primary = &group.primary;
+        let has_caught_up = group.promoted().is_some_and(|replica| {
+            let is_linked = replica.says.link_up && replica.refreshed > Some(since);
+            is_linked && replica.says.offset >= primary.says.dataset.offset
+        });
+        if has_caught_up && group.has_report_since_pause() {
+            // A full pause for the promotion.
+            group.pause_primary(out);
+            if let Some(failover) = &mut group.failover {
+                failover.handover = Handover::Drained;
+                failover.enter(Stage::Promote, now);
+            }
+            self.promote(group, now, out);
         }
     }
-}
 
-impl Group {
-    /// Whether the primary holds writers back for us. What we tell the others there would wait too,
-    /// and whatever we ask after it.
-    pub(crate) fn is_handing_over(&self) -> bool {
-        self.failover.as_ref().is_some_and(|failover| {
-            failover.stage == Stage::WaitPromotion && failover.handover == Handover::Asked
-        })
+    fn abort_for_lag(&mut self, group: &mut Group, out: &mut Out) {
+        if let Some(replica) = group.promoted() {
+            let (name, primary) = (&group.name, &group.primary);
+            let text = format_args!(
+                "Manual failover of '{name}' aborted: replica {} did not catch up within {} ms (its \
+                 offset is {}, the primary's {}). Retry when the replication lag is lower",
+                replica.address.word(true),
+                TIMEOUT.as_millis(),
+                replica.says.offset,
+                primary.says.dataset.offset
+            );
+            out.log(Level::Warning, text);
+        }
+        self.give_up(group, TIMED_OUT, out);
     }
-}
-
-/// Ends the pause.
-fn let_write(group: &mut Group, out: &mut Out) {
-    // Without a connection, it ends by itself.
-    let _ = group.primary.link.ask(&[group.terms.name("CLIENT"), "UNPAUSE"], Asked::Nothing, out);
 }

@@ -98,7 +98,9 @@ impl Sentinel {
         }
         self.see_epoch(hello.epoch, group, out);
         let (host, port) = hello.primary;
-        if let Some(primary) = Address::told(host, port, names) {
+        if Address::told(host, port, names).is_some() {
+            self.wires.names.refresh(host, now, out);
+            let primary = self.wires.names.locate(host, port, group);
             let from = About::Fellow(hello.id, &address);
             if group.config_epoch < hello.config_epoch {
                 group.config_epoch = hello.config_epoch;
@@ -147,7 +149,7 @@ impl Sentinel {
         let place = |address: &Address| Some((address.ip.parse::<IpAddr>().ok()?, address.port));
         let (Some(other), Some(own)) = (place(&theirs), place(group.address())) else { return };
         // Before the first failover there is what people have set, one Sentinel after the other.
-        if group.config_epoch == 0 || other == own {
+        if group.config_epoch == 0 || other == own || theirs.is_same(group.address()) {
             return;
         }
         if other > own {
@@ -244,7 +246,7 @@ pub(crate) mod tests {
             if let Some(failover) = &mut group.failover {
                 failover.promoted = Some(word.into());
             }
-            sentinel.promoted(group, word, now, &mut out);
+            sentinel.promoted(group, now, &mut out);
         });
         assert_eq!(sentinel.groups["db"].address().host, "10.0.0.2");
         // By now the old primary is back, and has been made the primary again.

@@ -1,5 +1,6 @@
 //! What a server says of itself in INFO.
 
+use crate::address::Address;
 use crate::server::Role;
 use machine::Span;
 
@@ -11,7 +12,7 @@ pub(crate) struct Report {
     /// Of a primary: where its replicas are.
     pub(crate) replicas: Vec<(String, u16)>,
     /// Of a replica: where its primary is.
-    pub(crate) primary: Option<(String, u16)>,
+    pub(crate) primary: Option<Address>,
     pub(crate) link_up: bool,
     /// For how long it has had no link; zero: it has one.
     pub(crate) link_down: Span,
@@ -19,13 +20,34 @@ pub(crate) struct Report {
     pub(crate) unlinked: bool,
     /// It does not take its primary's data, since it has more.
     pub(crate) refuses: bool,
+    /// It has failed to apply a command of the replication stream.
+    pub(crate) diverged: bool,
     /// It has keys.
     pub(crate) filled: bool,
-    /// What it has is no other server's, and never was: it began with nothing.
-    pub(crate) alone: bool,
+    pub(crate) dataset: Dataset,
+    /// Of a primary: it is running FAILOVER.
+    pub(crate) failing_over: bool,
     pub(crate) priority: u32,
     pub(crate) offset: u64,
     pub(crate) announced: bool,
+}
+
+/// Which data a server has.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Dataset {
+    /// `master_replid`.
+    pub(crate) id: String,
+    /// `master_repl_offset`.
+    pub(crate) offset: u64,
+    /// `master_replid2` and `second_repl_offset`: the replication ID that it continues, and from
+    /// which offset.
+    pub(crate) previous: Option<(String, u64)>,
+    /// In all databases.
+    pub(crate) keys: u64,
+    pub(crate) loading: bool,
+    /// `startup_recovery` is reported and has not failed: a replica that refuses this data is out
+    /// of date, or is about to be copied from.
+    pub(crate) is_authoritative: bool,
 }
 
 impl Default for Report {
@@ -39,8 +61,10 @@ impl Default for Report {
             link_down: Span(0),
             unlinked: false,
             refuses: false,
+            diverged: false,
             filled: false,
-            alone: false,
+            dataset: Dataset::default(),
+            failing_over: false,
             priority: 100,
             offset: 0,
             announced: true,
@@ -52,7 +76,7 @@ impl Default for Report {
 pub(crate) fn read(text: &str) -> Report {
     let mut report = Report::default();
     let (mut host, mut port) = (None, 0);
-    let mut uptime = None;
+    let (mut uptime, mut previous, mut previous_offset) = (None, None, 0);
     for line in text.lines() {
         let Some((name, value)) = line.split_once(':') else { continue };
         match name {
@@ -76,18 +100,30 @@ pub(crate) fn read(text: &str) -> Report {
                 report.unlinked = value.starts_with('-') || began;
             }
             "master_refused" => report.refuses = true,
-            "master_replid2" => report.alone = value.bytes().all(|byte| byte == b'0'),
+            "master_failover_state" => report.failing_over = value != "no-failover",
+            "loading" => report.dataset.loading = value == "1",
+            "startup_recovery" => report.dataset.is_authoritative = value != "failed",
+            "master_diverged" => report.diverged = value == "1",
+            "master_replid" => report.dataset.id = value.into(),
+            "master_repl_offset" => report.dataset.offset = value.parse().unwrap_or(0),
+            "master_replid2" if value.bytes().any(|byte| byte != b'0') => previous = Some(value),
+            "second_repl_offset" => previous_offset = value.parse().unwrap_or(0),
             "slave_priority" => report.priority = value.parse().unwrap_or(0),
             "slave_repl_offset" => report.offset = value.parse().unwrap_or(0),
             "replica_announced" => report.announced = value != "0",
-            _ if name.starts_with("db") && value.starts_with("keys=") => report.filled = true,
+            _ if name.starts_with("db") && value.starts_with("keys=") => {
+                let keys = value.split(['=', ',']).nth(1).and_then(|keys| keys.parse().ok());
+                report.dataset.keys = report.dataset.keys.saturating_add(keys.unwrap_or(0));
+                report.filled = true;
+            }
             _ if name.strip_prefix("slave").is_some_and(|n| n.parse::<u32>().is_ok()) => {
                 report.replicas.extend(replica(value));
             }
             _ => {}
         }
     }
-    report.primary = host.map(|host| (host, port));
+    report.primary = host.map(|host| Address::new(&host, port));
+    report.dataset.previous = previous.map(|id| (id.into(), previous_offset));
     report
 }
 
@@ -125,7 +161,7 @@ mod tests {
              slave_repl_offset:77\r\nmaster_link_down_since_seconds:3\r\nslave_priority:9\r\n\
              replica_announced:0\r\n# Keyspace\r\ndb3:keys=1,expires=0,avg_ttl=0\r\n",
         );
-        assert_eq!(report.primary, Some(("db".into(), 7000)));
+        assert_eq!(report.primary, Some(Address::new("db", 7000)));
         assert_eq!((report.link_up, report.link_down), (false, Span::secs(3)));
         assert_eq!((report.offset, report.priority, report.announced), (77, 9, false));
         assert!(report.filled);

@@ -1,6 +1,5 @@
 //! What is learnt from a server's replies, and done about it.
 
-use crate::address::Address;
 use crate::events::About;
 use crate::failover::{Stage, direct};
 use crate::group::{Group, Member};
@@ -80,6 +79,7 @@ impl Sentinel {
                     out.log(Level::Warning, text);
                 }
             }
+            (Some(Asked::Pause), Value::Simple(_)) => group.pause_confirmed(member, now),
             (Some(Asked::Handover), reply) => self.handover_answered(group, reply, now, out),
             _ => {}
         }
@@ -112,17 +112,23 @@ impl Sentinel {
             (server.role, server.role_since) = (role, now);
             server.demoted_at_start = rebooted && role == Role::Replica;
         }
-        if role == Role::Replica && (changed || report.primary != server.says.primary) {
+        let upstream = |says: &info::Report| says.primary.as_ref().map(|at| at.word(true));
+        if role == Role::Replica && (changed || upstream(&report) != upstream(&server.says)) {
             server.follows_since = now;
         }
-        let replicas = report.replicas.clone();
         (server.says, server.text, server.refreshed) = (report, text, Some(now));
+        self.look_up_reported(server, now, out);
+        self.locate_upstreams(group);
+        self.merge_duplicates(group, out);
+        if group.server(member).is_none() {
+            return;
+        }
         let about = About::Server(member);
         if rebooted {
             self.event((Level::Notice, "+reboot"), (group, about), "", out);
         }
         if *member == Member::Primary {
-            self.meet_replicas(group, &replicas, now, out);
+            self.discover_replicas(group, now, out);
         }
         if changed {
             let is_ours = (role == Role::Primary) == (*member == Member::Primary);
@@ -130,33 +136,15 @@ impl Sentinel {
             let more = format!(" new reported role is {}", role.word());
             self.event((Level::Verbose, event), (group, about), &more, out);
         }
-        if let Member::Replica(word) = member
-            && !self.pulse.is_tilted()
-        {
+        if self.pulse.is_tilted() {
+            return;
+        }
+        self.continue_demotion(group, member, now, out);
+        if let Member::Replica(word) = member {
             match role {
                 Role::Primary => self.correct_primary(group, word, now, out),
                 Role::Replica => self.correct_replica(group, word, now, out),
             }
-        }
-    }
-
-    /// The primary names its replicas.
-    fn meet_replicas(
-        &mut self,
-        group: &mut Group,
-        replicas: &[(String, u16)],
-        now: Instant,
-        out: &mut Out,
-    ) {
-        for (host, port) in replicas {
-            let address = Address::told(host, *port, self.settings.resolve_names);
-            let names = self.settings.announce_names;
-            let Some(word) = address.and_then(|at| group.add_replica(at, names, now)) else {
-                continue;
-            };
-            let member = Member::Replica(word);
-            self.event((Level::Notice, "+slave"), (group, About::Server(&member)), "", out);
-            self.state.save();
         }
     }
 
@@ -167,7 +155,7 @@ impl Sentinel {
         let is_promoted = failover.is_some_and(|f| f.promoted.as_deref() == Some(word));
         if is_promoted {
             if failover.is_some_and(|failover| failover.stage == Stage::WaitPromotion) {
-                self.promoted(group, word, now, out);
+                self.replica_took_over(group, now, out);
             }
             return;
         }
@@ -206,6 +194,9 @@ impl Sentinel {
         (now, out): (Instant, &mut Out),
     ) {
         let is_sane = group.is_sane(self.periods.info, now);
+        if group.replicas.get(word).is_some_and(|server| server.is_same_process(&group.primary)) {
+            return;
+        }
         let primary = group.primary.address.clone();
         let names = self.settings.announce_names;
         let member = Member::Replica(word.into());

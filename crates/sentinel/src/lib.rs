@@ -10,7 +10,9 @@
 //! group      a primary and its own       watch      who is down, for us and for all
 //! learn      what servers answer         hello      what Sentinels say to each other
 //! vote       who leads a failover        failover   its steps
-//! handover   one that loses nothing
+//! handover   a manual failover           backoff    when a failover is retried
+//! pause      CLIENT PAUSE on a primary   old_primary  one that returns during its failover
+//! names      host name look-ups          identity   one entry for each server
 //! routes     where plain clients go
 //! serve      clients                     commands   SENTINEL
 //! ```
@@ -19,6 +21,7 @@
 #![forbid(unsafe_code)]
 
 mod address;
+mod backoff;
 mod checks;
 mod commands;
 mod events;
@@ -27,10 +30,15 @@ mod file;
 mod group;
 mod handover;
 mod hello;
+mod identity;
 mod info;
 mod learn;
 mod link;
+mod monitor;
+mod names;
+mod old_primary;
 mod overview;
+mod pause;
 mod periods;
 mod pulse;
 mod replies;

@@ -1,9 +1,11 @@
 //! Connections to one server: one for commands, and to servers with data another for the channel on
 //! which Sentinels greet.
 
+use crate::address::Address;
 use crate::group::Member;
+use crate::names::Names;
 use crate::periods::Periods;
-use client::{Reach, Target};
+use client::Reach;
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Out, Span, Token};
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +28,10 @@ pub(crate) enum Asked {
     Down(String),
     /// To hand its role over.
     Handover,
+    /// CLIENT PAUSE.
+    Pause,
+    /// CLIENT UNPAUSE.
+    Resume,
     /// To follow another server, or nobody.
     Directed,
     /// To let us in.
@@ -74,17 +80,13 @@ pub(crate) struct Wires {
     conns: BTreeMap<ConnId, (Owner, bool)>,
     attempts: BTreeMap<Token, (Owner, bool)>,
     count: u64,
+    pub(crate) names: Names,
 }
 
 impl Wires {
     /// Whose a connection is.
     pub(crate) fn owner(&self, conn: ConnId) -> Option<(Owner, bool)> {
         self.conns.get(&conn).cloned()
-    }
-
-    /// Whose an attempt is.
-    pub(crate) fn attempt(&self, token: Token) -> Option<(Owner, bool)> {
-        self.attempts.get(&token).cloned()
     }
 
     /// An attempt has ended; whose it was.
@@ -125,13 +127,14 @@ pub(crate) struct Link {
     pub(crate) pinged: Option<Instant>,
     /// When anything last came on the channel.
     pub(crate) heard: Instant,
+    /// When the last hello message was sent.
+    pub(crate) hello_sent: Instant,
 }
 
 /// How a link is made.
 pub(crate) struct Way<'a> {
     pub(crate) owner: Owner,
-    pub(crate) host: &'a str,
-    pub(crate) port: u16,
+    pub(crate) address: &'a Address,
     pub(crate) source: Option<IpAddr>,
 }
 
@@ -151,6 +154,7 @@ impl Link {
             unanswered: Some(now),
             pinged: None,
             heard: now,
+            hello_sent: now,
         }
     }
 
@@ -158,6 +162,21 @@ impl Link {
     pub(crate) fn is_down(&self) -> bool {
         let up = |wire: &Wire| matches!(wire.state, State::Up(_));
         !up(&self.command) || !self.channel.as_ref().is_none_or(up)
+    }
+
+    /// Whether commands can be sent.
+    pub(crate) fn is_connected(&self) -> bool {
+        matches!(self.command.state, State::Up(_))
+    }
+
+    /// Counts the server's silence from now.
+    pub(crate) fn restart_timeout(&mut self, now: Instant) {
+        self.unanswered = Some(now);
+    }
+
+    /// Whether an attempt to connect that began at this time or later was refused.
+    pub(crate) fn was_refused_since(&self, since: Instant) -> bool {
+        self.has_ended() && self.tried >= Some(since) && matches!(self.command.state, State::Down)
     }
 
     /// For how long it has not said that it is well, as far as that was asked.
@@ -201,30 +220,27 @@ impl Link {
         (period, now): (Span, Instant),
         (wires, out): (&mut Wires, &mut Out),
     ) {
-        if way.port == 0 || self.tried.is_some_and(|tried| now.since(tried) < period) {
+        if way.address.port == 0 || self.tried.is_some_and(|tried| now.since(tried) < period) {
             return;
         }
-        let target = Target { host: way.host.into(), port: way.port };
+        wires.names.refresh(&way.address.host, now, out);
+        let addresses = wires.names.candidates(way.address);
+        let to = (&addresses[..], way.address.port);
         for (channel, wire) in [(false, Some(&mut self.command)), (true, self.channel.as_mut())] {
             let Some(wire) = wire.filter(|wire| matches!(wire.state, State::Down)) else {
                 continue;
             };
             self.tried = Some(now);
             let token = wires.begin(way.owner.clone(), channel);
-            wire.state = State::Trying(Reach::begin(&target, way.source, token, out));
+            match Reach::to_addresses(to, way.source, token, out) {
+                Ok(reach) => wire.state = State::Trying(reach),
+                Err(_) => drop(wires.settle(token)),
+            }
         }
     }
 
     fn wire(&mut self, channel: bool) -> Option<&mut Wire> {
         if channel { self.channel.as_mut() } else { Some(&mut self.command) }
-    }
-
-    /// The host's name was looked up; whether the attempt goes on.
-    pub(crate) fn resolved(&mut self, channel: bool, addresses: &[IpAddr], out: &mut Out) -> bool {
-        match self.wire(channel).map(|wire| &mut wire.state) {
-            Some(State::Trying(reach)) => reach.resolved(addresses, out).is_ok(),
-            _ => false,
-        }
     }
 
     /// An attempt has failed, since nobody listens there.
@@ -365,6 +381,15 @@ impl Link {
             }
         }
         self.lost(channel);
+    }
+
+    /// Replaces the connection for commands, or the attempt to make it, without delay.
+    pub(crate) fn reconnect(&mut self, wires: &mut Wires, out: &mut Out) {
+        self.cut(false, wires, out);
+        if self.channel.as_ref().is_some_and(|wire| matches!(wire.state, State::Trying(_))) {
+            self.cut(true, wires, out);
+        }
+        self.tried = None;
     }
 
     /// Closes both.

@@ -60,6 +60,11 @@ impl Pulse {
         self.next = self.next.min(now + Span::millis(10));
     }
 
+    /// The next beat comes at once.
+    pub(crate) fn wake(&mut self, now: Instant) {
+        self.next = now;
+    }
+
     /// Some time within the next second.
     pub(crate) fn soon(&mut self, now: Instant) -> Instant {
         now + Span::millis(self.chance.below(1000))

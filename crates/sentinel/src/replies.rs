@@ -50,7 +50,7 @@ impl Sentinel {
         let mut fields = Fields(Vec::new());
         match member {
             Member::Primary => fields.add("name", &group.name),
-            Member::Replica(word) => fields.add("name", word),
+            Member::Replica(_) => fields.add("name", server.address.word(names)),
         }
         fields.add("ip", server.address.shown(names));
         fields.add("port", server.address.port);
@@ -158,7 +158,7 @@ fn of_primary(group: &Group, fields: &mut Fields) {
 
 fn of_replica(server: &Server, fields: &mut Fields) {
     let says = &server.says;
-    let (host, port) = says.primary.clone().unwrap_or_else(|| ("?".into(), 0));
+    let (host, port) = says.primary.as_ref().map_or(("?", 0), |at| (at.host.as_str(), at.port));
     fields.add("master-link-down-time", says.link_down.as_millis());
     fields.add("master-link-status", if says.link_up { "ok" } else { "err" });
     fields.add("master-host", host);

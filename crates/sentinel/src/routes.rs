@@ -14,8 +14,9 @@ pub(crate) struct Routes {
 }
 
 fn route(group: &Group) -> Route {
+    // By IP address: the port keeps working when the primary's name stops resolving.
     let address = group.address();
-    let target = Target { host: address.host.clone(), port: address.port };
+    let target = Target { host: address.shown(false).into(), port: address.port };
     let guarded = !group.terms.login.password.is_empty();
     Route { name: group.name.clone(), port: group.terms.proxy_port, target, guarded }
 }

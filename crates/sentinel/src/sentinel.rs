@@ -37,6 +37,8 @@ pub struct Place {
     pub password: Vec<u8>,
     /// `maxclients`.
     pub clients: u32,
+    /// The lower limit that leaves file descriptors for proxy ports, while there are any.
+    pub clients_with_proxy: Option<u32>,
     /// The process's id for INFO.
     pub run_id: String,
     /// The version of Redis that is told.
@@ -133,6 +135,7 @@ impl Sentinel {
     }
 
     fn start(&mut self, now: Instant, out: &mut Out) {
+        out.keep_half_open();
         self.counts.since = now;
         self.begin(now);
         if self.settings.id.is_empty() {
@@ -231,6 +234,11 @@ impl Sentinel {
 
     fn connected(&mut self, conn: ConnId, token: Token, ends: &Ends, now: Instant, out: &mut Out) {
         let Some((owner, channel)) = self.wires.settle(token) else { return out.close(conn) };
+        if let Ends::Tcp { remote, .. } = ends
+            && !channel
+        {
+            self.note_address(&owner, remote.ip());
+        }
         let (bytes, replies) = self.greeting(&owner, channel);
         let ping = match &owner {
             Owner::Server(name, _) => self.groups.get(name).map(|group| group.terms.name("PING")),
@@ -251,25 +259,18 @@ impl Sentinel {
         }
     }
 
-    fn resolved(&mut self, token: Token, addresses: &[IpAddr], out: &mut Out) {
-        let Some((owner, channel)) = self.wires.attempt(token) else { return };
-        let goes_on = self.link(&owner, |link, _| link.resolved(channel, addresses, out));
-        if goes_on != Some(true) {
-            return self.failed(token, NetError::NotFound);
-        }
-        let Some(ip) = addresses.first().map(IpAddr::to_string) else { return };
-        match &owner {
+    /// Records which address of a host name has accepted the connection.
+    fn note_address(&mut self, owner: &Owner, ip: IpAddr) {
+        let address = match owner {
             Owner::Server(name, member) => {
                 let server = self.groups.get_mut(name).and_then(|group| group.parts(member));
-                if let Some((_, server)) = server {
-                    server.address.ip = ip;
-                }
+                server.map(|(_, server)| &mut server.address)
             }
-            Owner::Fellow(id) => {
-                if let Some(peer) = self.peers.get_mut(id) {
-                    peer.address.ip = ip;
-                }
-            }
+            Owner::Fellow(id) => self.peers.get_mut(id).map(|peer| &mut peer.address),
+        };
+        if let Some(address) = address.filter(|at| at.is_named() && at.ip != ip.to_string()) {
+            address.ip = ip.to_string();
+            self.state.save();
         }
     }
 
@@ -370,11 +371,12 @@ impl Machine for Sentinel {
             Event::Accepted { conn, peer, .. } => self.accepted(conn, peer, mono, out),
             Event::Connected { conn, token, peer } => self.connected(conn, token, peer, mono, out),
             Event::ConnectFailed { token, why } => self.failed(token, why),
-            Event::Resolved { token, addresses } => self.resolved(token, addresses, out),
+            Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Received { conn, bytes } => match self.wires.owner(conn) {
                 Some((owner, channel)) => self.heard((conn, owner, channel), bytes, mono, out),
                 None => self.requests(conn, bytes, now, out),
             },
+            Event::Finished { conn } => self.half_closed(conn, out),
             Event::Closed { conn, .. } => self.closed(conn, mono),
             Event::FileDone { ticket, result } => self.file_done(ticket, result, mono, out),
             Event::Program { ticket, course } => self.script_went(ticket, course, mono, out),

@@ -25,13 +25,25 @@ pub(crate) struct Visit<'v> {
 impl Sentinel {
     /// Opens a session for who may come.
     pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Instant, out: &mut Out) {
-        if self.sessions.len() >= self.place.clients as usize {
+        let has_proxy = self.groups.values().any(|group| group.terms.proxy_port > 0);
+        let limit = self.place.clients_with_proxy.filter(|_| has_proxy);
+        if self.sessions.len() >= limit.unwrap_or(self.place.clients) as usize {
             self.counts.rejected += 1;
             out.queue(conn, b"-ERR max number of clients reached\r\n");
             return out.close_after_flush(conn);
         }
         self.counts.connections += 1;
         self.sessions.open(conn, peer.clone(), now, self.place.password.is_empty());
+    }
+
+    /// The other end has closed its sending side. A client still gets the replies it waits for:
+    /// the event comes again when it is read from again.
+    pub(crate) fn half_closed(&mut self, conn: ConnId, out: &mut Out) {
+        match self.sessions.get_mut(conn) {
+            Some(session) if session.waiting.is_on() => {}
+            Some(_) => out.close_after_flush(conn),
+            None => out.close(conn),
+        }
     }
 
     /// Bytes of a client: runs every complete request in them.
@@ -173,10 +185,13 @@ impl Sentinel {
                 reply.array(self.groups.len());
                 self.groups.keys().for_each(|name| reply.bulk(name.as_bytes()));
             }
-            CommandId::Shutdown => {
-                session.closing = true;
-                visit.out.act(Action::Exit { status: 0 });
-            }
+            CommandId::Shutdown => match check_shutdown(&args[1..]) {
+                Ok(()) => {
+                    session.closing = true;
+                    visit.out.act(Action::Exit { status: 0 });
+                }
+                Err(text) => reply.error(text),
+            },
             CommandId::ClientList | CommandId::ClientInfo | CommandId::ClientKill => {
                 self.clients(id, args, session, visit);
             }
@@ -250,6 +265,18 @@ impl Sentinel {
             self.sessions.hang_up(conn, out);
         }
     }
+}
+
+/// Checks the arguments of SHUTDOWN. A Sentinel exits at once, so there is never one to abort.
+fn check_shutdown(words: &[&[u8]]) -> Result<(), &'static str> {
+    let count =
+        |name: &str| words.iter().filter(|w| w.eq_ignore_ascii_case(name.as_bytes())).count();
+    let [save, nosave, now, force, abort] = ["save", "nosave", "now", "force", "abort"].map(count);
+    if abort > 0 && abort == words.len() {
+        return Err("ERR No shutdown in progress.");
+    }
+    let is_valid = save + nosave + now + force == words.len() && (save == 0 || nosave == 0);
+    if is_valid { Ok(()) } else { Err("ERR syntax error") }
 }
 
 /// What a command begins or ends to listen to.

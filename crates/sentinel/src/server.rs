@@ -107,6 +107,16 @@ impl Server {
 
     /// Whether it follows a primary at this address.
     pub(crate) fn follows(&self, primary: &Address) -> bool {
-        self.says.primary.as_ref().is_some_and(|(host, port)| primary.is(host, *port))
+        self.says.primary.as_ref().is_some_and(|upstream| primary.is_same(upstream))
+    }
+
+    /// Whether both have reported the same run ID.
+    pub(crate) fn is_same_process(&self, other: &Server) -> bool {
+        self.says.run_id.is_some() && self.says.run_id == other.says.run_id
+    }
+
+    /// Whether it has sent INFO on the current connection, so that its run ID is known.
+    pub(crate) fn is_identified(&self) -> bool {
+        self.refreshed >= Some(self.link.since())
     }
 }

@@ -307,7 +307,7 @@ impl Sentinel {
             group.config_epoch = told.config_epoch;
             group.vote.1 = told.vote_epoch;
             for address in told.replicas {
-                group.add_replica(address, self.settings.announce_names, now);
+                group.add_replica(address, now);
             }
             for (id, address) in told.fellows {
                 if id == self.settings.id {

@@ -1,5 +1,7 @@
 //! Who leads a failover: whom a majority of all Sentinels of a group wants to, one vote an epoch.
 
+use crate::backoff::Attempt;
+use crate::failover::choose;
 use crate::group::Group;
 use crate::sentinel::Sentinel;
 use machine::{Instant, Level, Out};
@@ -35,7 +37,10 @@ impl Sentinel {
             self.report((Level::Warning, "+vote-for-leader"), group, &text, out);
             if !candidate.eq_ignore_ascii_case(&self.settings.id) {
                 // Whom we want gets the time to do it.
-                group.tried = Some(self.soon(now));
+                let mut attempt = Attempt::new(now, self.soon(now));
+                let is_down = group.primary.down.now.is_some();
+                attempt.lacked_replica = is_down && choose(group, &self.periods, now).is_none();
+                group.attempt = Some(attempt);
             }
         }
         group.vote.clone()

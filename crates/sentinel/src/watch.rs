@@ -7,6 +7,9 @@ use crate::sentinel::{Peer, Sentinel};
 use crate::server::{Reconf, Role, Server};
 use machine::{Instant, Level, Out, Span};
 
+/// A hello message that is unanswered for so long is taken to be blocked by a write pause.
+const HELLO_BLOCKED: Span = Span::millis(100);
+
 impl Sentinel {
     /// What is due for a group: this is called ten to twenty times a second.
     pub(crate) fn watch(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
@@ -22,6 +25,8 @@ impl Sentinel {
         }
         self.judge_fellows(group, now, out);
         self.judge_together(group, out, now);
+        self.cancel_if_primary_is_back(group, out);
+        group.review_backoff(&self.periods, now);
         if self.start_failover_if_due(group, now, out) {
             self.ask_fellows(group, true, now, out);
         }
@@ -35,14 +40,19 @@ impl Sentinel {
         let urgent = group.lost.now.is_some() || group.failover.is_some();
         let (name, news) = (group.name.clone(), group.news_since(member, now));
         // Whoever ended may be back at any moment, and then nothing is to be done.
-        let pace = if group.presses(now) { Span::millis(50) } else { self.periods.ping };
-        let is_paused = *member == Member::Primary && group.is_handing_over();
+        let is_urgent = group.presses(now) || group.is_being_demoted(member, now);
+        let pace = if is_urgent { Span::millis(50) } else { self.periods.ping };
+        let needs_free_link = group.needs_free_link(member, now);
         let Some((terms, server)) = group.parts(member) else { return };
+        let said = Asked::Hello(name.clone());
+        let is_blocked = now.since(server.link.hello_sent) > HELLO_BLOCKED;
+        if needs_free_link && is_blocked && server.link.awaits(&said) {
+            server.link.reconnect(&mut self.wires, out);
+        }
         if server.link.is_down() {
             let owner = Owner::Server(name, member.clone());
             let Server { address, link, .. } = server;
-            let source = self.place.source;
-            let way = Way { owner, host: &address.host, port: address.port, source };
+            let way = Way { owner, address, source: self.place.source };
             return link.open(&way, (pace, now), (&mut self.wires, out));
         }
         if server.link.pending() >= MOST_PENDING {
@@ -50,7 +60,7 @@ impl Sentinel {
         }
         let apart = *member != Member::Primary
             && (server.says.link_down > Span(0) || server.role == Role::Primary);
-        let info = match urgent || apart {
+        let info = match urgent || apart || server.says.dataset.loading {
             true => self.periods.info.min(Span::secs(1)),
             false => self.periods.info,
         };
@@ -63,12 +73,12 @@ impl Sentinel {
         let period = self.periods.ping.min(Span(terms.down_after.0 / 16));
         server.link.ping_if_due(terms.name("PING"), period, now, out);
         let greeted = server.greeted.is_some_and(|at| now.since(at) <= self.periods.publish);
-        let said = Asked::Hello(name);
-        if !greeted && !is_paused && !server.link.awaits(&said) {
+        if !greeted && !needs_free_link && !server.link.awaits(&said) {
             let local = server.link.local;
             let hello = self.hello(group, local);
             if let Some((terms, server)) = group.parts(member) {
                 server.link.ask(&[terms.name("PUBLISH"), CHANNEL, &hello], said, out);
+                server.link.hello_sent = now;
             }
         }
     }
@@ -79,6 +89,9 @@ impl Sentinel {
         let is_refused = is_primary && group.is_refused();
         let leads = is_primary || group.is_promoted(member);
         let Some((terms, server)) = group.parts(member) else { return };
+        if server.address.ip.is_empty() && self.wires.names.is_pending(&server.address.host) {
+            return;
+        }
         let (after, reboot) = (terms.down_after, terms.reboot_down_after);
         let has_ended = leads && terms.down_when_refused && server.link.has_ended();
         server.link.renew(after, &self.periods, now, (&mut self.wires, out));
@@ -86,7 +99,9 @@ impl Sentinel {
             true => Span(0),
             false => Span(after.0 + self.periods.info.0 * 2),
         };
-        let strayed = server.role == Role::Replica && now.since(server.role_since) > patience;
+        // While it loads, a restarted primary may replicate from its own replica to recover data.
+        let is_replica = server.role == Role::Replica && !server.says.dataset.loading;
+        let strayed = is_replica && now.since(server.role_since) > patience;
         let rebooted = server.rebooted.is_some_and(|since| now.since(since) > reboot);
         let is_lost = is_refused || strayed || rebooted;
         let is_down = server.link.silence(now) > after || has_ended || is_primary && is_lost;
@@ -104,6 +119,10 @@ impl Sentinel {
 
     /// Decides whether the primary is down for enough Sentinels.
     fn judge_together(&mut self, group: &mut Group, out: &mut Out, now: Instant) {
+        if group.primary.down.now.is_none() {
+            // Replies about an earlier outage do not count for the next one.
+            group.fellows.values_mut().for_each(|fellow| fellow.primary_down = false);
+        }
         let agree = 1 + group.fellows.values().filter(|fellow| fellow.primary_down).count();
         let is_lost = group.primary.down.now.is_some() && agree >= group.quorum;
         if is_lost == group.lost.now.is_some() {
@@ -132,8 +151,7 @@ impl Sentinel {
         for (id, Peer { address, link }) in &mut self.peers {
             if link.is_down() {
                 let owner = Owner::Fellow(id.clone());
-                let source = self.place.source;
-                let way = Way { owner, host: &address.host, port: address.port, source };
+                let way = Way { owner, address, source: self.place.source };
                 link.open(&way, (self.periods.ping, now), (&mut self.wires, out));
             } else if link.pending() < MOST_PENDING * self.groups.len() {
                 link.ping_if_due("PING", self.periods.ping.min(after), now, out);

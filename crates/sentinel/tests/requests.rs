@@ -16,6 +16,8 @@ struct Bench {
     out: Out,
     asked: Vec<(Ticket, FileOp)>,
     probed: Vec<Ticket>,
+    lookups: Vec<Token>,
+    exited: bool,
     file: Vec<u8>,
 }
 
@@ -38,6 +40,8 @@ impl Bench {
             out: Out::new(Stopwatch::Virtual(0)),
             asked: Vec::new(),
             probed: Vec::new(),
+            lookups: Vec::new(),
+            exited: false,
             file: file.into(),
         };
         bench.call(Event::Started);
@@ -55,6 +59,8 @@ impl Bench {
             match action {
                 Action::File { ticket, op } => self.asked.push((ticket, op)),
                 Action::Probe { ticket, .. } => self.probed.push(ticket),
+                Action::Resolve { token, .. } => self.lookups.push(token),
+                Action::Exit { .. } => self.exited = true,
                 _ => {}
             }
         }
@@ -221,4 +227,58 @@ fn what_could_not_be_saved_is_told_and_tried_again() {
     bench.save();
     let text = String::from_utf8(bench.file.clone()).expect("text");
     assert!(text.contains("monitor db 10.0.0.1 6379 3\n"), "{text}");
+}
+
+#[test]
+fn shutdown_checks_its_arguments() {
+    let mut bench = Bench::new();
+    assert_eq!(bench.ask("SHUTDOWN ABORT"), "-ERR No shutdown in progress. ");
+    for words in ["ABORT NOW", "SAVE NOSAVE", "LATER"] {
+        assert_eq!(bench.ask(&format!("SHUTDOWN {words}")), "-ERR syntax error ");
+    }
+    assert!(!bench.exited);
+    assert_eq!(bench.ask("SHUTDOWN NOSAVE NOW"), "");
+    assert!(bench.exited);
+}
+
+#[test]
+fn monitor_accepts_a_host_name_only_if_it_resolves() {
+    let mut bench = Bench::with(b"sentinel resolve-hostnames yes\n");
+    let found = [std::net::IpAddr::from([10, 0, 0, 5])];
+    for (addresses, reply, address) in [
+        (&[][..], "-ERR Invalid IP address or hostname specified ", "*-1 "),
+        (&found[..], "+OK ", "*2 $8 10.0.0.5 $4 6379 "),
+    ] {
+        assert_eq!(bench.ask("SENTINEL MONITOR db db.example 6379 2"), "");
+        let token = bench.lookups.remove(0);
+        bench.call(Event::Resolved { token, addresses });
+        bench.save();
+        assert_eq!(bench.heard(), reply);
+        assert_eq!(bench.ask("SENTINEL get-master-addr-by-name db"), address);
+    }
+}
+
+#[test]
+fn another_sentinel_may_know_the_primary_by_name() {
+    let mut bench = Bench::with(format!("{FILE}sentinel resolve-hostnames yes\n").as_bytes());
+    let line = "SENTINEL is-master-down-by-addr db.example 6379 1 one";
+    bench.ask(line);
+    let token = bench.lookups.remove(0);
+    bench.call(Event::Resolved { token, addresses: &[[10, 0, 0, 1].into()] });
+    bench.ask(line);
+    bench.save();
+    assert_eq!(bench.heard(), "*3 :0 $3 one :1 ");
+}
+
+#[test]
+fn a_file_written_by_7ca026d4_loads_and_is_written_back_unchanged() {
+    let file = include_str!("fixtures/7ca026d4/sentinel.conf");
+    let mut bench = Bench::with(file.as_bytes());
+    let shown = bench.ask("SENTINEL MASTER db");
+    for field in ["num-slaves $1 2", "num-other-sentinels $1 2", "config-epoch $1 1"] {
+        assert!(shown.contains(field), "{field}: {shown}");
+    }
+    bench.ask("SENTINEL FLUSHCONFIG");
+    bench.save();
+    assert_eq!(String::from_utf8_lossy(&bench.file), file);
 }

@@ -54,6 +54,7 @@ mod saving;
 mod scripts;
 mod sentinel;
 mod sentinel_clients;
+mod sentinel_process;
 mod session;
 mod slow_scripts;
 mod streams;

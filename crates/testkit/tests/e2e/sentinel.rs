@@ -7,7 +7,7 @@ use testkit::client::Client;
 use testkit::server::{Home, Program, Server, free_port, until};
 
 /// A Sentinel with this file, or with the one that stands in its folder.
-fn watcher(program: Program, home: Home, text: Option<&str>) -> Server {
+pub(crate) fn watcher(program: Program, home: Home, text: Option<&str>) -> Server {
     let file = home.file("sentinel.conf");
     if let Some(text) = text {
         fs::write(&file, text).expect("a file");

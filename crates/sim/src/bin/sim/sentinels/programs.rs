@@ -75,6 +75,7 @@ fn place(config: &Config, seed: u64) -> Place {
         source: None,
         password: Vec::new(),
         clients: config.clients.most,
+        clients_with_proxy: None,
         run_id: format!("{seed:040x}"),
         version: node::REDIS_VERSION,
         path: SENTINEL_FILE.into(),

@@ -1,0 +1,210 @@
+//! A primary that comes back during or just after its failover.
+//!
+//! | when it is back | what the leader does |
+//! |---|---|
+//! | before a replica is told to take over | cancels the failover |
+//! | before the promotion is announced, and it serves all the data | undoes the promotion |
+//! | before the promotion is announced, and it is loading or lacks data | pauses and demotes it |
+//! | after the announcement | demotes it at once |
+//!
+//! Until the announcement clients are sent to the old primary and write nowhere else, so undoing
+//! the promotion loses nothing.
+
+use crate::address::Address;
+use crate::events::About;
+use crate::failover::{Stage, direct};
+use crate::group::{Group, Member};
+use crate::handover::Handover;
+use crate::info::Dataset;
+use crate::link::Asked;
+use crate::pause::{self, Pause};
+use crate::sentinel::Sentinel;
+use crate::server::Role;
+use machine::{Instant, Level, Out, Span};
+
+const PRIMARY_IS_BACK: &str = "-failover-abort-master-is-back";
+/// How long the announcement of a promotion may wait for the old primary's state.
+const VERIFY_TIMEOUT: Span = Span::secs(1);
+/// How long after the announcement the leader watches the old primary closely.
+const DEMOTION_WINDOW: Span = Span::secs(10);
+/// How soon a server that could not be demoted yet is told again.
+const DEMOTION_RETRY: Span = Span::secs(1);
+
+/// The primary that this Sentinel has just replaced, until it is a replica.
+#[derive(Clone, Debug)]
+pub(crate) struct Replaced {
+    address: Address,
+    epoch: u64,
+    until: Instant,
+    /// When it was last told to replicate from the new primary.
+    told: Option<Instant>,
+    /// This Sentinel has paused its writes.
+    paused: bool,
+}
+
+impl Sentinel {
+    /// Cancels an automatic failover that has changed nothing yet, if the primary is up again.
+    pub(crate) fn cancel_if_primary_is_back(&mut self, group: &mut Group, out: &mut Out) {
+        let can_cancel = group.failover.as_ref().is_some_and(|failover| {
+            let early = [Stage::WaitStart, Stage::SelectReplica, Stage::Promote];
+            !failover.forced && early.contains(&failover.stage)
+        });
+        if can_cancel && group.primary.down.now.is_none() {
+            self.give_up(group, PRIMARY_IS_BACK, out);
+        }
+    }
+
+    /// The chosen replica reports that it is a primary.
+    pub(crate) fn replica_took_over(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        let Some(failover) = &mut group.failover else { return };
+        if failover.handover == Handover::Drained && pause::may_have_ended(failover.since, now) {
+            return self.undo_promotion(group, "-failover-abort-slave-timeout", out);
+        }
+        if failover.forced || !failover.primary_unreachable {
+            return self.promoted(group, now, out);
+        }
+        failover.enter(Stage::Verify, now);
+        if group.primary.link.has_ended() {
+            // Only a connection attempt that begins now proves that it is still down.
+            group.primary.link.reconnect(&mut self.wires, out);
+        }
+        self.pulse.wake(now);
+    }
+
+    /// Announces the promotion or undoes it, once the old primary's state is known.
+    pub(crate) fn verify_promotion(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        let Some(failover) = &group.failover else { return };
+        let (since, pause, primary) = (failover.since, failover.pause, &group.primary);
+        let is_down = match primary.link.has_ended() {
+            true => primary.link.was_refused_since(since),
+            false => primary.down.now.is_some(),
+        };
+        if is_down || now.since(since) > VERIFY_TIMEOUT {
+            return self.promoted(group, now, out);
+        }
+        if pause == Pause::No {
+            return group.pause_primary(out);
+        }
+        let Some(promoted) = group.promoted().filter(|_| group.has_report_since_pause()) else {
+            return;
+        };
+        let serves = primary.role == Role::Primary && !primary.says.dataset.loading;
+        let is_complete = contains(&primary.says.dataset, &promoted.says.dataset);
+        match serves && is_complete && !primary.is_same_process(promoted) {
+            true => self.undo_promotion(group, PRIMARY_IS_BACK, out),
+            false => self.promoted(group, now, out),
+        }
+    }
+
+    fn undo_promotion(&mut self, group: &mut Group, event: &str, out: &mut Out) {
+        let key = group.failover.as_ref().and_then(|failover| failover.promoted.clone());
+        self.give_up(group, event, out);
+        let (primary, names) = (group.primary.address.clone(), self.settings.announce_names);
+        let member = Member::Replica(key.unwrap_or_default());
+        // Without a link it is converted later, like any other server with the wrong role.
+        if let Some((terms, server)) = group.parts(&member)
+            && direct(terms, server, Some((primary.shown(names), primary.port)), out)
+        {
+            let event = (Level::Notice, "+convert-to-slave");
+            self.event(event, (group, About::Server(&member)), "", out);
+        }
+    }
+
+    /// The promotion is being announced: the old primary must accept no more writes.
+    pub(crate) fn begin_demotion(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        let Some(failover) = &group.failover else { return };
+        let (epoch, paused) = (failover.epoch, failover.pause != Pause::No);
+        let (address, until) = (group.primary.address.clone(), now + DEMOTION_WINDOW);
+        group.replaced = Some(Replaced { address, epoch, until, told: None, paused });
+        // After FAILOVER it is a replica already, but its clients have to be disconnected.
+        if paused {
+            self.demote(group, &Member::Primary, now, out);
+        }
+    }
+
+    /// A server has sent its INFO: continues its demotion if it is the replaced primary.
+    pub(crate) fn continue_demotion(
+        &mut self,
+        group: &mut Group,
+        member: &Member,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let (Some(replaced), Some(server)) = (&group.replaced, group.server(member)) else {
+            return;
+        };
+        if !group.is_being_demoted(member, now) {
+            return;
+        }
+        // A later failover may have made it the primary again.
+        let is_current = replaced.epoch == self.settings.epoch;
+        let loading = server.says.dataset.loading;
+        // Commands on an earlier connection may never have been sent.
+        let told = replaced.told.filter(|at| *at > server.link.since());
+        let holds_clients = replaced.paused && told.is_none();
+        if !is_current || server.role == Role::Replica && !loading && !holds_clients {
+            let paused = group.replaced.take().is_some_and(|replaced| replaced.paused);
+            if let Some((terms, server)) = group.parts(member).filter(|_| paused) {
+                pause::resume(terms, server, out);
+            }
+        } else if told.is_none_or(|at| now.since(at) >= DEMOTION_RETRY) {
+            self.demote(group, member, now, out);
+        }
+    }
+
+    fn demote(&mut self, group: &mut Group, member: &Member, now: Instant, out: &mut Out) {
+        let new = group.promoted().unwrap_or(&group.primary);
+        let Some(old) = group.server(member) else { return };
+        if new.down.now.is_some() || new.is_same_process(old) {
+            return;
+        }
+        let (to, names) = (new.address.clone(), self.settings.announce_names);
+        let Some((terms, server)) = group.parts(member) else { return };
+        // A loading server rejects REPLICAOF, and would accept writes as soon as it has loaded.
+        let paused = server.says.dataset.loading && pause::request(terms, server, out);
+        let was_primary = server.role == Role::Primary && *member != Member::Primary;
+        if !direct(terms, server, Some((to.shown(names), to.port)), out) {
+            return;
+        }
+        server.corrected = Some(now);
+        if let Some(replaced) = &mut group.replaced {
+            (replaced.told, replaced.paused) = (Some(now), replaced.paused || paused);
+        }
+        if was_primary {
+            let event = (Level::Notice, "+convert-to-slave");
+            self.event(event, (group, About::Server(member)), "", out);
+        }
+    }
+}
+
+impl Group {
+    /// Whether the old primary is still paused, and its link is in use for ending that.
+    pub(crate) fn is_releasing_old_primary(&self) -> bool {
+        let link = &self.primary.link;
+        let is_paused = self.replaced.as_ref().is_some_and(|replaced| replaced.paused);
+        link.is_connected() && (is_paused || link.awaits(&Asked::Resume))
+    }
+
+    /// Whether this is the primary that was just replaced, and it is not known to be a replica.
+    pub(crate) fn is_being_demoted(&self, member: &Member, now: Instant) -> bool {
+        let (Some(replaced), Some(server)) = (&self.replaced, self.server(member)) else {
+            return false;
+        };
+        now < replaced.until
+            && server.address.is_same(&replaced.address)
+            && !self.address().is_same(&replaced.address)
+    }
+}
+
+/// Whether the old primary has everything that the replica had when it was promoted.
+fn contains(primary: &Dataset, promoted: &Dataset) -> bool {
+    match &promoted.previous {
+        // The process has not restarted.
+        Some((id, _)) if *id == primary.id => true,
+        Some((id, offset)) if primary.previous.as_ref().is_some_and(|(own, _)| own == id) => {
+            primary.previous.as_ref().is_some_and(|(_, own)| own >= offset)
+        }
+        // An append-only file does not record the replication ID.
+        _ => primary.keys >= promoted.keys,
+    }
+}

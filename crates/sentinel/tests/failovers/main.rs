@@ -1,0 +1,7 @@
+//! Failovers by one Sentinel with quorum 1, on virtual time, over mock servers.
+
+mod hostnames;
+mod manual;
+mod promotion;
+mod restarts;
+mod world;

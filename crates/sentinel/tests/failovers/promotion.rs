@@ -1,0 +1,213 @@
+//! When a primary is replaced, and by which replica.
+
+use crate::world::{OTHER, PRIMARY, REPLICA, Server, World, server};
+
+#[test]
+fn a_process_that_has_ended_is_replaced_at_once() {
+    let mut world = World::new("");
+    world.kill(PRIMARY);
+    world.pass(300);
+    assert_eq!(world.primary(), REPLICA);
+    assert!(world.has_asked(REPLICA, "SLAVEOF NO ONE"));
+}
+
+#[test]
+fn silence_is_waited_for_where_refusals_do_not_count() {
+    let mut world = World::new("\ndown-when-refused db no");
+    world.kill(PRIMARY);
+    world.pass(2900);
+    assert_eq!(world.primary(), PRIMARY);
+    world.pass(600);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn one_that_was_never_there_may_still_be_starting() {
+    let mut world = World::new("");
+    // The link to the new primary is a new one.
+    world.server(PRIMARY).runs = false;
+    world.ask("SENTINEL RESET db");
+    world.pass(2900);
+    assert!(!world.ask("SENTINEL MASTER db").contains("s_down"));
+    world.pass(600);
+    assert!(world.ask("SENTINEL MASTER db").contains("s_down"));
+}
+
+#[test]
+fn a_wanted_failover_is_the_primarys_own_work() {
+    let mut world = World::new("");
+    assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+    world.pass(100);
+    assert_eq!(world.primary(), REPLICA);
+    assert!(world.has_asked(PRIMARY, "FAILOVER TO 10.0.0.1 2 TIMEOUT 2000"));
+    assert!(!world.has_asked(REPLICA, "SLAVEOF NO ONE"));
+    // Its clients have nothing to look for there any more, and are not refused before they know.
+    let asked = &world.server(PRIMARY).asked;
+    let lines = ["CLIENT PAUSE 2500 WRITE", "CLIENT KILL TYPE normal", "EXEC", "CLIENT UNPAUSE"];
+    let places = lines.map(|line| asked.iter().position(|asked| asked == line));
+    assert!(places[0].is_some() && places.is_sorted(), "{asked:?}");
+}
+
+#[test]
+fn a_primary_that_cannot_hand_over_is_replaced_and_one_that_does_not_is_kept() {
+    for (refusal, primary) in [
+        ("ERR unknown command 'FAILOVER'", REPLICA),
+        ("NOPERM this user has no permissions", REPLICA),
+        ("ERR FAILOVER already in progress.", PRIMARY),
+        ("ERR FAILOVER target replica is not online.", PRIMARY),
+    ] {
+        let mut world = World::new("");
+        world.server(PRIMARY).failover = refusal;
+        assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+        world.pass(300);
+        assert_eq!(world.primary(), primary, "{refusal}");
+        assert_eq!(world.has_asked(REPLICA, "SLAVEOF NO ONE"), primary == REPLICA, "{refusal}");
+        assert!(world.has_asked(PRIMARY, "CLIENT UNPAUSE"), "{refusal}");
+    }
+}
+
+#[test]
+fn a_primary_that_lost_its_data_is_replaced_by_who_has_it() {
+    let mut world = World::new("");
+    world.server(REPLICA).says = "slave_repl_offset:100\r\nmaster_refused:it is empty\r\n";
+    world.pass(12_000);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn who_came_back_with_an_old_file_is_not_preferred() {
+    let mut world = World::new("");
+    let says = "slave_repl_offset:5\r\nslave_priority:1\r\nmaster_link_down_since_seconds:-1\r\n";
+    let server = Server { says, ..server(PRIMARY) };
+    world.servers.insert(OTHER, server);
+    world.server(PRIMARY).says = "slave1:ip=10.0.0.1,port=3\r\n";
+    world.pass(12_000);
+    assert!(world.ask("SENTINEL REPLICAS db").starts_with("*2 "));
+    world.kill(PRIMARY);
+    world.pass(300);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn a_primary_whose_settings_make_it_a_replica_again_is_replaced() {
+    for (run, primary) in [(1, PRIMARY), (2, REPLICA)] {
+        let mut world = World::new("");
+        let server = world.server(PRIMARY);
+        (server.run, server.follows) = (run, OTHER);
+        world.pass(12_000);
+        // The same process has been told to follow: whoever did that will say so.
+        assert_eq!(world.primary(), primary, "run {run}");
+    }
+}
+
+#[test]
+fn a_host_that_is_back_is_seen_soon() {
+    let mut world = World::new("");
+    world.server(PRIMARY).reachable = false;
+    world.kill(PRIMARY);
+    world.server(PRIMARY).runs = true;
+    world.pass(40_000);
+    assert_eq!(world.primary(), REPLICA);
+    world.server(PRIMARY).reachable = true;
+    world.pass(4000);
+    assert!(!world.ask("SENTINEL REPLICAS db").contains("s_down"));
+    // It took itself for the primary, and nobody else knows better.
+    assert_eq!(world.server(PRIMARY).follows, REPLICA);
+}
+
+#[test]
+fn a_primary_that_hangs_does_not_keep_its_role_from_others() {
+    let mut world = World::new("");
+    world.server(PRIMARY).hangs = true;
+    assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+    world.pass(4000);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn a_new_primary_that_dies_before_all_follow_it_is_replaced_too() {
+    let mut world = World::new("");
+    let says = "slave_repl_offset:50\r\nmaster_link_down_since_seconds:100\r\n";
+    world.servers.insert(OTHER, Server { says, stubborn: true, ..server(PRIMARY) });
+    world.server(PRIMARY).says = "slave1:ip=10.0.0.1,port=3\r\n";
+    world.pass(12_000);
+    world.kill(PRIMARY);
+    world.pass(300);
+    assert_eq!(world.primary(), REPLICA);
+    world.kill(REPLICA);
+    world.server(OTHER).stubborn = false;
+    world.pass(8000);
+    assert_eq!(world.primary(), OTHER);
+}
+
+#[test]
+fn who_cannot_obey_yet_is_told_once_a_second() {
+    let mut world = World::new("");
+    world.kill(PRIMARY);
+    world.pass(2000);
+    let server = world.server(PRIMARY);
+    (server.runs, server.run, server.stubborn) = (true, 2, true);
+    world.pass(10_000);
+    let told = world.server(PRIMARY).asked.iter().filter(|line| line.starts_with("SLAVEOF"));
+    let told = told.count();
+    assert!((5..=11).contains(&told), "{told}");
+}
+
+#[test]
+fn a_busy_primary_is_kept_and_told_to_end_each_script() {
+    let mut world = World::new("");
+    for kill in ["SCRIPT KILL", "FUNCTION KILL"] {
+        world.server(PRIMARY).busy = kill;
+        world.pass(2900);
+        assert!(!world.has_asked(PRIMARY, kill));
+        world.pass(60_000);
+        assert_eq!(world.server(PRIMARY).asked.iter().filter(|line| *line == kill).count(), 1);
+        assert_eq!(world.primary(), PRIMARY);
+        world.server(PRIMARY).busy = "";
+        world.pass(1000);
+    }
+}
+
+#[test]
+fn a_busy_primary_is_replaced_when_a_person_wants_it() {
+    let mut world = World::new("");
+    world.server(PRIMARY).busy = "SCRIPT KILL";
+    world.pass(10_000);
+    assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+    world.pass(1000);
+    assert_eq!(world.primary(), REPLICA);
+}
+
+#[test]
+fn a_busy_replica_is_not_promoted() {
+    let mut world = World::new("");
+    world.server(REPLICA).busy = "SCRIPT KILL";
+    world.pass(4000);
+    world.kill(PRIMARY);
+    world.pass(1000);
+    assert!(world.has_asked(REPLICA, "SCRIPT KILL") && !world.has_asked(REPLICA, "SLAVEOF"));
+}
+
+#[test]
+fn a_refusal_does_not_replace_a_primary_that_has_finished_recovery() {
+    for (says, primary) in
+        [("startup_recovery:done\r\n", PRIMARY), ("startup_recovery:failed\r\n", REPLICA)]
+    {
+        let mut world = World::unstarted("10.0.0.1", "\nknown-replica db 10.0.0.1 2");
+        world.server(PRIMARY).says = says;
+        world.server(REPLICA).says = "slave_repl_offset:100\r\nmaster_refused:behind\r\n";
+        world.start();
+        assert_eq!(world.primary(), primary, "{says}");
+    }
+}
+
+#[test]
+fn a_diverged_replica_is_the_last_choice() {
+    let mut world = World::unstarted("10.0.0.1", "");
+    world.servers.insert(OTHER, Server { says: "slave_repl_offset:5\r\n", ..server(PRIMARY) });
+    world.server(REPLICA).says = "slave_repl_offset:100\r\nmaster_diverged:1\r\n";
+    world.start();
+    world.kill(PRIMARY);
+    world.pass(300);
+    assert_eq!(world.primary(), OTHER);
+}
