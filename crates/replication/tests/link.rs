@@ -86,6 +86,9 @@ fn show(action: &Action) -> String {
         Action::Log { text, .. } => text.clone(),
         Action::Resolve { token, host } => format!("{}: resolve {host}", token.0),
         Action::Connect { token, to, from } => format!("{}: connect {to} from {from:?}", token.0),
+        Action::ConnectAny { token, to, from } => {
+            format!("{}: connect {} from {from:?}", token.0, to[0])
+        }
         Action::Close { conn, .. } => format!("close {}", conn.0),
         _ => String::from("something else"),
     }
