@@ -44,18 +44,13 @@ impl Cluster {
     pub(crate) fn begin_recovery(&mut self, out: &mut Out) {
         let me = self.members.me();
         let owns = me.slots() > 0 || self.slots.open.has_come();
-        if me.is_primary() && owns && self.own_replicas().next().is_some() {
+        if me.is_primary() && owns && self.my_replicas().next().is_some() {
             self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
                 Level::Notice,
                 format_args!("Serving nothing until it is clear that no replica has newer data"),
             );
         }
-    }
-
-    fn own_replicas(&self) -> impl Iterator<Item = &Member> {
-        let id = Some(self.members.me().id());
-        self.members.others().map(|(_, member)| member).filter(move |it| it.primary() == id)
     }
 
     /// Takes the data plane's report.
@@ -134,15 +129,15 @@ impl Cluster {
         };
         // A replica that started from a file sends offset 0 over the bus, because it cannot be
         // elected. Only its replication handshake shows what it has.
-        let handshakes = self.own_replicas().filter(|replica| replica.boot.is_some()).count();
+        let handshakes = self.my_replicas().filter(|replica| replica.boot.is_some()).count();
         let outstanding = report.answered < handshakes
-            || self.own_replicas().any(|replica| replica.times.heard.is_none())
-            || !report.source && (report.failed || self.own_replicas().any(newer));
+            || self.my_replicas().any(|replica| replica.times.heard.is_none())
+            || !report.source && (report.failed || self.my_replicas().any(newer));
         Situation {
             mode: Mode::Cluster,
             start: report.start,
             persistent: report.persistent,
-            successor: now.mono < election_ends && self.own_replicas().any(electable),
+            successor: now.mono < election_ends && self.my_replicas().any(electable),
             source: report.source,
             outstanding,
             expired: now.mono.since(since) >= timeout,
@@ -153,7 +148,7 @@ impl Cluster {
     /// need this node to be marked as failed.
     fn renounce(&mut self, now: Now, since: Instant, out: &mut Out) {
         let holdfast = |it: &Member| it.data.offset > self.data.offset && it.boot.is_some();
-        let delay = if self.own_replicas().any(holdfast) { TAKE_OVER } else { Span(0) };
+        let delay = if self.my_replicas().any(holdfast) { TAKE_OVER } else { Span(0) };
         let renounced = self.health.recovery.renounced;
         let again = renounced.is_none_or(|at| now.mono.since(at) >= self.config.timeout());
         if now.mono.since(since) >= delay && again {
