@@ -39,6 +39,16 @@ impl Keyspace {
         let mut key = Vec::new();
         while units > 0 && tables > 0 {
             let place = self.cycle;
+            let vacant = self.vacant(place).min(SKIPS - skips % SKIPS).min(tables as u32);
+            if vacant > 0 {
+                skips += vacant;
+                units -= u32::from(skips % SKIPS == 0);
+                tables -= u64::from(vacant);
+                cycle.more = false;
+                let last = Place::new(place.db(), place.slot() + vacant as u16 - 1);
+                self.cycle = next(last, slots, self.databases());
+                continue;
+            }
             let len = self.table(place).map_or(0, |table| table.volatile_len() as u64);
             let sample = len.min(SAMPLE);
             let mut due = 0;

@@ -86,6 +86,23 @@ struct Counts {
     /// The same of keys with an expiry, from the first time on that somebody asks.
     volatile: Option<Fenwick>,
     stale: Box<[u64; SLOTS / 64]>,
+    /// Slots that had a table when they were last counted.
+    used: Box<[u64; SLOTS / 64]>,
+}
+
+impl Counts {
+    /// The first slot from this one on that may have a table, or [`SLOTS`]. Reading the tables
+    /// themselves would drive 128 KiB of other data out of the caches.
+    fn next_used(&self, from: usize) -> usize {
+        let mut mask = u64::MAX << (from % 64);
+        for word in from / 64..SLOTS / 64 {
+            let bits = (self.stale[word] | self.used[word]) & core::mem::replace(&mut mask, !0);
+            if bits != 0 {
+                return word * 64 + bits.trailing_zeros() as usize;
+            }
+        }
+        SLOTS
+    }
 }
 
 impl Slotted {
@@ -93,7 +110,8 @@ impl Slotted {
         let mut tables = Vec::new();
         tables.resize_with(SLOTS, || None);
         let stale = Box::new([0; SLOTS / 64]);
-        let counts = Counts { tree: Fenwick::new(SLOTS), volatile: None, stale };
+        let counts =
+            Counts { tree: Fenwick::new(SLOTS), volatile: None, used: stale.clone(), stale };
         Slotted { tables, counts }
     }
 
@@ -118,6 +136,8 @@ impl Slotted {
                 let slot = word * 64 + stale.trailing_zeros() as usize;
                 *stale &= *stale - 1;
                 let table = self.tables[slot].as_ref();
+                let used = &mut self.counts.used[word];
+                *used = *used & !(1 << (slot % 64)) | u64::from(table.is_some()) << (slot % 64);
                 self.counts.tree.set(slot, table.map_or(0, |table| table.len() as u64));
                 if let Some(tree) = &mut self.counts.volatile {
                     tree.set(slot, table.map_or(0, |table| table.volatile_len() as u64));
@@ -334,6 +354,11 @@ impl Keyspace {
         }
     }
 
+    /// How many slots in a row, from this one on, can be skipped because they have no table.
+    pub(crate) fn vacant(&self, from: Place) -> u32 {
+        self.databases[from.db() as usize].vacant(from.slot())
+    }
+
     /// Whether there is one table a slot.
     pub fn is_slotted(&self) -> bool {
         matches!(self.databases.first(), Some(Database::Slotted(_)))
@@ -455,8 +480,7 @@ impl Keyspace {
         let mut bytes = 0;
         while steps > 0 && tables > 0 {
             let (place, position) = self.shrinking;
-            let vacant = self.databases[place.db() as usize].vacant(place.slot());
-            let vacant = vacant.min(steps).min(tables as u32);
+            let vacant = self.vacant(place).min(steps).min(tables as u32);
             if vacant > 0 {
                 steps -= vacant;
                 tables -= u64::from(vacant);
@@ -653,19 +677,14 @@ impl Database {
         }
     }
 
-    /// How many slots in a row, from this one on, have no table.
+    /// How many slots in a row, from this one on, can be skipped because they have no table.
     fn vacant(&self, from: u16) -> u32 {
         match self {
             Database::Whole(_) => 0,
             Database::Slotted(slots) => {
-                let tables = &slots.tables[usize::from(from)..];
-                // Without an early exit inside a chunk, it is compared with vector instructions.
-                let unused = |chunk: &&[Option<_>; 32]| {
-                    chunk.iter().fold(true, |unused, table| unused & table.is_none())
-                };
-                let skipped = tables.as_chunks().0.iter().take_while(unused).count() * 32;
-                let rest = tables[skipped..].iter().take_while(|table| table.is_none());
-                (skipped + rest.count()) as u32
+                let first = slots.counts.next_used(usize::from(from));
+                let rest = slots.tables[first..].iter().take(64).take_while(|it| it.is_none());
+                (first - usize::from(from) + rest.count()) as u32
             }
         }
     }
