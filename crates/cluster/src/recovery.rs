@@ -114,9 +114,15 @@ impl Cluster {
     fn situation(&self, now: Now, report: RecoveryReport, since: Instant) -> Situation {
         let timeout = self.config.timeout();
         let newer = |replica: &Member| replica.data.offset > self.data.offset;
-        let electable = |replica: &Member| {
-            let alive = replica.times.heard.is_some_and(|at| now.mono.since(at) <= timeout);
-            alive && newer(replica) && !replica.is(flag::NO_FAILOVER)
+        let ahead = |replica: &Member| {
+            newer(replica) && replica.times.heard.is_some_and(|at| now.mono.since(at) <= timeout)
+        };
+        let electable = |replica: &Member| ahead(replica) && !replica.is(flag::NO_FAILOVER);
+        // A replica that has answered on the bus needs up to a second to reconnect for the copy,
+        // which may be longer than a short timeout.
+        let wait = match self.my_replicas().any(ahead) {
+            true => timeout.max(Span::millis(restart::STANDALONE_WAIT_MS)),
+            false => timeout,
         };
         // An election is preferred to a copy: a replica may also know of slot moves that this
         // node's nodes.conf lacks. Where it is the only way, time without a majority is not counted.
@@ -140,7 +146,7 @@ impl Cluster {
             successor: now.mono < election_ends && self.my_replicas().any(electable),
             source: report.source,
             outstanding,
-            expired: now.mono.since(since) >= timeout,
+            expired: now.mono.since(since) >= wait,
         }
     }
 

@@ -152,6 +152,7 @@ fn a_slot_that_was_given_away_is_not_served_without_its_keys() {
     let mut rig = opened(8);
     let one = rig.id(1);
     // The source is told first, and dies before anybody tells the target.
+    rig.world.cut(rig.servers[0].host, rig.servers[1].host);
     assert_eq!(rig.set_slot(0, &format!("7 node {one}")), "+OK");
     rig.kill(0);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(2, 8) == rig.id(3));
