@@ -1,7 +1,7 @@
 //! A large cluster at rest: what its gossip costs, and whether leases and failover stand the size.
 
 use crate::deployment::{Deployment, Outcome, Shape};
-use crate::server::Settings;
+use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
 use std::io::{IsTerminal, Write};
@@ -35,6 +35,7 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         full_coverage: true,
         backlog: 16 << 10,
         validity: 10,
+        tuning: Tuning::default(),
         aof: Aof::default(),
         apart: false,
     };
@@ -42,6 +43,7 @@ pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
         primaries: nodes.div_ceil(2).max(1),
         replicas: 1,
         spare: 0,
+        joiners: 0,
         clients: 0,
         latency: Span::millis(1),
         mail: Span::micros(50),

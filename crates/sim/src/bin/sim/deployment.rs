@@ -7,12 +7,13 @@ use crate::raiser::{Habits, Journal, Raiser};
 use crate::server::{PORT, Settings, View, ip, new_ip};
 use crate::streams::Account;
 use cluster::topology::Topology;
-use machine::{Address, Signal, Span};
+use machine::{Address, Instant, Signal, Span};
 use sim::desk::{Clerk, Desk, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::value::Value;
@@ -35,6 +36,8 @@ pub(crate) struct Server {
     desk: Rc<RefCell<Desk>>,
     /// A second client, which asks for INFO all the time.
     pub(crate) watch: Rc<RefCell<Desk>>,
+    /// The machines behind `desk` and `watch`.
+    clerks: [Address; 2],
 }
 
 /// What a deployment is made of.
@@ -45,6 +48,8 @@ pub(crate) struct Shape {
     pub(crate) replicas: usize,
     /// The first so many primaries have one more.
     pub(crate) spare: usize,
+    /// So many more servers join later: the first as an empty primary, the others as its replicas.
+    pub(crate) joiners: usize,
     pub(crate) clients: usize,
     /// The longest latency of a link between hosts.
     pub(crate) latency: Span,
@@ -76,9 +81,14 @@ pub(crate) struct Deployment {
     /// Rises with each thing a node is told.
     told: Rc<Cell<u64>>,
     looked: u64,
+    /// The server whose reply [`Deployment::ask`] waits for.
+    asking: Option<usize>,
     next_watch: u64,
     /// When it was formed: the zero of scenarios.
     pub(crate) formed: u64,
+    /// How many servers have joined the cluster.
+    members: usize,
+    verdict: Outcome<()>,
 }
 
 /// What goes wrong ends a run.
@@ -94,7 +104,8 @@ impl Deployment {
         world.mail_takes(1_000, shape.mail.0);
         let told = Rc::new(Cell::new(0));
         let count = shape.primaries * (1 + shape.replicas) + shape.spare;
-        let servers = (0..count).map(|number| Server::new(&mut world, &shape, number, &told));
+        let servers =
+            (0..count + shape.joiners).map(|number| Server::new(&mut world, &shape, number, &told));
         let mut deployment = Deployment {
             servers: servers.collect(),
             clients: Vec::new(),
@@ -106,8 +117,11 @@ impl Deployment {
             streams: Vec::new(),
             told,
             looked: 0,
+            asking: None,
             next_watch: 0,
             formed: 0,
+            members: count,
+            verdict: Ok(()),
             world,
             shape,
         };
@@ -156,7 +170,7 @@ impl Deployment {
     }
 
     fn join(&mut self) -> Outcome<()> {
-        let (primaries, count) = (self.shape.primaries, self.servers.len());
+        let (primaries, count) = (self.shape.primaries, self.members);
         let share = |n: usize| (16384.0 * n as f64 / primaries as f64).round() as u32;
         self.wait("all began", Span::secs(5), |d| {
             d.servers.iter().all(|server| server.view.borrow().topology.is_some())
@@ -166,23 +180,38 @@ impl Deployment {
             self.order(n, &format!("CLUSTER ADDSLOTSRANGE {first} {last}"))?;
             self.order(n, &format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1))?;
         }
-        for n in 1..count {
+        self.meet(1..count)?;
+        (primaries..count).try_for_each(|n| self.replicate(n, n % primaries))?;
+        self.wait("the cluster is formed", Span::secs(30), Self::is_whole).map(|_| ())
+    }
+
+    /// Adds the servers that have not joined yet, as `holdfast cluster add-node` does.
+    pub(crate) fn grow(&mut self) -> Outcome<()> {
+        let (first, count) = (self.members, self.servers.len());
+        self.members = count;
+        self.meet(first..count)?;
+        (first + 1..count).try_for_each(|n| self.replicate(n, first))?;
+        self.wait("the new shard has joined", Span::secs(30), Self::is_whole).map(|_| ())
+    }
+
+    fn meet(&mut self, servers: Range<usize>) -> Outcome<()> {
+        let count = servers.end;
+        for n in servers {
             self.order(0, &format!("CLUSTER MEET {} {PORT}", ip(n)))?;
         }
-        self.wait("all know all", Span::secs(30), |d| {
-            d.servers.iter().all(|server| {
-                let view = server.view.borrow();
-                view.topology.as_ref().is_some_and(|t| {
-                    t.nodes.len() == count && t.nodes.iter().all(|n| !n.handshake && n.linked)
-                })
+        let knows_all = |server: &Server| {
+            server.view.borrow().topology.as_ref().is_some_and(|t| {
+                t.nodes.len() == count && t.nodes.iter().all(|n| !n.handshake && n.linked)
             })
-        })?;
-        for n in primaries..count {
-            let id = self.servers[n % primaries].view.borrow().id();
-            let id = id.map(|id| id.to_string()).unwrap_or_default();
-            self.order(n, &format!("CLUSTER REPLICATE {id}"))?;
-        }
-        self.wait("the cluster is formed", Span::secs(30), Self::is_whole).map(|_| ())
+        };
+        self.wait("all know all", Span::secs(30), |d| d.servers[..count].iter().all(knows_all))?;
+        Ok(())
+    }
+
+    fn replicate(&mut self, replica: usize, primary: usize) -> Outcome<()> {
+        let id = self.servers[primary].view.borrow().id();
+        let id = id.map(|id| id.to_string()).unwrap_or_default();
+        self.order(replica, &format!("CLUSTER REPLICATE {id}"))
     }
 
     /// A command that must be answered with OK.
@@ -205,6 +234,7 @@ impl Deployment {
     /// Gives a command without waiting for what comes of it.
     pub(crate) fn tell(&mut self, server: usize, words: &str) {
         self.servers[server].desk.borrow_mut().outgoing.push_back(request(words));
+        self.world.wake(self.servers[server].clerks[0]);
     }
 
     /// Asks a server over its host's own network; `None` without an answer within five seconds.
@@ -216,17 +246,21 @@ impl Deployment {
         }
         let connection = desk.borrow().connections;
         desk.borrow_mut().replies.clear();
-        desk.borrow_mut().outgoing.push_back(request(words));
+        self.tell(server, words);
         let answered = |_: &Deployment| {
             let desk = desk.borrow();
             !desk.replies.is_empty() || !desk.connected || desk.connections != connection
         };
-        self.until(Span::secs(5), answered).ok()?;
+        self.asking = Some(server);
+        let waited = self.until(Span::secs(5), answered);
+        self.asking = None;
+        waited.ok()?;
         let reply = desk.borrow_mut().replies.pop_front();
         if reply.is_none() {
             let mut desk = desk.borrow_mut();
             desk.outgoing.clear();
             desk.leave = desk.connected;
+            self.world.wake(self.servers[server].clerks[0]);
         }
         reply
     }
@@ -246,13 +280,12 @@ impl Server {
         world.unite(&[node, bus]);
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
         let desks: [Rc<RefCell<Desk>>; 2] = [Rc::default(), Rc::default()];
-        for desk in &desks {
-            let desk = Rc::clone(desk);
-            world.start(host, move |_| Box::new(Clerk::new(target, Rc::clone(&desk))));
-        }
+        let clerks = desks.clone().map(|desk| {
+            world.start(host, move |_| Box::new(Clerk::on_demand(target, Rc::clone(&desk))))
+        });
         let [desk, watch] = desks;
         let health = Health::Running;
-        Server { host, node, bus, view, health, desk, watch }
+        Server { host, node, bus, view, health, desk, watch, clerks }
     }
 
     /// Whether a write to `slot` would run here at this time.
@@ -300,8 +333,16 @@ impl Deployment {
         }
     }
 
-    /// The next thing happens, if it is due before `end`.
+    /// The next thing happens, if it is due before `end`. Once an invariant is broken, every step
+    /// fails: a caller that tolerates a failed command cannot hide it.
     fn step(&mut self, end: u64) -> Outcome<()> {
+        if self.verdict.is_ok() {
+            self.verdict = self.checked_step(end);
+        }
+        self.verdict.clone()
+    }
+
+    fn checked_step(&mut self, end: u64) -> Outcome<()> {
         if self.world.time() >= self.next_watch {
             self.next_watch = self.world.time() + WATCH.0;
             self.watch()?;
@@ -309,6 +350,11 @@ impl Deployment {
         let limit = end.min(self.next_watch);
         let left = Span(limit.saturating_sub(self.world.time()));
         let seen = Cell::new(0);
+        let (mover, asked) = (self.mover.as_ref(), &self.servers);
+        let answered = || {
+            mover.is_some_and(Mover::is_answered)
+                || self.asking.is_some_and(|server| !asked[server].desk.borrow().replies.is_empty())
+        };
         // As many steps as tell no node anything and as nobody logs anything in: there is nothing
         // to look at in between.
         let told = self.told.get();
@@ -319,15 +365,16 @@ impl Deployment {
             seen.set(seen.get() + 1);
             let acknowledged = journal.borrow().acks.len() != ack;
             let said = world.transcript().len() != logged;
-            counter.get() != told || acknowledged || said || seen.get() > 256
+            counter.get() != told || acknowledged || said || seen.get() > 256 || answered()
         });
         if !happened {
             self.world.run_for(Span(limit.saturating_sub(self.world.time())));
         }
-        if self.looked != self.told.get() || self.journal.borrow().acks.len() != ack {
+        if self.looked != self.told.get() {
             self.looked = self.told.get();
-            self.promises.look(self.world.time(), &self.servers, &self.journal.borrow())?;
+            self.promises.look(self.world.time(), &self.servers)?;
         }
+        self.promises.read(&self.journal.borrow())?;
         if let Some(record) = &self.record {
             let record = &mut record.borrow_mut();
             self.promises.listen(self.world.time(), &self.servers, record)?;
@@ -342,9 +389,6 @@ impl Deployment {
     /// From now on nobody asks the servers anything.
     pub(crate) fn rest(&mut self) {
         self.next_watch = u64::MAX;
-        for desk in self.servers.iter().flat_map(|server| [&server.desk, &server.watch]) {
-            desk.borrow_mut().pace = Some(Span::secs(10));
-        }
     }
 
     /// Asks all servers for their replication state, and has the answers looked at.
@@ -358,6 +402,7 @@ impl Deployment {
             let mut desk = server.watch.borrow_mut();
             if desk.connected && desk.outgoing.is_empty() {
                 desk.outgoing.push_back(request("INFO server replication"));
+                self.world.wake(server.clerks[1]);
             }
             let ended = |machine| self.world.exit_status(machine).is_some();
             if server.health == Health::Running && (ended(server.node) || ended(server.bus)) {
@@ -396,7 +441,8 @@ impl Deployment {
         };
         let writers: Option<BTreeSet<usize>> =
             self.shards().into_iter().map(|slot| self.writer(slot)).collect();
-        let Some(writers) = writers else { return false };
+        let Some(mut writers) = writers else { return false };
+        writers.extend(self.added_primary());
         let ids: BTreeSet<_> =
             writers.iter().map(|n| self.servers[*n].view.borrow().id()).collect();
         let placed = |(number, server): (usize, &Server)| {
@@ -404,7 +450,23 @@ impl Deployment {
             let follows = primary.is_some() && ids.contains(&primary);
             writers.contains(&number) || follows && self.promises.offsets.is_linked(number)
         };
-        self.servers.iter().enumerate().all(ok) && self.servers.iter().enumerate().all(placed)
+        let members = || self.servers[..self.members].iter().enumerate();
+        members().all(ok) && members().all(placed)
+    }
+
+    /// The primary of the shard that was added, if that shard exists and has a lease. It need not
+    /// own a slot.
+    pub(crate) fn added_primary(&self) -> Option<usize> {
+        let (now, original) = (Instant(self.world.time()), self.shards());
+        let is_added = |server: &Server| {
+            let view = server.view.borrow();
+            server.health == Health::Running
+                && view.lease.allows(now)
+                && view.primary().is_none()
+                && !original.iter().any(|slot| view.owns(*slot))
+        };
+        let grown = self.shape.joiners > 0 && self.members == self.servers.len();
+        self.servers.iter().position(|server| grown && is_added(server))
     }
 
     /// The servers that follow this one.
@@ -469,12 +531,12 @@ impl Deployment {
     /// Gives the host power again, and starts what ran on it.
     pub(crate) fn power_on(&mut self, number: usize) {
         self.world.power_on(self.servers[number].host);
-        let first = self.servers[number].node.0;
         for desk in [&self.servers[number].desk, &self.servers[number].watch] {
             *desk.borrow_mut() = Desk::default();
         }
-        self.world.restart(Address(first + 2));
-        self.world.restart(Address(first + 3));
+        for clerk in self.servers[number].clerks {
+            self.world.restart(clerk);
+        }
         if let Some((clerk, desk)) = self.mover.as_ref().map(|mover| mover.clerk(number)) {
             *desk.borrow_mut() = Desk::default();
             self.world.restart(clerk);
@@ -495,6 +557,8 @@ impl Deployment {
         let server = &mut self.servers[number];
         if server.health == Health::Paused {
             server.health = Health::Running;
+            // It may write again without being told anything.
+            self.told.set(self.told.get() + 1);
             self.world.resume(server.node);
             self.world.resume(server.bus);
         }

@@ -7,7 +7,10 @@
 mod audience;
 mod crowd;
 mod deployment;
+#[cfg(test)]
+mod migration_tests;
 mod mover;
+mod operator;
 mod options;
 mod outage;
 mod plain;

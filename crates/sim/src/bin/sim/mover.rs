@@ -74,7 +74,7 @@ impl Mover {
             let desk: Rc<RefCell<Desk>> = Rc::default();
             let shared = Rc::clone(&desk);
             let clerk = move |_| -> Box<dyn machine::Machine> {
-                Box::new(Clerk::new(target, Rc::clone(&shared)))
+                Box::new(Clerk::on_demand(target, Rc::clone(&shared)))
             };
             (deployment.world.start(host, clerk), desk)
         });
@@ -100,6 +100,12 @@ impl Mover {
         self.at_hand.is_none() && self.left.is_empty()
     }
 
+    /// Whether a reply waits to be looked at.
+    pub(crate) fn is_answered(&self) -> bool {
+        let asked = self.question.as_ref().map(|question| &self.desks[question.server].1);
+        asked.is_some_and(|desk| !desk.borrow().replies.is_empty())
+    }
+
     /// Goes on as far as it can.
     pub(crate) fn look(&mut self, d: &mut Deployment) {
         if let Some(question) = &self.question {
@@ -111,6 +117,7 @@ impl Mover {
             }
             if reply.is_none() {
                 desk.leave = desk.connected;
+                d.world.wake(self.desks[question.server].0);
             }
             drop(desk);
             self.question = None;
@@ -208,6 +215,7 @@ impl Mover {
         desk.replies.clear();
         desk.outgoing.clear();
         desk.outgoing.push_back(request(words));
+        d.world.wake(self.desks[server].0);
         let until = d.world.time() + PATIENCE.0;
         self.question = Some(Question { server, connection: desk.connections, until });
         d.world.note(&format!("tool at {server}: {words}"));

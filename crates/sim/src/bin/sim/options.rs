@@ -16,6 +16,7 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --streams        clusters also have clients that add to streams and wait for entries
   --sentinels      a primary and its replicas, watched by Sentinels, under faults
   --transcript     print what happened, with virtual times
+  --keep-going     do not stop at a seed that fails
   --threads N      1 or 2 (the default)
   --scenario FILE  play a scenario (crates/sim/scenarios) and print its transcript
   --crowd N        let a cluster of N nodes rest (2 to 250), and say what its gossip costs
@@ -60,6 +61,7 @@ pub(crate) struct Options {
     pub(crate) time: Option<Duration>,
     pub(crate) mode: Mode,
     pub(crate) transcript: bool,
+    pub(crate) keep_going: bool,
     pub(crate) threads: u64,
     pub(crate) scenario: Option<String>,
     pub(crate) crowd: usize,
@@ -75,6 +77,7 @@ impl Options {
             time: None,
             mode: Mode::Usual,
             transcript: false,
+            keep_going: false,
             threads: 2,
             scenario: None,
             crowd: 0,
@@ -92,6 +95,7 @@ impl Options {
                 "--sentinels" => options.mode = Mode::Sentinels,
                 "--streams" => options.mode = Mode::Streams,
                 "--transcript" => options.transcript = true,
+                "--keep-going" => options.keep_going = true,
                 "--seed" => (options.first, alone) = (number(value()?)?, true),
                 "--seed-from" => options.first = seed_from(value()?)?,
                 "--count" => options.count = Some(number(value()?)?),

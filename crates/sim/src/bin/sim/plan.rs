@@ -1,7 +1,7 @@
 //! What a seed draws: a deployment, and the faults it has to go through.
 
 use crate::deployment::Shape;
-use crate::server::Settings;
+use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
 use sim::Chance;
@@ -38,6 +38,7 @@ pub(crate) struct Fault {
 /// Whom it befalls, as things are when it begins.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target {
+    /// One more than the last of the original shards is the one that was added.
     pub(crate) shard: usize,
     /// None: its primary.
     pub(crate) replica: Option<usize>,
@@ -71,6 +72,14 @@ pub(crate) enum Kind {
     Clock { forward: bool },
     /// An operator has a replica of the shard take over.
     Handover { force: bool },
+    /// The same by CLUSTER FAILOVER TAKEOVER.
+    Takeover,
+    /// The process is shut down cleanly, and started again.
+    Restart,
+    /// An operator runs FLUSHALL, with or without a replica that is disconnected meanwhile.
+    Flush { replica_away: bool },
+    /// An operator restores a backup of the shard.
+    Restore,
 }
 
 impl Plan {
@@ -83,7 +92,34 @@ impl Plan {
         let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
         // Drawn apart, so that older seeds meet the faults that they met.
         let moves = Chance::new(seed ^ 0x736c_6f74).one_in(3);
-        Plan { seed, shape, single, moves, audience: false, proxies: false, streams: false, faults }
+        let (audience, proxies, streams) = (false, false, false);
+        let mut plan = Plan { seed, shape, single, moves, audience, proxies, streams, faults };
+        plan.add_operations(&mut Chance::new(seed ^ 0x6f70_7321));
+        plan
+    }
+
+    /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
+    fn add_operations(&mut self, chance: &mut Chance) {
+        if chance.one_in(4) {
+            self.shape.settings.validity = pick(chance, &[0, 10]);
+            self.shape.settings.tuning = Tuning {
+                replica_no_failover: chance.one_in(3),
+                fast_failover: chance.one_in(2),
+                allow_replica_migration: chance.one_in(2),
+                migration_barrier: chance.between(0, 3),
+                allow_reads_when_down: chance.one_in(2),
+            };
+        }
+        if self.moves && chance.one_in(3) {
+            self.shape.joiners = 1 + self.shape.replicas.min(1);
+            let mut fault = fault(chance, &self.shape, self.single);
+            fault.target.shard = self.shape.primaries;
+            self.faults.insert(0, fault);
+        }
+        for _ in 0..chance.between(0, 3) {
+            let operation = operation(chance, &self.shape, self.single);
+            self.faults.insert(chance.between(0, self.faults.len() as u64 + 1) as usize, operation);
+        }
     }
 }
 
@@ -98,6 +134,7 @@ fn shape(chance: &mut Chance) -> Shape {
         full_coverage: !chance.one_in(3),
         backlog: pick(chance, &[16 << 10, 1 << 20]),
         validity: 10,
+        tuning: Tuning::default(),
         aof: Aof::default(),
         apart: false,
     };
@@ -113,6 +150,7 @@ fn shape(chance: &mut Chance) -> Shape {
         primaries,
         replicas,
         spare: if chance.one_in(4) { chance.between(1, primaries as u64) as usize } else { 0 },
+        joiners: 0,
         clients: 2,
         latency: pick(chance, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
         mail: pick(chance, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
@@ -157,6 +195,20 @@ fn fault(chance: &mut Chance, shape: &Shape, single: bool) -> Fault {
     }
 }
 
+fn operation(chance: &mut Chance, shape: &Shape, single: bool) -> Fault {
+    let kind = match chance.between(0, if single { 6 } else { 7 }) {
+        0 | 1 => Kind::Kill { dump: chance.one_in(2), writes: 0 },
+        2 | 3 => Kind::Restart,
+        4 => Kind::Flush { replica_away: chance.one_in(2) },
+        5 => Kind::Restore,
+        _ => Kind::Takeover,
+    };
+    let pause = Span::millis(chance.between(50, if single { 500 } else { 2000 }));
+    let target =
+        Target { shard: chance.between(0, shape.primaries as u64) as usize, replica: None };
+    Fault { pause, kind, target, lasts: Span::millis(chance.between(0, 201)) }
+}
+
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (shape, settings) = (&self.shape, &self.shape.settings);
@@ -177,6 +229,12 @@ impl fmt::Display for Plan {
             shape.clients,
             shape.rest.as_millis()
         )?;
+        if settings.tuning != Tuning::default() || settings.validity == 0 {
+            writeln!(f, "validity factor {}, {:?}", settings.validity, settings.tuning)?;
+        }
+        if shape.joiners > 0 {
+            writeln!(f, "an empty shard of {} is added", shape.joiners)?;
+        }
         if self.moves {
             writeln!(f, "slots are moved all the time")?;
         }
@@ -216,6 +274,11 @@ impl fmt::Display for Fault {
             Kind::SlowDisk => "slow the disk of",
             Kind::Handover { force: true } => "have a replica take over, without asking",
             Kind::Handover { force: false } => "have a replica take over from",
+            Kind::Takeover => "have a replica take over, without votes, from",
+            Kind::Restart => "shut down and start",
+            Kind::Flush { replica_away: true } => "disconnect a replica and flush",
+            Kind::Flush { replica_away: false } => "flush",
+            Kind::Restore => "restore a backup of",
             Kind::Clock { forward: true } => "step the clock forward at",
             Kind::Clock { forward: false } => "step the clock back at",
         };

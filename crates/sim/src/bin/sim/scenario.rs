@@ -12,7 +12,7 @@
 //! ```
 
 use crate::deployment::{Deployment, Health, Outcome, Shape};
-use crate::server::Settings;
+use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
 use sim::desk::show;
@@ -43,13 +43,14 @@ struct Scenario {
 }
 
 /// `deployment name=value ...`
-fn deployment(line: &str) -> Outcome<(u64, Shape)> {
+pub(crate) fn deployment(line: &str) -> Outcome<(u64, Shape)> {
     let words = line.strip_prefix("deployment").ok_or("the first line must be a deployment")?;
     let mut seed = 1;
     let mut shape = Shape {
         primaries: 3,
         replicas: 1,
         spare: 0,
+        joiners: 0,
         clients: 2,
         latency: Span::micros(500),
         mail: Span::micros(50),
@@ -61,6 +62,7 @@ fn deployment(line: &str) -> Outcome<(u64, Shape)> {
             full_coverage: false,
             backlog: 1 << 20,
             validity: 10,
+            tuning: Tuning::default(),
             aof: Aof::default(),
             apart: false,
         },

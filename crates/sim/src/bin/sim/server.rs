@@ -101,9 +101,33 @@ pub(crate) struct Settings {
     pub(crate) backlog: u64,
     /// `cluster-replica-validity-factor`.
     pub(crate) validity: u64,
+    pub(crate) tuning: Tuning,
     pub(crate) aof: Aof,
     /// There is no cluster: clients know which server has what.
     pub(crate) apart: bool,
+}
+
+/// The `cluster-*` directives that most deployments leave alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tuning {
+    pub(crate) replica_no_failover: bool,
+    pub(crate) fast_failover: bool,
+    pub(crate) allow_replica_migration: bool,
+    pub(crate) migration_barrier: u64,
+    pub(crate) allow_reads_when_down: bool,
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        let defaults = node::config::cluster::Cluster::default();
+        Tuning {
+            replica_no_failover: defaults.replica_no_failover,
+            fast_failover: defaults.fast_failover,
+            allow_replica_migration: defaults.allow_replica_migration,
+            migration_barrier: defaults.migration_barrier,
+            allow_reads_when_down: defaults.allow_reads_when_down,
+        }
+    }
 }
 
 impl Settings {
@@ -119,6 +143,11 @@ impl Settings {
                 node_timeout: self.node_timeout,
                 require_full_coverage: self.full_coverage,
                 replica_validity_factor: self.validity,
+                replica_no_failover: self.tuning.replica_no_failover,
+                fast_failover: self.tuning.fast_failover,
+                allow_replica_migration: self.tuning.allow_replica_migration,
+                migration_barrier: self.tuning.migration_barrier,
+                allow_reads_when_down: self.tuning.allow_reads_when_down,
                 ..node::config::cluster::Cluster::default()
             },
             repl_backlog_size: self.backlog,

@@ -2,6 +2,7 @@
 
 use crate::audience::Tally;
 use crate::deployment::{Deployment, Health, Outcome};
+use crate::operator::Operator;
 use crate::plan::{Fault, Kind, Plan};
 use crate::promises::{
     caches_are_right, every_slot_is_served, everybody_hears, readers_are_served,
@@ -51,6 +52,7 @@ pub(crate) struct Story {
     pub(crate) deployment: Deployment,
     /// What still is wrong, and when it ends.
     troubles: Vec<Trouble>,
+    operator: Operator,
 }
 
 struct Trouble {
@@ -72,13 +74,16 @@ impl Story {
     /// The deployment of a plan, not yet formed.
     pub(crate) fn new(plan: &Plan) -> Self {
         let deployment = Deployment::new(plan.seed, plan.shape.clone());
-        Story { deployment, troubles: Vec::new() }
+        Story { deployment, troubles: Vec::new(), operator: Operator::default() }
     }
 
     /// Plays it to the end.
     pub(crate) fn play(&mut self, plan: &Plan) -> Outcome<Figures> {
         self.deployment.promises.acknowledged.strict = plan.single;
         self.deployment.form()?;
+        if plan.shape.joiners > 0 {
+            self.deployment.grow()?;
+        }
         if plan.moves {
             self.deployment.begin_moves(plan.seed);
         }
@@ -108,6 +113,7 @@ impl Story {
         }
         let healing = every_slot_is_served(&mut self.deployment, bound(plan))?;
         replicas_are_equal(&mut self.deployment)?;
+        self.operator.check(&mut self.deployment)?;
         everybody_hears(&mut self.deployment)?;
         caches_are_right(&mut self.deployment)?;
         readers_are_served(&mut self.deployment)?;
@@ -137,7 +143,10 @@ impl Story {
     /// Whom a fault befalls now; nobody if its shard has no writer, or the server is ill already.
     fn victim(&self, fault: &Fault) -> Option<usize> {
         let d = &self.deployment;
-        let primary = d.writer(d.shards()[fault.target.shard])?;
+        let primary = match d.shards().get(fault.target.shard) {
+            Some(slot) => d.writer(*slot)?,
+            None => d.added_primary()?,
+        };
         let victim = match fault.target.replica {
             None => primary,
             Some(number) => *d.replicas(primary).get(number)?,
@@ -187,6 +196,17 @@ impl Story {
                 let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
                 replica.into_iter().for_each(|replica| d.tell(replica, words));
             }
+            Kind::Takeover => {
+                let replica = d.replicas(server).first().copied();
+                replica
+                    .into_iter()
+                    .for_each(|replica| d.tell(replica, "CLUSTER FAILOVER TAKEOVER"));
+            }
+            Kind::Restart => {
+                d.terminate(server)?;
+                d.kill(server);
+            }
+            Kind::Flush { .. } | Kind::Restore => return self.operate(fault),
             Kind::Clock { forward } => d.world.step_clock(host, if forward { STEP } else { -STEP }),
         }
         cuts.iter().for_each(|(from, to)| d.world.cut_one_way(*from, *to));
@@ -197,10 +217,27 @@ impl Story {
         Ok(())
     }
 
+    /// Runs a procedure that replaces data. It takes its time, so it begins when no other fault
+    /// is due to end; the cluster may still be recovering from those.
+    fn operate(&mut self, fault: &Fault) -> Outcome<()> {
+        // The checkers of streams know no way for entries and groups to disappear.
+        if !self.deployment.streams.is_empty() {
+            return Ok(());
+        }
+        let last = self.troubles.iter().map(|trouble| trouble.until).max().unwrap_or(0);
+        self.pass(Span(last.saturating_sub(self.deployment.world.time())))?;
+        let d = &mut self.deployment;
+        let slot = d.shards()[fault.target.shard];
+        match fault.kind {
+            Kind::Flush { replica_away } => self.operator.flush(d, slot, replica_away),
+            _ => self.operator.restore(d, slot, fault.lasts),
+        }
+    }
+
     fn end(&mut self, trouble: &Trouble) {
         let (d, server) = (&mut self.deployment, trouble.server);
         match trouble.kind {
-            Kind::Kill { .. } => d.restart(server),
+            Kind::Kill { .. } | Kind::Restart => d.restart(server),
             Kind::Pause => d.resume(server),
             Kind::Stall => {
                 let node = d.servers[server].node;
@@ -224,7 +261,8 @@ impl Story {
                     d.world.link(*from, *to).latency /= SLOWER;
                 }
             }
-            Kind::Reset | Kind::Clock { .. } | Kind::Handover { .. } => {}
+            Kind::Reset | Kind::Clock { .. } | Kind::Handover { .. } | Kind::Takeover => {}
+            Kind::Flush { .. } | Kind::Restore => {}
         }
     }
 

@@ -85,7 +85,7 @@ fn play(options: &Options, swarm: &Mutex<Swarm>, begun: Instant) {
         let seed = {
             let mut swarm = lock(swarm);
             let late = options.time.is_some_and(|time| begun.elapsed() >= time);
-            if swarm.failed || late || swarm.next >= swarm.end {
+            if swarm.failed && !options.keep_going || late || swarm.next >= swarm.end {
                 return;
             }
             swarm.next += 1;
@@ -214,41 +214,36 @@ impl Total {
 mod tests {
     use super::*;
 
-    /// What the faults of a seed are may change with the draw; then these say less, and others say
-    /// more.
+    /// What a seed does changes with the code, so these say less over time. The cause of each
+    /// failure has a test of its own where it can be staged.
+    fn replay(mode: Mode) -> Vec<Figures> {
+        let lines = include_str!("../../../regressions.txt").lines();
+        let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
+        let seeds = lines.filter_map(|line| {
+            let words: Vec<String> = line.split_whitespace().map(String::from).collect();
+            let options = Options::parse(&words).expect("valid arguments").expect("a seed");
+            (options.mode == mode).then_some(options.first)
+        });
+        seeds.map(|seed| pass(seed, mode)).collect()
+    }
+
     #[test]
     fn seeds_that_once_failed_pass() {
-        const SEEDS: &[u64] = &[
-            // A replica stayed with a primary that had become a replica.
-            285_098_230_500_756,
-            // Voters gave a lease to a primary that came back between their votes and the claim.
-            340_984_126_200_876,
-            // A replica migrated to a primary that was one no more, again and again.
-            50_002_453,
-            // Who took over from the source of a move made keys anew that lay at the target.
-            12_001,
-            // A slot was given away, and nobody had told the new owner: the old one, back from a
-            // cut, served it with old data.
-            21_037,
-            // Two primaries bid for a slot that had been given back at once, for ever.
-            45_017,
-        ];
-        SEEDS.iter().for_each(|seed| _ = pass(*seed, Mode::Usual));
+        assert!(replay(Mode::Usual).len() >= 10);
     }
 
     #[test]
     fn seeds_with_listeners_that_once_failed_pass() {
-        const SEEDS: &[u64] = &[
-            // A primary with a full disk told of a slot that it had been given, and its successor
-            // left it behind.
-            1232,
-            // All links to a primary that had started again were made anew a node-timeout later.
-            1582,
-        ];
         let mut all = Tally::default();
-        SEEDS.iter().for_each(|seed| all.add(&pass(*seed, Mode::Listeners).tally));
+        replay(Mode::Listeners).iter().for_each(|figures| all.add(&figures.tally));
         let Tally { heard, redirected, invalidated } = all;
         assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
+    }
+
+    #[test]
+    fn seeds_of_the_other_modes_that_once_failed_pass() {
+        let modes = [Mode::Streams, Mode::Proxies, Mode::Outages, Mode::Sentinels];
+        assert!(modes.into_iter().flat_map(replay).count() > 0);
     }
 
     /// What once failed has tests of its own in crate `sentinel`.

@@ -2,7 +2,7 @@
 //! befalls them, one thing after another.
 
 use crate::deployment::Shape;
-use crate::server::Settings;
+use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
 use sim::Chance;
@@ -91,6 +91,7 @@ fn deployment(chance: &mut Chance) -> Shape {
         full_coverage: false,
         backlog: pick(chance, &[16 << 10, 1 << 20]),
         validity: 10,
+        tuning: Tuning::default(),
         aof,
         apart,
     };
@@ -98,6 +99,7 @@ fn deployment(chance: &mut Chance) -> Shape {
         primaries: if apart { chance.between(1, 3) as usize } else { 3 },
         replicas: if apart { 0 } else { chance.between(0, 2) as usize },
         spare: 0,
+        joiners: 0,
         clients: chance.between(2, 7) as usize,
         latency: pick(chance, &[Span::micros(200), Span::millis(2)]),
         mail: pick(chance, &[Span::micros(50), Span::millis(2)]),

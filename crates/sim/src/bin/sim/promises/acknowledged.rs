@@ -33,6 +33,11 @@ impl Acknowledged {
         Ok(())
     }
 
+    /// An operator has discarded data on purpose.
+    pub(crate) fn forget(&mut self) {
+        self.held.clear();
+    }
+
     /// A counter was said to be on all disks when it held this.
     pub(crate) fn kept(&mut self, counter: (usize, usize), value: i64) {
         let kept = self.kept.entry(counter).or_default();

@@ -55,10 +55,14 @@ pub(crate) struct Promises {
 }
 
 impl Promises {
-    /// Looks at what the nodes serve by and at what clients were answered.
-    pub(crate) fn look(&mut self, time: u64, servers: &[Server], journal: &Journal) -> Outcome<()> {
+    /// Looks at what the nodes serve by.
+    pub(crate) fn look(&mut self, time: u64, servers: &[Server]) -> Outcome<()> {
         self.owners.look(servers)?;
-        self.writers.look(time, servers)?;
+        self.writers.look(time, servers)
+    }
+
+    /// Looks at what clients were answered.
+    pub(crate) fn read(&mut self, journal: &Journal) -> Outcome<()> {
         for ack in &journal.acks[self.read.0..] {
             self.writers.answered(ack)?;
             self.acknowledged.answered(ack, journal)?;

@@ -26,10 +26,9 @@ struct Said {
 impl Offsets {
     /// A server answered INFO.
     pub(crate) fn heard(&mut self, server: usize, info: &str) -> Outcome<()> {
-        let field = |name: &str| {
-            let mut lines = info.lines();
-            lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-        };
+        let lines: Vec<&str> = info.lines().collect();
+        let field =
+            |name: &str| lines.iter().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         let (Some(process), Some(id), Some(offset)) =
             (field("run_id"), field("master_replid"), field("master_repl_offset"))
         else {

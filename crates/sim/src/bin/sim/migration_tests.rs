@@ -1,0 +1,85 @@
+//! Key-by-key slot migration when one end is partitioned from its replica and then replaced.
+
+use crate::deployment::Deployment;
+use crate::scenario::deployment;
+use crate::server::{PORT, ip};
+use machine::Span;
+use sim::desk::{Clerk, Desk, request, show};
+use std::cell::RefCell;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+/// The key `bar` is in this slot, which server 0 owns.
+const SLOT: u16 = 5061;
+
+/// The slot is open from server 0 to server 1, whose replicas are 3 and 4.
+fn opened() -> Deployment {
+    let (seed, shape) = deployment("deployment seed=1").expect("it is valid");
+    let mut d = Deployment::new(seed, shape);
+    d.form().expect("it forms");
+    let id = |d: &Deployment, server: usize| d.servers[server].view.borrow().id().expect("an ID");
+    let (source, target) = (id(&d, 0), id(&d, 1));
+    d.order(0, "SET bar 1").expect("it is served");
+    d.order(1, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
+    d.order(0, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}")).expect("it opens");
+    d
+}
+
+/// Partitions a server from all hosts but one.
+fn isolate(d: &mut Deployment, server: usize, but: usize) {
+    let (host, other) = (d.servers[server].host, d.servers[but].host);
+    d.cut(&[host]);
+    d.world.heal(host, other);
+}
+
+/// Sends a request from the server's own host, without waiting for the reply.
+fn client(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<Desk>> {
+    let desk = Rc::new(RefCell::new(Desk { outgoing: [request(words)].into(), ..Desk::default() }));
+    let (shared, target) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
+    d.world
+        .start(d.servers[server].host, move |_| Box::new(Clerk::new(target, Rc::clone(&shared))));
+    desk
+}
+
+fn migrate() -> String {
+    format!("MIGRATE {} {PORT} bar 0 4000", ip(1))
+}
+
+fn reply(d: &mut Deployment, server: usize, words: &str) -> Option<String> {
+    d.ask(server, words).map(|reply| show(&reply))
+}
+
+#[test]
+fn the_source_keeps_a_key_that_the_replica_of_the_target_lacks() {
+    let mut d = opened();
+    isolate(&mut d, 1, 0);
+    let _tool = client(&mut d, 0, &migrate());
+    d.run(Span::millis(500)).expect("the invariants hold");
+    d.crash(1);
+    d.run(Span::secs(6)).expect("the invariants hold");
+    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
+
+#[test]
+fn no_client_is_sent_to_the_target_while_the_replica_of_the_source_has_the_key() {
+    let mut d = opened();
+    isolate(&mut d, 0, 1);
+    let _tool = client(&mut d, 0, &migrate());
+    d.run(Span::millis(100)).expect("the invariants hold");
+    let writer = client(&mut d, 0, "INCR bar");
+    let count = format!("CLUSTER COUNTKEYSINSLOT {SLOT}");
+    assert_eq!(reply(&mut d, 1, &count).as_deref(), Some("1"), "the key has arrived");
+    d.run(Span::millis(500)).expect("the invariants hold");
+    assert!(writer.borrow().replies.is_empty());
+    d.world.heal_all();
+    d.run(Span::millis(500)).expect("the invariants hold");
+    assert!(writer.borrow().replies.front().is_some_and(|reply| show(reply).starts_with("-ASK")));
+}
+
+#[test]
+fn a_dead_replica_does_not_stop_a_migration() {
+    let mut d = opened();
+    d.crash(3);
+    d.crash(4);
+    assert_eq!(reply(&mut d, 0, &migrate().replace("4000", "60000")).as_deref(), Some("OK"));
+}
