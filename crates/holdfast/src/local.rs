@@ -313,7 +313,13 @@ impl Settings {
         if !running.is_empty() && !only_logs {
             return Err(format!("these still run: {}; stop them first", running.join(", ")));
         }
-        let all = [("", ".log"), ("appendonlydir-", ""), ("dump-", ".rdb"), ("nodes-", ".conf")];
+        let all = [
+            ("", ".log"),
+            ("appendonlydir-", ""),
+            ("dump-", ".rdb"),
+            ("nodes-", ".conf"),
+            ("replicas-", ".conf"),
+        ];
         for (begin, end) in if only_logs { &all[..1] } else { &all[..] } {
             println!("Cleaning {begin}*{end}");
             remove(begin, end)?;
@@ -335,7 +341,9 @@ fn remove(begin: &str, end: &str) -> Result<(), String> {
             let rest = rest.strip_suffix(".lock").unwrap_or(rest);
             rest.strip_suffix(end)
         });
-        if middle.is_none_or(|port| port.parse::<u16>().is_err()) {
+        // Copies of replaced data are named after the dump.
+        let port = middle.and_then(|it| it.split("-discarded-").next()?.split("-kept-").next());
+        if port.is_none_or(|port| port.parse::<u16>().is_err()) {
             continue;
         }
         let path = entry.path();
