@@ -158,7 +158,8 @@ fn survives(rdb: &[u8], load: &str) {
     }
     until("it is let go", || (client.line("REPLICAOF NO ONE") == "+OK").then_some(()));
     let names = replica.home.names();
-    assert!(names.len() <= 1, "{names:?}");
+    let expected = [String::from("dump.rdb"), format!("replicas-{}.conf", replica.port)];
+    assert!(names.iter().all(|name| expected.contains(name)), "{names:?}");
 }
 
 /// Redis does not take an acknowledgement for the beginning of the stream while the process that

@@ -95,17 +95,13 @@ fn what_is_not_level_is_never_confirmed() {
         ],
     );
     await_line(&hears, &format!("ack {sure}"));
-    say(&mut primary, &["NOSUCH a", "SET a 2"]);
-    until("the rest is applied", || (client.line("GET a") == "2").then_some(()));
-    say(&mut primary, &["SET a 3"]);
-    until("the rest is applied", || (client.line("GET a") == "3").then_some(()));
-    // It shows to be alive, and says no more than what it knows to be the same.
-    assert_eq!(await_line(&hears, &format!("ack {sure}")).len(), 1);
-    assert!(replica.home.printed().contains("cannot apply the command 'NOSUCH'"));
-    // The next link brings it level again.
-    primary.shutdown(std::net::Shutdown::Both).expect("it stands");
+    say(&mut primary, &["MULTI", "SET a 2", "NOSUCH a", "EXEC"]);
+    // It confirms nothing more, and asks for a full resync by itself.
     let said = await_line(&hears, "psync ? -1");
     assert!(said.iter().all(|line| *line == format!("ack {sure}") || line.starts_with("psync")));
     let again = await_line(&hears, "ack 0");
     assert!(again.len() <= 2, "{again:?}");
+    assert_eq!([client.line("KEYS *"), client.info("master_link_status")], ["[s]", "up"]);
+    let logged = || replica.home.printed().contains("cannot apply the command 'NOSUCH'");
+    until("it is logged", || logged().then_some(()));
 }
