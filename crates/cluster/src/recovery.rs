@@ -119,7 +119,7 @@ impl Cluster {
             alive && newer(replica) && !replica.is(flag::NO_FAILOVER)
         };
         // An election is preferred to a copy: a replica may also know of slot moves that this
-        // node's nodes.conf lacks. Where it is the only way, time without a majority is not counted.
+        // node's nodes.conf lacks. Where it is the only way, only time with a majority counts.
         let election_ends = match report.source {
             true => since + timeout.max(MIN_ELECTION),
             false => {

@@ -56,15 +56,7 @@ impl Node {
             }
             ToNode::Tell => self.tell_state(now, out),
             ToNode::Follow { ip, port, .. } => {
-                self.pause.lease_settled();
-                self.thaw(out);
-                let target = Target { host: ip, port };
-                if self.following.target() != Some(&target) {
-                    self.follow(target, now, out);
-                } else if self.recovery.is_copying() {
-                    // The source of the copy has been elected meanwhile.
-                    self.defer_to_primary(now, out);
-                }
+                self.take_primary(Target { host: ip, port }, now, out)
             }
             ToNode::CopyFromReplica => self.copy_from_replica(now, out),
             ToNode::RetryCopies => self.recovery.retry_copies(),
@@ -91,6 +83,17 @@ impl Node {
                 self.migrations.open_slot(number);
                 clustering.answer(number, &reply, &mut self.sessions, out);
             }
+        }
+    }
+
+    fn take_primary(&mut self, target: Target, now: Now, out: &mut Out) {
+        self.pause.lease_settled();
+        self.thaw(out);
+        if self.following.target() != Some(&target) {
+            self.follow(target, now, out);
+        } else if self.recovery.is_copying() {
+            // The source of the copy has been elected meanwhile.
+            self.defer_to_primary(now, out);
         }
     }
 

@@ -28,9 +28,9 @@ impl Attempt {
         Attempt { history, retained, answers: Vec::new() }
     }
 
-    /// Whether the replication IDs of the previous process are unknown.
+    /// Whether the replication IDs of the previous process are unknown, even from its replicas.
     pub(super) fn lacks_history(&self) -> bool {
-        self.history.is_none()
+        self.history.is_none() && self.answers.iter().all(|answer| answer.data.is_none())
     }
 
     /// A replica's replication ID and offset, if it may supply data.

@@ -196,7 +196,7 @@ mod tests {
         previous 7ad9aa5577f0704fc516ed2fbd55078f998af588 2523\n\
         replicas 2\n";
 
-    /// The second format, as written since `SECONDCOMMIT`.
+    /// The second format, as written since `8371152b`.
     const SECOND: &str = "# Written by Holdfast for its next start. Do not edit.\n\
         history 2b21a4b84dd47573cf3d9dfbe57d24ae200ad4f2\n\
         previous 7ad9aa5577f0704fc516ed2fbd55078f998af588 2523\n\

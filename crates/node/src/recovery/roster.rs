@@ -1,4 +1,4 @@
-//! The replicas that a primary remembers: those to wait for after a crash, and those that refuse it.
+//! The replicas that a primary waits for after a crash, and those that refuse to resync from it.
 
 use machine::{Instant, Level, Out, Span};
 use replication::Target;

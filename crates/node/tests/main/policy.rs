@@ -221,6 +221,36 @@ fn a_primary_in_an_empty_directory_recovers_and_saves_what_it_accepted() {
 }
 
 #[test]
+fn a_new_replica_that_received_the_discarded_writes_resyncs() {
+    let mut d = Deployment::new(1, 3);
+    d.attach(1, 0);
+    replicate(&mut d, "SET old 1", 1);
+    d.world.pause(d.machines[1]);
+    kill_and_wipe(&mut d);
+    d.restart(0);
+    d.attach(2, 0);
+    replicate(&mut d, &format!("SET accepted {}", "a".repeat(1000)), 1);
+    d.world.resume(d.machines[1]);
+    d.wait(0, "loading", "1");
+    d.wait(0, "loading", "0");
+    d.assert_equal(2, 0);
+    assert_eq!(d.ask(2, "KEYS *"), "old");
+}
+
+#[test]
+fn a_failed_copy_is_reported_and_the_replica_keeps_its_data() {
+    let mut d = deployment(2, |_| {});
+    assert_eq!(d.ask(1, "CONFIG SET requirepass other"), "OK");
+    assert_eq!(d.ask(1, "AUTH other"), "OK");
+    d.restart(0);
+    assert_eq!(d.info(0, "startup_recovery"), "failed");
+    d.wait(1, "master_refused", "empty");
+    assert_eq!(d.ask(1, "GET old"), "1");
+    d.attach(1, 0);
+    d.wait(0, "startup_recovery", "done");
+}
+
+#[test]
 fn only_three_files_of_discarded_writes_are_kept() {
     let mut d = deployment(2, |_| {});
     for round in 0..4 {
