@@ -21,11 +21,13 @@ pub(super) struct Attempt {
     /// How much this node has of that history.
     pub(super) retained: Retained,
     answers: Vec<Answer>,
+    /// The replication ID of this process. What replicas have under it came from this node.
+    own: ReplicationId,
 }
 
 impl Attempt {
-    pub(super) fn new(history: Option<Identity>, retained: Retained) -> Self {
-        Attempt { history, retained, answers: Vec::new() }
+    pub(super) fn new(history: Option<Identity>, retained: Retained, own: ReplicationId) -> Self {
+        Attempt { history, retained, answers: Vec::new(), own }
     }
 
     /// Whether the replication IDs of the previous process are unknown, even from its replicas.
@@ -37,7 +39,7 @@ impl Attempt {
     pub(super) fn usable_data(&self, says: &Introduction) -> Option<(ReplicationId, u64)> {
         // Older versions report no relation.
         let relation = says.claim.map_or(Relation::New, |claim| claim.holding.relation);
-        says.place.filter(|(id, offset)| {
+        says.place.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
             restart::is_source(relation, self.history.map(|history| history.shares(*id, *offset)))
         })
     }

@@ -38,6 +38,8 @@ use std::fmt::Display;
 const WAIT: Span = Span::millis(STANDALONE_WAIT_MS);
 /// A copy fails when it makes no progress for this long.
 const COPY_TIMEOUT: Span = Span::secs(3);
+/// It also fails when the replica has rejected or broken off this many resyncs.
+const COPY_ATTEMPTS: u32 = 4;
 /// How long writes wait for a replica to reconnect, so that a second crash does not lose them.
 const RECONNECT: Span = Span::millis(1500);
 
@@ -80,6 +82,9 @@ struct Transfer {
     /// This node's offset, once it is in the replica's replication stream.
     reached: Option<u64>,
     progressed: Instant,
+    /// A resync is under way, and how many have begun.
+    resyncing: bool,
+    attempts: u32,
 }
 
 /// What the node has to do.
@@ -182,7 +187,8 @@ impl Recovery {
             }
             Start::Incomplete | Start::Missing => {
                 let retained = self.retained_by_files(stream);
-                self.attempt = Some(Attempt::new(self.disk.record.history, retained));
+                let (history, own) = (self.disk.record.history, stream.identity().id);
+                self.attempt = Some(Attempt::new(history, retained, own));
                 self.begin_wait(now, out);
             }
         }
@@ -353,7 +359,7 @@ impl Recovery {
         let reopens = !undecided
             && self.window.is_some_and(|until| now < until)
             && has_keys
-            && attempt.usable_data(says).is_some_and(|(id, _)| Some(id) != self.unrecorded);
+            && attempt.usable_data(says).is_some();
         if reopens {
             let Target { host, port } = &replica;
             out.log(
@@ -428,7 +434,14 @@ impl Recovery {
             Level::Notice,
             format_args!("Copying lost writes from replica {host}:{port}, up to offset {goal}"),
         );
-        let transfer = Transfer { source: source.clone(), goal, reached: None, progressed: now };
+        let transfer = Transfer {
+            source: source.clone(),
+            goal,
+            reached: None,
+            progressed: now,
+            resyncing: false,
+            attempts: 0,
+        };
         self.stage = Stage::Copying(transfer);
         Task::StartCopy(source)
     }
@@ -440,12 +453,16 @@ impl Recovery {
         let link = |is: fn(&Link) -> bool| node.following.link().is_some_and(is);
         let reached = link(Link::is_following).then(|| node.stream.confirmed());
         // A replica that is saving delays its answer to PSYNC.
-        let busy = node.rescuing || link(Link::is_asking) || link(Link::is_syncing);
-        if busy || reached > transfer.reached {
+        let resyncing = link(Link::is_asking) || link(Link::is_syncing);
+        transfer.attempts += u32::from(resyncing && !transfer.resyncing);
+        transfer.resyncing = resyncing;
+        if node.rescuing || resyncing || reached > transfer.reached {
             (transfer.reached, transfer.progressed) = (reached.max(transfer.reached), now);
         }
         let complete = transfer.reached >= Some(transfer.goal);
-        if !complete && !node.released && now.since(transfer.progressed) < COPY_TIMEOUT {
+        let exhausted = transfer.attempts >= COPY_ATTEMPTS && !resyncing && reached.is_none();
+        let stalled = now.since(transfer.progressed) >= COPY_TIMEOUT;
+        if !complete && !node.released && !exhausted && !stalled {
             return Task::None;
         }
         attempt.retained = transfer.reached.map_or(attempt.retained, Retained::UpTo);
