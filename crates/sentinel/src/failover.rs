@@ -375,7 +375,7 @@ impl Sentinel {
     /// Ends a failover when all replicas that can be reached follow the new primary, or it is late.
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
-        // The end of the failover closes all links, and paused clients wait for what is on this one.
+        // Ending the failover closes all links, and paused clients wait for what is on this one.
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
         if group.is_releasing_old_primary() && now.since(since) < Span::millis(100) {
             return;

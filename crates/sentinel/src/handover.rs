@@ -180,8 +180,8 @@ impl Sentinel {
         if let Some(replica) = group.promoted() {
             let (name, primary) = (&group.name, &group.primary);
             let text = format_args!(
-                "Manual failover of '{name}' aborted: replica {} did not catch up within {} ms (its \
-                 offset is {}, the primary's {}). Retry when the replication lag is lower",
+                "Manual failover of '{name}' aborted: replica {} did not catch up within {} ms \
+                 (its offset is {}, the primary's {}). Retry when the replication lag is lower",
                 replica.address.word(true),
                 TIMEOUT.as_millis(),
                 replica.says.offset,

@@ -51,7 +51,7 @@ impl Step {
 pub(crate) fn run() -> Result<()> {
     let (mut steps, (mut simulations, told)) = (steps()?, simulations()?);
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-    println!("steps: {}; beside the last two: simulations", names.join(", "));
+    println!("steps: {}; beside the last three: simulations", names.join(", "));
     let start = Instant::now();
     let (count, stop) = (steps.len(), AtomicBool::new(false));
     let mut run = |(index, step): (usize, &mut Step)| {
@@ -59,7 +59,7 @@ pub(crate) fn run() -> Result<()> {
         step.run(&stop)
     };
     let mut steps = steps.iter_mut().enumerate();
-    steps.by_ref().take(count - 2).try_for_each(&mut run)?;
+    steps.by_ref().take(count - 3).try_for_each(&mut run)?;
     thread::scope(|scope| {
         // Whichever is red first gives up the other.
         let beside = scope.spawn(|| {
@@ -129,7 +129,7 @@ fn steps() -> Result<Vec<Step>> {
     if nextest() {
         let mut tests =
             Step::cargo("tests", 30, &["nextest", "run", "--workspace", "--no-fail-fast"]);
-        tests.command.args(["-E", "not binary(e2e)"]);
+        tests.command.args(["-E", "not binary(e2e) and not binary(runbooks)"]);
         steps.push(tests);
         steps.push(Step::cargo("doc tests", 20, &["test", "--workspace", "--doc"]));
     } else {
@@ -144,6 +144,11 @@ fn steps() -> Result<Vec<Step>> {
     let mut end_to_end = Step::cargo("end to end", 30, &["test", "-p", "testkit", "--test", "e2e"]);
     end_to_end.command.env("HOLDFAST", &built);
     steps.push(end_to_end);
+    let mut runbooks =
+        Step::cargo("runbooks", 30, &["test", "-p", "testkit", "--test", "runbooks"]);
+    // They mostly wait for default timeouts, so more of them run at once than there are CPUs.
+    runbooks.command.args(["--", "--test-threads", "6"]).env("HOLDFAST", &built);
+    steps.push(runbooks);
     let mut suite = Command::new(std::env::current_exe()?);
     suite.args(["conformance", "--fast", "--ours"]).current_dir(&root);
     suite.arg(&built);

@@ -1,0 +1,69 @@
+//! BGSAVE on every primary, more writes, and then the documented restore of those files.
+
+use crate::harness::{Deployment, Topology, wait_for};
+use std::fs;
+
+fn back_up_and_restore(topology: Topology) {
+    let mut deployment = Deployment::start(topology);
+    let shards = deployment.settle();
+    let saved = deployment.writer.count();
+    let backups: Vec<Vec<u8>> =
+        shards.iter().map(|shard| back_up(&deployment, shard.primary)).collect();
+    // The write that was under way during the last save may or may not be in it.
+    let unsaved = deployment.writer.count() + 1;
+    deployment.writer.wait_for_writes();
+
+    deployment.writer.pause();
+    deployment.sentinels.iter_mut().for_each(|sentinel| sentinel.stop());
+    let allow_failover = |deployment: &Deployment, allowed: bool| {
+        let value = if allowed { "no" } else { "yes" };
+        let replicas = shards.iter().flat_map(|shard| &shard.replicas);
+        for replica in replicas.filter(|_| topology == Topology::Cluster) {
+            let node = &deployment.servers[*replica];
+            node.run(&format!("CONFIG SET cluster-replica-no-failover {value}"));
+        }
+    };
+    allow_failover(&deployment, false);
+    for (shard, backup) in shards.iter().zip(&backups) {
+        let primary = &mut deployment.servers[shard.primary];
+        primary.stop_without_saving();
+        fs::rename(primary.home.file("dump.rdb"), primary.home.beside("old.rdb")).expect("a dump");
+        fs::write(primary.home.file("dump.rdb"), backup).expect("the backup");
+    }
+    shards.iter().for_each(|shard| deployment.servers[shard.primary].start());
+    deployment.quiesce();
+    allow_failover(&deployment, true);
+    deployment.start_all(None);
+
+    let undone = deployment.writer.split_off(unsaved);
+    deployment.writer.split_off(saved);
+    deployment.verify();
+    deployment.verify_absent(&undone);
+    for (before, after) in shards.iter().zip(deployment.settle()) {
+        assert_eq!(before.primary, after.primary, "a restore causes no failover");
+    }
+}
+
+fn back_up(deployment: &Deployment, primary: usize) -> Vec<u8> {
+    let node = &deployment.servers[primary];
+    wait_for("an earlier save to end", || node.check("rdb_bgsave_in_progress", "0"));
+    node.run("BGSAVE");
+    wait_for("the save to end", || node.check("rdb_bgsave_in_progress", "0"));
+    node.check("rdb_last_bgsave_status", "ok").expect("a backup");
+    fs::read(node.home.file("dump.rdb")).expect("a dump")
+}
+
+#[test]
+fn standalone() {
+    back_up_and_restore(Topology::Standalone);
+}
+
+#[test]
+fn sentinel() {
+    back_up_and_restore(Topology::Sentinel);
+}
+
+#[test]
+fn cluster() {
+    back_up_and_restore(Topology::Cluster);
+}

@@ -1,0 +1,45 @@
+//! Servers without persistence are restarted: first one primary, then everything.
+
+use crate::harness::{Deployment, Topology, program};
+use std::fs;
+use testkit::server::Program;
+
+fn restart_cache(topology: Topology) {
+    let mut deployment = Deployment::with(topology, "127.0.0.1", "save \"\"", "");
+    let shard = deployment.quiesce().remove(0);
+    deployment.servers[shard.primary].restart();
+    if program() == Program::Redis {
+        // Redis replicas resync with the empty primary. Holdfast keeps the data.
+        deployment.quiesce();
+    } else {
+        deployment.verify();
+    }
+
+    let shards = deployment.stop_all();
+    for node in &deployment.servers {
+        // A full resync leaves this file even without save points.
+        let _ = fs::remove_file(node.home.file("dump.rdb"));
+    }
+    deployment.start_all(Some(shards[0].replicas[0]));
+    let gone = deployment.writer.split_off(0);
+    deployment.has_dataset = false;
+    deployment.verify();
+    deployment.start_all(None);
+    deployment.verify();
+    deployment.verify_absent(&gone);
+}
+
+#[test]
+fn standalone() {
+    restart_cache(Topology::Standalone);
+}
+
+#[test]
+fn sentinel() {
+    restart_cache(Topology::Sentinel);
+}
+
+#[test]
+fn cluster() {
+    restart_cache(Topology::Cluster);
+}

@@ -1,0 +1,115 @@
+//! Cluster nodes, and the tools that manage them.
+
+use super::connection::{PASSWORD, field};
+use super::dataset::SLOTS;
+use super::deployment::{Deployment, Shard};
+use super::node::Node;
+use super::{program, wait_for};
+use anyhow::{Context, Result, ensure};
+use std::process::{Command, Stdio};
+use testkit::server::{Program, holdfast};
+
+const ENABLED: &str = "cluster-enabled yes";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Tool {
+    /// `holdfast cluster`.
+    Holdfast,
+    /// The system's `redis-cli --cluster`.
+    RedisCli,
+}
+
+impl Tool {
+    /// The one that comes with the server under test.
+    pub(crate) fn native() -> Self {
+        if program() == Program::Redis { Tool::RedisCli } else { Tool::Holdfast }
+    }
+
+    /// Runs a subcommand, which must succeed.
+    #[track_caller]
+    pub(crate) fn run(self, line: &str) {
+        let (path, first) = match self {
+            Tool::Holdfast => (holdfast(), "cluster"),
+            Tool::RedisCli => ("redis-cli", "--cluster"),
+        };
+        let mut command = Command::new(path);
+        command.arg(first).args(line.split(' ')).args(["--cluster-yes", "-a", PASSWORD]);
+        let output = command.stdin(Stdio::null()).output().expect("the tool runs");
+        let printed = [output.stdout, output.stderr].concat();
+        let tail = String::from_utf8_lossy(&printed[printed.len().saturating_sub(2000)..]);
+        assert!(output.status.success(), "{self:?} {line}: {}\n{tail}", output.status);
+    }
+}
+
+/// Starts six nodes and makes a cluster of them.
+pub(super) fn create(directives: &str) -> Vec<Node> {
+    let nodes: Vec<Node> =
+        (0..6).map(|_| Node::server(&format!("{ENABLED}\n{directives}"))).collect();
+    let addresses: Vec<String> = nodes.iter().map(Node::address).collect();
+    Tool::native().run(&format!("create {} --cluster-replicas 1", addresses.join(" ")));
+    nodes
+}
+
+/// The slots that a node claims, in ascending order.
+pub(super) fn slots_of(node: &Node) -> Result<Vec<u16>> {
+    let nodes = node.text("CLUSTER NODES")?;
+    let own = nodes.lines().find(|line| line.contains("myself")).context("no line of its own")?;
+    let mut slots = Vec::new();
+    for range in own.split(' ').skip(8) {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        slots.extend(first.parse::<u16>().context(format!("open slot {range}"))?..=last.parse()?);
+    }
+    Ok(slots)
+}
+
+/// Fails unless all slots are served, and every node knows the role of every other.
+pub(super) fn check(deployment: &Deployment, shards: &[Shard]) -> Result<()> {
+    let served: usize = shards.iter().map(|shard| shard.slots.len()).sum();
+    ensure!(served == usize::from(SLOTS), "running primaries claim {served} slots");
+    let mut views = Vec::new();
+    for (_, node) in deployment.running() {
+        let info = node.text("CLUSTER INFO")?;
+        ensure!(field(&info, "cluster_state") == "ok", "port {}: {info}", node.port);
+        let nodes = node.text("CLUSTER NODES")?;
+        let mut view = Vec::new();
+        for (_, other) in deployment.running() {
+            let address = format!(" {}@", other.address());
+            let line = nodes.lines().find(|line| line.contains(&address));
+            let line = line.filter(|line| !line.contains(",fail") && !line.contains("handshake"));
+            let words: Vec<&str> = line.context(nodes.clone())?.split(' ').collect();
+            view.push([&words[3..4], &words[8..]].concat().join(" "));
+        }
+        views.push(view);
+    }
+    ensure!(views.iter().all(|view| *view == views[0]), "the nodes disagree: {views:?}");
+    Ok(())
+}
+
+impl Deployment {
+    pub(crate) fn node_id(&self, server: usize) -> String {
+        self.servers[server].run("CLUSTER MYID")
+    }
+
+    /// The address of a running node.
+    pub(crate) fn entry_point(&self) -> String {
+        self.running().next().expect("a running node").1.address()
+    }
+
+    /// Starts a node and adds it as an empty primary, or as a replica of `primary`; its index.
+    pub(crate) fn add_node(&mut self, tool: Tool, primary: Option<usize>) -> usize {
+        let new = self.add_server(ENABLED);
+        let role =
+            primary.map(|of| format!(" --cluster-slave --cluster-master-id {}", self.node_id(of)));
+        let (address, role) = (self.servers[new].address(), role.unwrap_or_default());
+        tool.run(&format!("add-node {address} {}{role}", self.entry_point()));
+        self.settle();
+        new
+    }
+
+    /// Has a replica take over with CLUSTER FAILOVER, and waits for it.
+    pub(crate) fn cluster_failover(&self, replica: usize) {
+        self.servers[replica].run("CLUSTER FAILOVER");
+        wait_for("the replica to take over", || self.servers[replica].check("role", "master"));
+        self.settle();
+    }
+}

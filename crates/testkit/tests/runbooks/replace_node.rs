@@ -1,0 +1,44 @@
+//! A server is lost for good, and a new, empty one takes its place.
+
+use crate::harness::{Deployment, Tool, Topology};
+
+#[test]
+fn standalone() {
+    let mut deployment = Deployment::start(Topology::Standalone);
+    deployment.servers[1].kill();
+    deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[0].port));
+    deployment.verify();
+}
+
+#[test]
+fn sentinel() {
+    let mut deployment = Deployment::start(Topology::Sentinel);
+    deployment.servers[0].kill();
+    let primary = deployment.settle()[0].primary;
+    deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[primary].port));
+    for sentinel in &deployment.sentinels {
+        deployment.settle();
+        sentinel.run("SENTINEL RESET db");
+    }
+    deployment.verify();
+    for sentinel in &deployment.sentinels {
+        assert!(sentinel.run("SENTINEL MASTER db").contains(" num-slaves 2 "));
+    }
+}
+
+#[test]
+fn cluster() {
+    let mut deployment = Deployment::start(Topology::Cluster);
+    let shard = deployment.settle().remove(0);
+    let lost = deployment.node_id(shard.primary);
+    deployment.servers[shard.primary].kill();
+    deployment.settle();
+    for (_, node) in deployment.running() {
+        // Gossip may have spread the ban already.
+        let reply = node.text(&format!("CLUSTER FORGET {lost}")).expect("a reply");
+        assert!(reply == "+OK" || reply.contains("Unknown node"), "{reply}");
+    }
+    deployment.add_node(Tool::native(), Some(shard.replicas[0]));
+    deployment.verify();
+    Tool::native().run(&format!("check {}", deployment.entry_point()));
+}

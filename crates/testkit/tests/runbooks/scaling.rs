@@ -1,0 +1,35 @@
+//! A cluster gets a fourth shard and gives it up again.
+
+use crate::harness::{Deployment, Tool, Topology};
+
+fn scale_out_and_in(tool: Tool) {
+    let mut cluster = Deployment::start(Topology::Cluster);
+    let entry = cluster.entry_point();
+    let primary = cluster.add_node(tool, None);
+    let replica = cluster.add_node(tool, Some(primary));
+    tool.run(&format!("rebalance {entry} --cluster-use-empty-masters"));
+    for shard in cluster.settle() {
+        assert!(shard.slots.len().abs_diff(4096) <= 2, "{} slots", shard.slots.len());
+    }
+    cluster.verify();
+
+    tool.run(&format!("rebalance {entry} --cluster-weight {}=0", cluster.node_id(primary)));
+    for node in [replica, primary] {
+        cluster.settle();
+        tool.run(&format!("del-node {entry} {}", cluster.node_id(node)));
+        cluster.servers[node].stop();
+    }
+    cluster.verify();
+    assert_eq!(cluster.settle().len(), 3);
+    tool.run(&format!("check {entry}"));
+}
+
+#[test]
+fn with_holdfast_cluster() {
+    scale_out_and_in(Tool::Holdfast);
+}
+
+#[test]
+fn with_redis_cli() {
+    scale_out_and_in(Tool::RedisCli);
+}
