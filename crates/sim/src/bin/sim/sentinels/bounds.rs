@@ -32,3 +32,9 @@ pub(super) fn settles(shape: &Shape) -> Span {
     let corrected = 2 * shape.failover_timeout.as_millis() + 4 * PUBLISH + 2 * INFO;
     Span::millis(serves(shape).as_millis() + corrected)
 }
+
+/// How soon clients write again after the primary's process is killed in an otherwise healthy
+/// group, whatever `failover-timeout` is. The failover takes a fraction of a second; a primary that
+/// restarts first waits up to 3 s for its replicas, and writes wait 1.5 s more for one to attach;
+/// a client takes up to 2 s to time out.
+pub(super) const RESUMES: Span = Span::millis(3000 + 1500 + 2000 + 1000);

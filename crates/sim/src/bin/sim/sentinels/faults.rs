@@ -2,7 +2,7 @@
 
 use super::plan::{Fault, Kind, SERVERS, Whom};
 use super::programs::GROUP;
-use super::promises::{DISKS_ARE_LOST, all_agree};
+use super::promises::{DISKS_ARE_LOST, KEPT, all_agree};
 use super::reach::{Cut, Reach, between};
 use super::site::Site;
 use crate::deployment::Health;
@@ -46,6 +46,11 @@ impl Faults {
         !self.all.iter().any(|trouble| is_half(trouble.kind))
     }
 
+    /// Whether no fault is active.
+    pub(super) fn is_idle(&self) -> bool {
+        self.all.is_empty()
+    }
+
     /// Begins one, unless whom it is for is ill already.
     pub(super) fn begin(&mut self, fault: &Fault, site: &mut Site) {
         let program = match fault.whom {
@@ -61,9 +66,9 @@ impl Faults {
             return site.world.note(&format!("nobody for: {fault}"));
         }
         site.world.note(&format!("program {program}: {fault}"));
-        let dies = matches!(fault.kind, Kind::Kill { .. } | Kind::Power);
+        let dies = matches!(fault.kind, Kind::Kill { .. } | Kind::Restart | Kind::Power);
         // Nobody may have noticed a cut yet.
-        let is_whole = self.all.is_empty() && all_agree(site).is_ok();
+        let is_whole = self.is_idle() && all_agree(site).is_ok();
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < SERVERS);
         let hosts = site.hosts();
         let mut cuts = Vec::new();
@@ -76,6 +81,7 @@ impl Faults {
                     site.lose_data(program);
                 }
             }
+            Kind::Restart => site.kill(program),
             Kind::Pause => site.pause(program),
             Kind::Power => site.crash(host),
             Kind::Cut { with } => {
@@ -97,9 +103,18 @@ impl Faults {
                 others.for_each(|other| site.world.reset(host, *other));
             }
             Kind::Failover => site.tell(program, &format!("SENTINEL FAILOVER {GROUP}")),
+            // Amid other faults, a failover may lose FLUSHALL like any other write.
+            Kind::Flush { .. } => {
+                let set = format!("SET {KEPT} 1");
+                ["MULTI", "FLUSHALL", &set, "EXEC"]
+                    .iter()
+                    .for_each(|line| site.tell(program, line));
+            }
+            Kind::Restore => site.world.note("no restore: another fault is active"),
         }
         let until = site.world.time() + fault.lasts.0;
-        if !matches!(fault.kind, Kind::Reset | Kind::Failover) {
+        if !matches!(fault.kind, Kind::Reset | Kind::Failover | Kind::Flush { .. } | Kind::Restore)
+        {
             self.all.push(Trouble { until, kind: fault.kind, program, host, cuts });
         }
         self.cut(site);
@@ -137,7 +152,7 @@ impl Faults {
 
     fn end(&self, trouble: &Trouble, site: &mut Site) {
         match trouble.kind {
-            Kind::Kill { .. } => site.restart(trouble.program),
+            Kind::Kill { .. } | Kind::Restart => site.restart(trouble.program),
             Kind::Pause => site.resume(trouble.program),
             Kind::Power => site.power_on(trouble.host),
             Kind::Slow => {
@@ -145,6 +160,7 @@ impl Faults {
                 self.slow(trouble.host, &hosts, site, false);
             }
             Kind::Cut { .. } | Kind::HalfOpen { .. } | Kind::Reset | Kind::Failover => {}
+            Kind::Flush { .. } | Kind::Restore => {}
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod bounds;
 mod faults;
+mod operations;
 mod plan;
 mod programs;
 mod promises;

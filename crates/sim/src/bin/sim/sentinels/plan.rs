@@ -15,7 +15,7 @@ pub(super) const CLIENTS: usize = 3;
 pub(crate) struct Plan {
     pub(super) seed: u64,
     pub(super) shape: Shape,
-    /// Nothing goes wrong: an operator asks for failovers, one after another.
+    /// Faults come one at a time into a healthy group, and are of those that must lose nothing.
     pub(super) calm: bool,
     pub(super) faults: Vec<Fault>,
 }
@@ -62,6 +62,8 @@ pub(super) enum Whom {
 pub(super) enum Kind {
     /// The process is killed and starts again; a server may have lost its disk by then.
     Kill { wiped: bool },
+    /// The process is killed and starts again within 200 ms, in the middle of its failover.
+    Restart,
     /// The process stands still.
     Pause,
     /// The host loses power.
@@ -76,14 +78,26 @@ pub(super) enum Kind {
     Reset,
     /// An operator types SENTINEL FAILOVER at a Sentinel.
     Failover,
+    /// An operator runs FLUSHALL, perhaps while a replica is disconnected.
+    Flush { replica_away: bool },
+    /// An operator restores a backup.
+    Restore,
 }
 
 impl Plan {
     /// What this seed stands for.
     pub(crate) fn new(seed: u64) -> Self {
         let mut chance = Chance::new(seed ^ 0x7365_6e74_696e_656c);
-        let shape = shape(&mut chance);
-        let calm = chance.one_in(6);
+        let mut shape = shape(&mut chance);
+        let calm = chance.one_in(3);
+        if calm && chance.one_in(2) {
+            // Redis's default, with which a needless delay of a failover cannot go unnoticed.
+            shape.failover_timeout = Span::secs(180);
+        }
+        if calm && chance.one_in(3) {
+            // Clients that write often enough to meet a race of a few milliseconds.
+            shape.rest = Span::millis(40);
+        }
         let count = chance.between(1, 5);
         let faults = (0..count).map(|_| fault(&mut chance, &shape, calm)).collect();
         Plan { seed, shape, calm, faults }
@@ -114,7 +128,7 @@ fn fault(chance: &mut Chance, shape: &Shape, calm: bool) -> Fault {
     let sentinel = Whom::Sentinel(chance.between(0, shape.sentinels as u64) as usize);
     let server = Whom::Server(chance.between(0, SERVERS as u64) as usize);
     let whom = pick(chance, &[Whom::Primary, Whom::Primary, server, sentinel]);
-    let kind = match chance.between(0, 16) {
+    let kind = match chance.between(0, 21) {
         0..=3 => Kind::Kill { wiped: whom == Whom::Primary && chance.one_in(3) },
         4 | 5 => Kind::Pause,
         6 => Kind::Power,
@@ -123,14 +137,23 @@ fn fault(chance: &mut Chance, shape: &Shape, calm: bool) -> Fault {
         11 => Kind::HalfOpen { inward: chance.one_in(2) },
         12 => Kind::Slow,
         13 => Kind::Reset,
+        14..=16 => Kind::Restart,
+        17 => Kind::Flush { replica_away: chance.one_in(2) },
+        18 => Kind::Restore,
         _ => Kind::Failover,
     };
-    let (kind, whom) = match calm || kind == Kind::Failover {
-        true => (Kind::Failover, sentinel),
-        false => (kind, whom),
+    let (kind, whom) = match kind {
+        Kind::Flush { .. } | Kind::Restore => (kind, Whom::Primary),
+        Kind::Failover => (kind, sentinel),
+        _ if !calm => (kind, whom),
+        Kind::Restart | Kind::Cut { .. } => (Kind::Restart, Whom::Primary),
+        Kind::Kill { .. } => (Kind::Kill { wiped: false }, Whom::Primary),
+        _ => (Kind::Failover, sentinel),
     };
     // Now and then things stay as they are for so long that there must be a primary again.
     let lasts = match chance.between(0, 50) {
+        _ if kind == Kind::Restart => chance.between(0, 201),
+        _ if calm => chance.between(200, 10_000),
         0 => bounds::serves(shape).as_millis() + 1000,
         1..=20 => chance.between(20, shape.down_after.as_millis()),
         _ => chance.between(1000, shape.down_after.as_millis() * 4),
@@ -156,7 +179,7 @@ impl fmt::Display for Plan {
             shape.rest.as_millis()
         )?;
         if self.calm {
-            writeln!(f, "nothing goes wrong:")?;
+            writeln!(f, "one at a time, and nothing may be lost:")?;
         }
         self.faults.iter().try_for_each(|fault| writeln!(f, "  {fault}"))
     }
@@ -167,6 +190,7 @@ impl fmt::Display for Fault {
         let what = match self.kind {
             Kind::Kill { wiped: false } => "kill -9",
             Kind::Kill { wiped: true } => "kill -9, and take the disk from",
+            Kind::Restart => "kill -9 and restart",
             Kind::Pause => "stop",
             Kind::Power => "crash the machine of",
             Kind::Cut { with: 0 } => "cut off alone",
@@ -176,6 +200,9 @@ impl fmt::Display for Fault {
             Kind::Slow => "slow the links of",
             Kind::Reset => "reset the streams of",
             Kind::Failover => "ask for a failover at",
+            Kind::Flush { replica_away: false } => "FLUSHALL on",
+            Kind::Flush { replica_away: true } => "disconnect a replica, and FLUSHALL on",
+            Kind::Restore => "restore a backup on",
         };
         let whom = match self.whom {
             Whom::Primary => String::from("the primary"),

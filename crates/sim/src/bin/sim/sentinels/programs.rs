@@ -19,7 +19,8 @@ pub(super) const SENTINEL_FILE: &str = "sentinel.conf";
 /// What a server's settings say, and whom they have it follow.
 pub(super) fn server_text(shape: &Shape, primary: Option<usize>) -> String {
     let mut text = format!(
-        "port {PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"{}\"\nrepl-diskless-sync-delay 0\n",
+        "port {PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"{}\"\nrepl-diskless-sync-delay 0\n\
+         repl-backlog-size 16kb\n",
         shape.save
     );
     if let Some(primary) = primary {

@@ -236,6 +236,17 @@ impl Site {
         self.world.kill(program.process);
     }
 
+    /// Stops a server with SHUTDOWN NOSAVE, and waits for its exit.
+    pub(super) fn shut_down(&mut self, number: usize) -> Outcome<()> {
+        self.tell(number, "SHUTDOWN NOSAVE");
+        let program = &mut self.programs[number];
+        program.health = Health::Dead;
+        match self.world.run_until(Span::secs(15), |world| !world.is_alive(program.process)) {
+            true => Ok(()),
+            false => Err(format!("server {number} does not shut down")),
+        }
+    }
+
     /// Gives a dead server another disk, on which there are its settings alone.
     pub(super) fn lose_data(&mut self, number: usize) {
         for file in ["dump.rdb", "replicas-7000.conf"] {
@@ -246,7 +257,11 @@ impl Site {
     /// Starts a dead process again, with the settings that are on its disk; or a script asks a
     /// Sentinel whom the server is to follow.
     pub(super) fn restart(&mut self, number: usize) {
-        let named = self.named();
+        self.restart_as(number, self.named().filter(|primary| *primary != number));
+    }
+
+    /// The same, where a server without a configuration file is to replicate from `primary`.
+    pub(super) fn restart_as(&mut self, number: usize, primary: Option<usize>) {
         let program = &mut self.programs[number];
         if program.health != Health::Dead {
             return;
@@ -256,7 +271,6 @@ impl Site {
         program.desk.borrow_mut().replies.clear();
         program.said = None;
         if number < SERVERS && !self.shape.files {
-            let primary = named.filter(|primary| *primary != number);
             *program.text.borrow_mut() = programs::server_text(&self.shape, primary).into_bytes();
         } else if let Some(text) = self.world.file(program.host, program.file) {
             *program.text.borrow_mut() = text.into();

@@ -2,7 +2,8 @@
 
 use super::bounds;
 use super::faults::Faults;
-use super::plan::{CLIENTS, Plan, SERVERS};
+use super::operations;
+use super::plan::{CLIENTS, Fault, Kind, Plan, SERVERS};
 use super::promises::{Served, all_agree, keep, nobody_is_wiped, one_leader_an_epoch};
 use super::site::Site;
 use crate::deployment::Outcome;
@@ -59,14 +60,24 @@ impl Story {
     fn go_through(&mut self, plan: &Plan) -> Outcome<Figures> {
         self.settle(MEETING)?;
         keep(&mut self.site)?;
-        // A failover that an operator asks for loses no write, if nothing else is wrong.
+        // Only where it is needed: a file changes what a killed server starts with.
+        let restores = plan.faults.iter().any(|fault| fault.kind == Kind::Restore);
+        let backup = if restores { operations::back_up(&mut self.site)? } else { Vec::new() };
+        // Manual failovers and killed processes lose no write, if nothing else is wrong.
         self.acknowledged.strict = plan.calm;
         for fault in &plan.faults {
             self.pass(fault.pause)?;
+            let is_operation = matches!(fault.kind, Kind::Flush { .. } | Kind::Restore);
+            if is_operation && self.faults.is_idle() {
+                self.operate(fault, &backup, plan)?;
+                continue;
+            }
             self.faults.begin(fault, &mut self.site);
             self.served.changed(&self.site, &self.faults);
             if plan.calm {
-                self.pass(Span::secs(2))?;
+                self.expect_writes()?;
+                let end = self.faults.last_end().unwrap_or(0);
+                self.pass(Span(end.saturating_sub(self.site.world.time())))?;
                 self.settle(bounds::settles(&plan.shape))?;
             }
         }
@@ -85,6 +96,44 @@ impl Story {
             lasted: Span(self.site.world.time()),
             ..Figures::default()
         })
+    }
+
+    /// Runs FLUSHALL or a restore once the group has settled, and checks that it holds.
+    fn operate(&mut self, fault: &Fault, backup: &[u8], plan: &Plan) -> Outcome<()> {
+        self.settle(bounds::settles(&plan.shape))?;
+        self.site.world.note(&fault.to_string());
+        let primary = operations::prepare(&mut self.site)?;
+        self.read_answers()?;
+        match fault.kind {
+            Kind::Flush { replica_away } => {
+                let away = replica_away.then_some((primary + 1) % SERVERS);
+                operations::flush(&mut self.site, primary, away)?;
+            }
+            _ => operations::restore(&mut self.site, primary, backup)?,
+        }
+        // The operator has set the counters back.
+        let lost = self.acknowledged.lost;
+        self.acknowledged = Acknowledged::default();
+        (self.acknowledged.lost, self.acknowledged.strict) = (lost, plan.calm);
+        self.site.journal.borrow_mut().hush = false;
+        self.served.changed(&self.site, &self.faults);
+        self.settle(bounds::settles(&plan.shape))?;
+        operations::verify(&mut self.site, primary)
+    }
+
+    /// Clients must write again soon after a fault that came alone.
+    fn expect_writes(&mut self) -> Outcome<()> {
+        // A manual failover begins a moment after it is typed.
+        let begun = self.site.world.time();
+        self.pass(Span::secs(2))?;
+        let since = begun + Span::secs(1).0;
+        while self.site.journal.borrow().acks.last().is_none_or(|ack| ack.sent < since) {
+            if self.site.world.time() > begun + bounds::RESUMES.0 {
+                return Err(format!("no write within {} ms", bounds::RESUMES.as_millis()));
+            }
+            self.pass(Span::millis(250))?;
+        }
+        Ok(())
     }
 
     /// Lets time pass, and ends what is due.

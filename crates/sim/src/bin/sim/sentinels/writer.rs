@@ -76,7 +76,7 @@ impl Writer {
 
     fn fail(&mut self, now: Now, out: &mut Out) {
         self.line.hang_up(out);
-        self.next = now.mono + PAUSE;
+        self.next = now.mono + PAUSE.min(self.rest);
     }
 
     fn ask(&mut self, now: Now, out: &mut Out) {
@@ -106,7 +106,9 @@ impl Writer {
                 if role.first().map(show).as_deref() == Some("master") =>
             {
                 self.step = Step::Write;
-                self.ask(now, out);
+                if !self.journal.borrow().hush {
+                    self.ask(now, out);
+                }
             }
             (Step::Write, Value::Integer(value)) => {
                 let (sent, at, server) = (self.sent, now.mono.0, self.line.server());

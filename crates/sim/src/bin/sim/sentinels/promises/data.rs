@@ -9,7 +9,7 @@ use sim::desk::show;
 /// Whether servers that are killed may come back with an empty disk.
 pub(in crate::sentinels) const DISKS_ARE_LOST: bool = true;
 /// Written once, before anything goes wrong.
-const KEY: &str = "kept";
+pub(in crate::sentinels) const KEPT: &str = "kept";
 
 /// All replicas have a write by then.
 const SPREADING: Span = Span::millis(500);
@@ -17,7 +17,7 @@ const SPREADING: Span = Span::millis(500);
 /// Writes what must stay, and waits until all have it.
 pub(in crate::sentinels) fn keep(site: &mut Site) -> Outcome<()> {
     let primary = site.written().ok_or("nobody has written")?;
-    site.ask(primary, &format!("SET {KEY} 1"))?;
+    site.ask(primary, &format!("SET {KEPT} 1"))?;
     site.run(SPREADING)
 }
 
@@ -27,6 +27,6 @@ pub(in crate::sentinels) fn nobody_is_wiped(site: &mut Site) -> Outcome<()> {
 }
 
 fn has_it(site: &mut Site, server: usize) -> Outcome<()> {
-    let value = show(&site.ask(server, &format!("GET {KEY}"))?);
+    let value = show(&site.ask(server, &format!("GET {KEPT}"))?);
     if value == "1" { Ok(()) } else { Err(format!("server {server} has lost its data: {value}")) }
 }

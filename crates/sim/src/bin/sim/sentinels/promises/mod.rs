@@ -7,6 +7,6 @@ mod leaders;
 mod service;
 
 pub(super) use agreement::all_agree;
-pub(super) use data::{DISKS_ARE_LOST, keep, nobody_is_wiped};
+pub(super) use data::{DISKS_ARE_LOST, KEPT, keep, nobody_is_wiped};
 pub(super) use leaders::one_leader_an_epoch;
 pub(super) use service::Served;

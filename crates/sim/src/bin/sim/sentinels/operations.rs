@@ -1,0 +1,93 @@
+//! What an operator does on purpose to the data of a healthy group: FLUSHALL, and a restore from a
+//! backup by the documented procedure. Sentinels and replicas must not undo either.
+
+use super::plan::SERVERS;
+use super::promises::{KEPT, keep};
+use super::site::Site;
+use crate::deployment::Outcome;
+use machine::Span;
+use sim::desk::show;
+
+/// Written just before the operation, which must remove it for good.
+const DOOMED: &str = "doomed";
+/// How long a request that is under way takes to be answered.
+const DRAINING: Span = Span::secs(1);
+/// How long replicas take to resync with a restored primary.
+const RESYNC: Span = Span::secs(20);
+
+/// Has the primary save its data, and returns the file.
+pub(super) fn back_up(site: &mut Site) -> Outcome<Vec<u8>> {
+    let primary = site.written().ok_or("no client has written")?;
+    site.ask(primary, "SAVE")?;
+    let file = site.world.file(site.programs[primary].host, "dump.rdb");
+    Ok(file.ok_or("SAVE has left no file")?.into())
+}
+
+/// Stops the clients and writes the key that the operation is to remove; returns the primary.
+pub(super) fn prepare(site: &mut Site) -> Outcome<usize> {
+    site.journal.borrow_mut().hush = true;
+    let primary = site.written().ok_or("no client has written")?;
+    site.ask(primary, &format!("SET {DOOMED} 1"))?;
+    site.run(DRAINING)?;
+    Ok(primary)
+}
+
+/// Runs FLUSHALL. With `away`, that replica is disconnected meanwhile for longer than the backlog
+/// lasts, so it has to accept an empty snapshot.
+pub(super) fn flush(site: &mut Site, primary: usize, away: Option<usize>) -> Outcome<()> {
+    let hosts = away.map(|replica| (site.programs[primary].host, site.programs[replica].host));
+    if let Some((a, b)) = hosts {
+        site.world.reset(a, b);
+        site.world.cut(a, b);
+        let filler = format!("SET {DOOMED} {}", "x".repeat(100_000));
+        (0..3).for_each(|_| site.tell(primary, &filler));
+    }
+    site.ask(primary, "FLUSHALL")?;
+    if let Some((a, b)) = hosts {
+        site.world.heal(a, b);
+        site.run(DRAINING)?;
+        wait_for_replicas(site, primary)?;
+    }
+    keep(site)
+}
+
+/// Stops the Sentinels, replaces the primary's files, and starts the Sentinels when the replicas
+/// have resynced.
+pub(super) fn restore(site: &mut Site, primary: usize, backup: &[u8]) -> Outcome<()> {
+    site.sentinels().for_each(|sentinel| site.kill(sentinel));
+    site.shut_down(primary)?;
+    site.lose_data(primary);
+    site.world.write_file(site.programs[primary].host, "dump.rdb", backup);
+    site.restart_as(primary, None);
+    site.run(DRAINING)?;
+    wait_for_replicas(site, primary)?;
+    site.sentinels().for_each(|sentinel| site.restart(sentinel));
+    Ok(())
+}
+
+fn wait_for_replicas(site: &mut Site, primary: usize) -> Outcome<()> {
+    let are_linked = |site: &Site| {
+        let mut replicas = (0..SERVERS).filter(|number| *number != primary);
+        replicas.all(|number| site.programs[number].field("master_link_status") == Some("up"))
+    };
+    match site.until(RESYNC, are_linked)? {
+        true => Ok(()),
+        false => Err(format!("replicas do not resync with server {primary}")),
+    }
+}
+
+/// Checks, once the group has settled, that the operation holds and caused no failover.
+pub(super) fn verify(site: &mut Site, primary: usize) -> Outcome<()> {
+    if site.written() != Some(primary) {
+        return Err(format!("server {primary} was replaced after an operation on its data"));
+    }
+    for server in 0..SERVERS {
+        let found = [DOOMED, KEPT].map(|key| site.ask(server, &format!("EXISTS {key}")));
+        let found = found.into_iter().map(|reply| Ok(show(&reply?)));
+        let found = found.collect::<Outcome<Vec<String>>>()?;
+        if found != ["0", "1"] {
+            return Err(format!("server {server} has {found:?} of the keys {DOOMED} and {KEPT}"));
+        }
+    }
+    Ok(())
+}
