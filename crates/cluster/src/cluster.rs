@@ -9,6 +9,7 @@ use crate::link::Links;
 use crate::mail::{ToCluster, ToNode};
 use crate::manual::Manual;
 use crate::members::{Label, Member, Members, Place};
+use crate::notes::Command;
 use crate::picture::Picture;
 use crate::slots::Slots;
 use crate::store::Store;
@@ -131,7 +132,7 @@ impl Cluster {
         self.grants.since = now.mono;
         self.warn_of_timeout(out);
         self.listen(out);
-        self.begin_hollow(now, out);
+        self.begin_recovery(out);
         self.voice.begin(&self.members, &self.slots);
         self.publish(now, out);
         self.send_follow(out);
@@ -147,11 +148,13 @@ impl Cluster {
             self.elect(now, out);
         }
         self.take_over(now, out);
-        self.reconsider_hollow(now, out);
-        self.look_after_notes(now, out);
+        self.advance_recovery(now, out);
+        self.finish_stepdowns(now);
         if self.picture_is_old() {
             self.turn_to_successors();
         }
+        self.resume_waiting(now, out);
+        self.confirm_claim(now);
         if self.state_is_old() {
             self.update_state(now, out);
         }
@@ -161,6 +164,7 @@ impl Cluster {
         self.speak_later();
         self.save(out);
         self.run_pending(now, out);
+        self.announce_released(now, out);
         self.renew_lease(now, out);
     }
 
@@ -173,14 +177,14 @@ impl Cluster {
                 self.data.tell(now, offset, data_age_ms);
                 self.frozen(now, epoch, out);
             }
-            ToCluster::State { offset, data_age_ms, empty, linked, loading } => {
-                self.hollow_told(empty);
+            ToCluster::State { offset, data_age_ms, linked, loading } => {
                 self.data.tell(now, offset, data_age_ms);
                 self.data.linked = linked;
                 self.loads(now, loading, out);
                 self.members.me_mut().data.offset = offset;
                 self.advance_manual(now, out);
             }
+            ToCluster::Recovery(report) => self.recovery_reported(now, report),
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {
                 self.data.said = now.mono;
@@ -189,10 +193,10 @@ impl Cluster {
             }
             ToCluster::Settings(config) => self.obey(*config, out),
             ToCluster::Command { number, words, held } => {
-                self.command_in(now, number, words, held, out);
+                self.command_in(now, Command { number, words, held }, out);
             }
-            ToCluster::Noted { number, by_all, kept } => {
-                self.noted(now, number, by_all, kept, out);
+            ToCluster::Noted { number, committed, kept } => {
+                self.noted(now, number, committed, kept, out);
             }
             ToCluster::Note { text } => self.heed(&text),
             ToCluster::Messages(messages) => self.spread(messages, out),

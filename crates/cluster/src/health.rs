@@ -1,7 +1,7 @@
 //! Whether the cluster is up, as we see it.
 
 use crate::cluster::Cluster;
-use crate::hollow::Hollow;
+use crate::recovery::Recovery;
 use crate::version::Version;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::flag;
@@ -13,10 +13,6 @@ const MAX_REJOIN: u64 = 5000;
 
 /// A data plane is told to be busy after this long.
 const BUSY_AFTER: Span = Span::millis(1000);
-
-/// Who gives its role away may be heard before who takes it. For so long that is no reason to
-/// refuse requests for other slots.
-const SUCCESSION: Span = Span::millis(200);
 
 /// Whether the data plane is in a long turn, to judge by its mail.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -41,13 +37,13 @@ pub(crate) struct Health {
     pub(crate) dirty: bool,
     pub(crate) busy: Busy,
     /// Whether we keep silent after a start.
-    pub(crate) hollow: Hollow,
+    pub(crate) recovery: Recovery,
     /// When we began to look.
     pub(crate) first: Instant,
     /// When we were last among a minority.
-    minority: Option<Instant>,
-    /// When a primary with slots last became a replica.
-    pub(crate) conceded: Option<Instant>,
+    pub(crate) minority: Option<Instant>,
+    /// Some member may be stepping down: see [`crate::stepdown`].
+    pub(crate) stepdowns: bool,
 }
 
 impl Cluster {
@@ -113,12 +109,7 @@ impl Cluster {
         if reachable + gone < self.quorum() {
             self.health.minority = Some(now.mono);
         }
-        let succession = self.health.conceded.is_some_and(|at| now.mono.since(at) < SUCCESSION);
-        if !covered && majority && succession && self.health.ok && !self.is_hollow() {
-            self.health.dirty = true;
-            return;
-        }
-        let ok = covered && majority && !self.is_hollow();
+        let ok = covered && majority && !self.is_recovering();
         if ok == self.health.ok {
             return;
         }

@@ -45,6 +45,10 @@ pub enum ToNode {
         /// Its clients' port.
         port: u16,
     },
+    /// A recovering primary is to copy lost writes from its best replica.
+    CopyFromReplica,
+    /// Replicas from which a copy has failed may be tried again.
+    RetryCopies,
     /// Stop replicating: we are a primary.
     Promote,
     /// We have left the cluster as a replica: stop replicating, and drop the data, which is our
@@ -103,11 +107,11 @@ pub enum ToCluster {
         linked: bool,
         /// How long ago the link last carried anything, in milliseconds.
         data_age_ms: Option<u64>,
-        /// Whether no key is held.
-        empty: bool,
         /// Whether it is a replica that clients get nothing from yet.
         loading: bool,
     },
+    /// Follows each [`ToCluster::State`] of a recovering primary.
+    Recovery(RecoveryReport),
     /// Directives were changed.
     Settings(Box<Config>),
     /// A CLUSTER subcommand that changes something: MEET, ADDSLOTS, ADDSLOTSRANGE, DELSLOTS,
@@ -121,12 +125,13 @@ pub enum ToCluster {
         /// What the node holds, asked under the command.
         held: Held,
     },
-    /// How it stands with the note that a command waits for.
+    /// The outcome of the note that a command waits for.
     Noted {
         /// Of that command.
         number: u64,
-        /// All that follow us have it; else one has been silent for a while.
-        by_all: bool,
+        /// The replicas that are in sync have it. Otherwise one of them is silent and the lease has
+        /// expired.
+        committed: bool,
         /// Somebody has it: it outlives us whether or not our file holds it.
         kept: bool,
     },
@@ -161,6 +166,21 @@ pub enum ToCluster {
         /// The words after CLUSTER of each, and what the node holds.
         commands: Vec<(Vec<Vec<u8>>, Held)>,
     },
+}
+
+/// What the data plane of a restarted primary knows of its files and its replicas.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RecoveryReport {
+    /// The state of its data.
+    pub start: restart::Start,
+    /// It is configured with save points or an AOF.
+    pub persistent: bool,
+    /// How many Holdfast replicas have made a replication handshake.
+    pub answered: usize,
+    /// One of them has newer data to copy.
+    pub source: bool,
+    /// One of them has newer data, and the copy has failed.
+    pub failed: bool,
 }
 
 /// What a client has published.

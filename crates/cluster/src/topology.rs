@@ -169,7 +169,7 @@ pub struct Topology {
     pub ok: bool,
     /// A primary that has just started and does not know whether its data is still the shard's:
     /// nobody may copy it.
-    pub hollow: bool,
+    pub recovering: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
     /// Epoch of the last vote.
@@ -188,7 +188,7 @@ impl Topology {
             owners: alloc::vec![NOBODY; SLOTS].into(),
             moving: None,
             ok: false,
-            hollow: false,
+            recovering: false,
             size: 0,
             last_vote_epoch: 0,
             traffic: Traffic::default(),
@@ -230,9 +230,10 @@ impl Topology {
         plain
     }
 
-    /// Whether we are a primary that serves slots, the lease apart.
+    /// Whether this node is a primary that serves or imports slots, the lease apart.
     pub fn serves(&self) -> bool {
-        self.ok && self.owners.contains(&0)
+        let imports = self.moving.as_ref().is_some_and(|moving| !moving.from.is_empty());
+        self.ok && (self.owners.contains(&0) || imports && self.me().primary.is_none())
     }
 
     /// The runs of slots of a node: first and last of each.

@@ -1,9 +1,10 @@
 //! A data plane without data: it answers the control plane and remembers what it was told.
 
 use cluster::Config;
-use cluster::mail::{Filter, Held, ToCluster, ToNode};
+use cluster::mail::{Filter, Held, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
+use restart::Start;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -28,6 +29,8 @@ pub(crate) struct Seen {
     pub(crate) frozen: bool,
     /// Its primary's stream comes to no end.
     pub(crate) endless: bool,
+    /// How long ago its primary's stream carried anything.
+    pub(crate) data_age_ms: u64,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// How many keys it says it holds in the slot that is asked about.
@@ -86,10 +89,20 @@ impl Stub {
             self.move_on(now, &mut seen, out);
         }
         let offset = seen.offset;
-        let empty = offset == 0;
-        let (linked, loading) = (true, false);
-        let state = ToCluster::State { offset, linked, data_age_ms: Some(0), empty, loading };
+        let (linked, loading, data_age_ms) = (true, false, Some(seen.data_age_ms));
+        let state = ToCluster::State { offset, linked, data_age_ms, loading };
         out.mail(self.cluster, Box::new(state));
+        // It has no replication handshakes to wait for, and nothing to copy.
+        out.mail(
+            self.cluster,
+            Box::new(ToCluster::Recovery(RecoveryReport {
+                start: if offset == 0 { Start::Missing } else { Start::Incomplete },
+                persistent: true,
+                answered: usize::MAX,
+                source: false,
+                failed: false,
+            })),
+        );
         if let Some(filter) = seen.filter.take() {
             out.mail(self.cluster, Box::new(ToCluster::Filter(filter)));
         }
@@ -172,15 +185,17 @@ impl Stub {
                 out.mail(from, Box::new(letter));
             }
             ToNode::ResumeWrites => self.paused = false,
-            ToNode::Tell => {}
+            ToNode::Tell | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);
-                out.mail(from, Box::new(ToCluster::Noted { number, by_all: true, kept: false }));
+                out.mail(from, Box::new(ToCluster::Noted { number, committed: true, kept: false }));
             }
-            ToNode::Reply { reply, .. } => {
+            ToNode::Reply { number: 1, reply } => {
                 seen.replies.push(String::from_utf8_lossy(&reply).into_owned());
             }
+            // To a command that the control plane gave itself.
+            ToNode::Reply { .. } => {}
         }
     }
 }
