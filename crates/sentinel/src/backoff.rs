@@ -36,7 +36,8 @@ impl Group {
     /// Cuts the wait short if its reason has ended.
     pub(crate) fn review_backoff(&mut self, periods: &Periods, now: Instant) {
         let Some(attempt) = self.attempt.filter(|_| self.failover.is_none()) else { return };
-        let recovered = self.primary.down.now.is_none() && self.primary.link.well > attempt.began;
+        let is_same_outage = self.primary.down.now.is_some_and(|since| since <= attempt.began);
+        let recovered = !is_same_outage && self.primary.link.well > attempt.began;
         let has_replica = || attempt.lacked_replica && choose(self, periods, now).is_some();
         if attempt.released.is_none() && (recovered || has_replica()) {
             self.attempt = Some(Attempt { released: Some(now), ..attempt });

@@ -320,6 +320,7 @@ impl Sentinel {
         self.send_clients(group, "leader", &from, &to);
         group.hurry_hello();
         self.pulse.wake(now);
+        group.persist_promotion(out);
         self.begin_demotion(group, now, out);
     }
 
@@ -375,9 +376,10 @@ impl Sentinel {
     /// Ends a failover when all replicas that can be reached follow the new primary, or it is late.
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
-        // Ending the failover closes all links, and paused clients wait for what is on this one.
+        // Ending the failover closes all links, with the commands that are queued on them.
+        let is_busy = group.is_releasing_old_primary() || promoted.link.awaits(&Asked::Rewrite);
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
-        if group.is_releasing_old_primary() && now.since(since) < Span::millis(100) {
+        if is_busy && now.since(since) < Span::millis(100) {
             return;
         }
         // If the new primary is dead by now, it has to be replaced in its turn.

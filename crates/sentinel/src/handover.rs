@@ -50,6 +50,18 @@ impl Group {
         let is_manual = |failover: &Failover| failover.forced && failover.handover == Handover::No;
         self.failover.as_ref().is_some_and(is_manual) && self.primary.down.now.is_none()
     }
+
+    /// Has a replica that FAILOVER promoted save its role. It would otherwise restart as a replica
+    /// of the old primary, which is its own replica by then.
+    pub(crate) fn persist_promotion(&mut self, out: &mut Out) {
+        let Some(failover) = self.failover.as_ref().filter(|failover| failover.forced) else {
+            return;
+        };
+        if let Some(server) = failover.promoted.as_ref().and_then(|key| self.replicas.get_mut(key))
+        {
+            server.link.ask(&[self.terms.name("CONFIG"), "REWRITE"], Asked::Rewrite, out);
+        }
+    }
 }
 
 impl Sentinel {

@@ -32,6 +32,8 @@ pub(crate) enum Asked {
     Pause,
     /// CLIENT UNPAUSE.
     Resume,
+    /// CONFIG REWRITE.
+    Rewrite,
     /// To follow another server, or nobody.
     Directed,
     /// To let us in.

@@ -37,3 +37,11 @@ fn an_aborted_failover_command_is_completed_once_the_replica_has_caught_up() {
         assert_eq!(world.has_logged("offset is 100, the primary's 101"), primary == PRIMARY);
     }
 }
+
+#[test]
+fn the_new_primary_saves_its_role() {
+    let mut world = World::new("");
+    assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
+    world.pass(300);
+    assert!(world.has_asked(REPLICA, "CONFIG REWRITE"));
+}

@@ -112,3 +112,22 @@ fn a_primary_that_copies_from_its_replica_is_not_down() {
     world.pass(10_000);
     assert!(!world.has_logged("+sdown"));
 }
+
+#[test]
+fn a_primary_that_restarts_as_a_replica_is_replaced_without_the_long_wait() {
+    let mut world = World::new("");
+    world.pass(2000);
+    world.server(REPLICA).hangs = true;
+    world.kill(PRIMARY);
+    world.pass(150);
+    (world.server(PRIMARY).follows, world.server(PRIMARY).hangs) = (REPLICA, true);
+    world.restart(PRIMARY);
+    world.pass(200);
+    assert!(world.has_logged("-failover-abort-master-is-back"));
+    for port in [REPLICA, PRIMARY] {
+        world.server(port).hangs = false;
+        world.disconnect(port);
+    }
+    world.pass(3000);
+    assert_eq!(world.primary(), REPLICA);
+}
