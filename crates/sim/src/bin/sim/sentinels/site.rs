@@ -17,8 +17,8 @@ use wire::value::Value;
 
 /// How often all programs are asked for INFO.
 const LOOK: Span = Span::millis(500);
-/// How often those who ask look for something to ask.
-const PACE: Span = Span::millis(150);
+/// How long a program takes at most to answer over its host's own network.
+const ANSWER: Span = Span::millis(450);
 
 /// A server or a Sentinel.
 pub(super) struct Program {
@@ -139,10 +139,11 @@ impl Site {
         let text = Rc::new(RefCell::new(text.into_bytes()));
         let read = Rc::clone(&text);
         let process = self.world.start(host, move |seed| make(&read.borrow(), seed));
-        let desk = Rc::new(RefCell::new(new_desk()));
+        let desk = Rc::new(RefCell::new(Desk::default()));
         let (target, shared) =
             (SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port), Rc::clone(&desk));
-        let make = move |_| Box::new(Clerk::new(target, Rc::clone(&shared))) as Box<dyn Machine>;
+        let make =
+            move |_| Box::new(Clerk::on_demand(target, Rc::clone(&shared))) as Box<dyn Machine>;
         let clerk = self.world.start(host, make);
         let health = Health::Running;
         let program = Program { host, health, process, clerk, file, text, desk, said: None };
@@ -155,11 +156,6 @@ impl Site {
         let hosts: BTreeSet<HostId> = programs.chain(self.clients.iter().copied()).collect();
         hosts.into_iter().collect()
     }
-}
-
-/// One for somebody who looks at it now and then.
-fn new_desk() -> Desk {
-    Desk { pace: Some(PACE), ..Desk::default() }
 }
 
 /// Letting time pass, and asking.
@@ -204,6 +200,7 @@ impl Site {
             if running && desk.connected && desk.outgoing.is_empty() {
                 let section = if number < SERVERS { "replication" } else { "sentinel" };
                 desk.outgoing.push_back(request(&format!("INFO {section}")));
+                self.world.wake(program.clerk);
             }
         }
         Ok(())
@@ -212,12 +209,13 @@ impl Site {
     /// Gives a command without waiting for what comes of it.
     pub(super) fn tell(&mut self, program: usize, words: &str) {
         self.programs[program].desk.borrow_mut().outgoing.push_back(request(words));
+        self.world.wake(self.programs[program].clerk);
     }
 
     /// Asks a program over its host's own network.
     pub(super) fn ask(&mut self, program: usize, words: &str) -> Outcome<Value> {
         // What was asked before is answered first.
-        self.world.run_for(Span(PACE.0 * 3));
+        self.world.run_for(ANSWER);
         let desk = Rc::clone(&self.programs[program].desk);
         desk.borrow_mut().replies.clear();
         self.tell(program, words);
@@ -302,7 +300,7 @@ impl Site {
     pub(super) fn power_on(&mut self, host: HostId) {
         self.world.power_on(host);
         for number in self.on(host) {
-            *self.programs[number].desk.borrow_mut() = new_desk();
+            *self.programs[number].desk.borrow_mut() = Desk::default();
             self.world.restart(self.programs[number].clerk);
             self.restart(number);
         }
