@@ -26,7 +26,7 @@ fn back_up_and_restore(topology: Topology) {
     allow_failover(&deployment, false);
     for (shard, backup) in shards.iter().zip(&backups) {
         let primary = &mut deployment.servers[shard.primary];
-        primary.stop_without_saving();
+        primary.shut_down();
         fs::rename(primary.home.file("dump.rdb"), primary.home.beside("old.rdb")).expect("a dump");
         fs::write(primary.home.file("dump.rdb"), backup).expect("the backup");
     }

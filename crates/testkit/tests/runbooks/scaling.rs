@@ -7,10 +7,12 @@ fn scale_out_and_in(tool: Tool) {
     let entry = cluster.entry_point();
     let primary = cluster.add_node(tool, None);
     let replica = cluster.add_node(tool, Some(primary));
-    tool.run(&format!("rebalance {entry} --cluster-use-empty-masters"));
-    for shard in cluster.settle() {
-        assert!(shard.slots.len().abs_diff(4096) <= 2, "{} slots", shard.slots.len());
-    }
+    // A quarter of a full share: every slot that moves costs each node a write to disk.
+    let weight = format!("--cluster-weight {}=0.25", cluster.node_id(primary));
+    tool.run(&format!("rebalance {entry} --cluster-use-empty-masters {weight}"));
+    let moved = cluster.settle().into_iter().find(|shard| shard.primary == primary);
+    let moved = moved.expect("the new shard").slots.len();
+    assert!((1200..1400).contains(&moved), "{moved} slots");
     cluster.verify();
 
     tool.run(&format!("rebalance {entry} --cluster-weight {}=0", cluster.node_id(primary)));

@@ -56,9 +56,9 @@ impl Node {
         self.wait_for_exit();
     }
 
-    /// Stops it with SHUTDOWN NOSAVE.
-    pub(crate) fn stop_without_saving(&mut self) {
-        let reply = self.text("SHUTDOWN NOSAVE");
+    /// Stops it with SHUTDOWN SAVE.
+    pub(crate) fn shut_down(&mut self) {
+        let reply = self.text("SHUTDOWN SAVE");
         assert!(reply.is_err(), "port {}: {reply:?}", self.port);
         self.wait_for_exit();
     }
