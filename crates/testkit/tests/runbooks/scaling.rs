@@ -1,0 +1,37 @@
+//! A cluster gets a fourth shard and gives it up again.
+
+use crate::harness::{Deployment, Tool, Topology};
+
+fn scale_out_and_in(tool: Tool) {
+    let mut cluster = Deployment::start(Topology::Cluster);
+    let entry = cluster.entry_point();
+    let primary = cluster.add_node(tool, None);
+    let replica = cluster.add_node(tool, Some(primary));
+    // A quarter of a full share: every slot that moves costs each node a write to disk.
+    let weight = format!("--cluster-weight {}=0.25", cluster.node_id(primary));
+    tool.run(&format!("rebalance {entry} --cluster-use-empty-masters {weight}"));
+    let moved = cluster.settle().into_iter().find(|shard| shard.primary == primary);
+    let moved = moved.expect("the new shard").slots.len();
+    assert!((1200..1400).contains(&moved), "{moved} slots");
+    cluster.verify();
+
+    tool.run(&format!("rebalance {entry} --cluster-weight {}=0", cluster.node_id(primary)));
+    for node in [replica, primary] {
+        cluster.settle();
+        tool.run(&format!("del-node {entry} {}", cluster.node_id(node)));
+        cluster.servers[node].stop();
+    }
+    cluster.verify();
+    assert_eq!(cluster.settle().len(), 3);
+    tool.run(&format!("check {entry}"));
+}
+
+#[test]
+fn with_holdfast_cluster() {
+    scale_out_and_in(Tool::Holdfast);
+}
+
+#[test]
+fn with_redis_cli() {
+    scale_out_and_in(Tool::RedisCli);
+}
