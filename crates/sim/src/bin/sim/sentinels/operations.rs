@@ -5,6 +5,7 @@ use super::plan::SERVERS;
 use super::promises::{KEPT, keep};
 use super::site::Site;
 use crate::deployment::Outcome;
+use crate::server::{PORT, ip};
 use machine::Span;
 use sim::desk::show;
 
@@ -90,4 +91,27 @@ pub(super) fn verify(site: &mut Site, primary: usize) -> Outcome<()> {
         }
     }
     Ok(())
+}
+
+/// A replica that missed the recovery of its primary and refuses it, and that primary, if both
+/// report it. This is the one state that waits for an operator.
+pub(super) fn reported_refusal(site: &Site) -> Option<(usize, usize)> {
+    let field = |server: usize, name| site.programs[server].field(name);
+    let primary = (0..SERVERS).find(|server| {
+        let is_refused = field(*server, "refusing_replicas_hint").is_some();
+        is_refused && field(*server, "startup_recovery") == Some("done")
+    })?;
+    let host = ip(primary).to_string();
+    let replica = (0..SERVERS).find(|server| {
+        let refuses = field(*server, "master_refused_hint").is_some();
+        refuses && field(*server, "master_host") == Some(&host)
+    })?;
+    Some((replica, primary))
+}
+
+/// Follows the hint: the replica discards its data and resyncs.
+pub(super) fn end_refusal(site: &mut Site, (replica, primary): (usize, usize)) -> Outcome<()> {
+    site.world.note(&format!("an operator ends the refusal of server {replica}"));
+    site.ask(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
+    site.run(DRAINING)
 }

@@ -156,10 +156,18 @@ impl Story {
     /// Waits until all agree and every client writes; how long that took.
     fn settle(&mut self, bound: Span) -> Outcome<Span> {
         let begun = self.site.world.time();
-        let end = begun + bound.0;
+        let (mut refusals, mut end) = (0, begun + bound.0);
         loop {
             let left = Span(end.saturating_sub(self.site.world.time()));
             if !self.site.until(left, |site| all_agree(site).is_ok())? {
+                // A replica can be late only if its primary died while something else was wrong.
+                let is_allowed = self.faults.orphaned && refusals < SERVERS - 1;
+                if let Some(pair) = operations::reported_refusal(&self.site).filter(|_| is_allowed)
+                {
+                    operations::end_refusal(&mut self.site, pair)?;
+                    (refusals, end) = (refusals + 1, self.site.world.time() + bound.0);
+                    continue;
+                }
                 let why = all_agree(&self.site).err().unwrap_or_default();
                 return Err(format!("not within {} ms: {why}", bound.as_millis()));
             }
