@@ -631,12 +631,16 @@ fn introduce(
         encode(&["REPLCONF", "ip-address", ip], &mut request);
         awaited.push(Line::Replconf);
     }
+    // In a request of its own: a server closes the connection of an unauthenticated client that
+    // sends more than ten words, and the replica would never read NOAUTH.
+    if let Some(claim) = terms.claim {
+        encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
+        awaited.push(Line::Replconf);
+    }
     // Others pass over capabilities that they do not know.
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
     let place = at.map(|(id, position)| format!("{PLACE}{id}:{position}"));
     words.extend(place.iter().flat_map(|place| ["capa", place.as_str()]));
-    let claim = terms.claim.map(Claim::encode);
-    words.extend(claim.iter().flat_map(|claim| ["capa", claim.as_str()]));
     words.extend(terms.returned.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
     awaited.push(Line::Replconf);
