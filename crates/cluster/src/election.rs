@@ -187,8 +187,8 @@ impl Cluster {
             && self.data.age.is_none_or(|age| Span::millis(age) >= DRAIN_SILENCE)
     }
 
-    /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands only
-    /// after FAIL, so one with more data would always be overtaken.
+    /// Whether a fast election has to wait for a Redis or Valkey sibling. Such a replica stands
+    /// only after FAIL, so one with more data would always be overtaken.
     fn defers_to_sibling(&mut self, now: Now, out: &mut Out) -> bool {
         if self.election.per_rank != FAST_RANK_DELAY || self.manual.is_ready() {
             return false;

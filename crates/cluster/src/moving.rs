@@ -26,9 +26,9 @@ pub(crate) enum Fate {
 impl Cluster {
     /// Whether the reply to a SETSLOT waits for nodes.conf; `kept`: a replica has its note.
     ///
-    /// A node that restarts without knowing that a slot is open creates keys that exist at the other
-    /// end, or forgets keys that it has imported. A node that forgets who else owns a slot learns
-    /// that again from the owner.
+    /// A node that restarts without knowing that a slot is open creates keys that exist at the
+    /// other end, or forgets keys that it has imported. A node that forgets who else owns a slot
+    /// learns that again from the owner.
     pub(crate) fn must_be_saved(&self, slot: u16, fate: Fate, kept: bool) -> bool {
         match fate {
             // Without a slot in its file, a restarted primary would not wait for its replicas.

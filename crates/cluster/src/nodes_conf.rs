@@ -287,7 +287,7 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(render(&loaded.members, &loaded.slots, loaded.epochs), text);
     }
 
-    /// Files of 83e50db and 7ca026d4 lack the variable, and both releases skip it.
+    /// As f45fa1d3 writes it. Files of 83e50db and 7ca026d4 lack the variable, and both skip it.
     #[test]
     fn an_acknowledged_claim_outlives_the_process() {
         let read =

@@ -227,8 +227,8 @@ impl Cluster {
         !won.is_empty()
     }
 
-    /// Which runs of these slots, none of them its own yet, a claim wins; and whether this node needs a
-    /// higher epoch to keep slots that the sender has given to it.
+    /// Which runs of these slots, none of them its own yet, a claim wins; and whether this
+    /// node needs a higher epoch to keep slots that the sender has given to it.
     fn contest(
         &mut self,
         now: Now,

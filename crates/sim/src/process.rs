@@ -71,6 +71,15 @@ pub(crate) struct Ending {
     pub(crate) after_writes: Option<u64>,
 }
 
+/// The turns of a process that are in the event queue.
+#[derive(Default)]
+struct Turns {
+    /// When the next one is due.
+    next: Option<u64>,
+    /// A later one. A deadline outlasts many turns, and is not queued again after each.
+    later: Option<u64>,
+}
+
 pub(crate) struct Process {
     pub(crate) id: u32,
     /// Rises with each restart: what was meant for an earlier life does not reach a later one.
@@ -86,10 +95,7 @@ pub(crate) struct Process {
     pub(crate) inbox: VecDeque<Incoming>,
     pub(crate) paused: bool,
     pub(crate) end: Ending,
-    /// When the next turn is due.
-    turn_at: Option<u64>,
-    /// A later time for which a turn is in the queue already: a deadline outlasts many turns.
-    timer: Option<u64>,
+    turns: Turns,
     /// Not before this: the last turn takes its time.
     busy_until: u64,
     pub(crate) opens: Opens,
@@ -118,8 +124,7 @@ impl Process {
             inbox: VecDeque::new(),
             paused: false,
             end: Ending::default(),
-            turn_at: None,
-            timer: None,
+            turns: Turns::default(),
             busy_until: 0,
             opens: Opens::new(),
             filing: Filing::default(),
@@ -167,11 +172,11 @@ impl Process {
 
     fn turn_by(&mut self, at: u64, core: &mut Core) {
         let at = at.max(self.busy_until).max(core.time);
-        if self.turn_at.is_some_and(|due| due <= at) {
+        if self.turns.next.is_some_and(|due| due <= at) {
             return;
         }
-        let queued = at > core.time && self.timer == Some(at);
-        self.timer = self.turn_at.replace(at).or(self.timer);
+        let queued = at > core.time && self.turns.later == Some(at);
+        self.turns.later = self.turns.next.replace(at).or(self.turns.later);
         if !queued {
             core.schedule(at, Happening::Turn { process: self.id, life: self.life });
         }
@@ -179,10 +184,10 @@ impl Process {
 
     /// Runs a turn, if one is due now.
     pub(crate) fn turn(&mut self, core: &mut Core) {
-        if self.turn_at != Some(core.time) || self.paused || self.machine.is_none() {
+        if self.turns.next != Some(core.time) || self.paused || self.machine.is_none() {
             return;
         }
-        self.turn_at = None;
+        self.turns.next = None;
         self.now = core.now(self.host);
         self.out.set_virtual_ticks(core.time);
         let start = self.out.ticks();
@@ -226,7 +231,7 @@ impl Process {
     pub(crate) fn resume(&mut self, core: &mut Core) {
         self.paused = false;
         // The turn that fell into the pause was missed.
-        self.turn_at = None;
+        self.turns.next = None;
         self.wake(core);
     }
 

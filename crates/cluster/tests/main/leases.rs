@@ -102,9 +102,7 @@ fn a_third_node_keeps_an_owner_for_the_slots_during_a_manual_failover() {
 fn a_silent_replication_link_delays_a_fast_failover_by_less_than_a_second() {
     let mut rig = Rig::formed(6);
     rig.run(Span::secs(3));
-    let mut seen = rig.servers[3].seen.borrow_mut();
-    (seen.endless, seen.data_age_ms) = (true, 1000);
-    drop(seen);
+    rig.servers[3].seen.borrow_mut().endless = Some(1000);
     rig.kill(0);
     rig.wait("takeover", SECOND, |rig| rig.writer(0) == Some(3));
 }

@@ -256,7 +256,7 @@ fn a_candidate_reads_what_was_written_while_it_stood() {
 fn a_stream_without_an_end_is_not_waited_for_twice() {
     let mut rig = Rig::formed(16);
     rig.run(Span::secs(3));
-    rig.servers[3].seen.borrow_mut().endless = true;
+    rig.servers[3].seen.borrow_mut().endless = Some(0);
     rig.kill(0);
     rig.wait("takeover", Span::millis(2 * TIMEOUT + 1000), |rig| rig.writer(0) == Some(3));
 }

@@ -27,10 +27,8 @@ pub(crate) struct Seen {
     pub(crate) freezes: usize,
     /// It applies nothing of its primary's stream.
     pub(crate) frozen: bool,
-    /// Its primary's stream comes to no end.
-    pub(crate) endless: bool,
-    /// How long ago its primary's stream carried anything.
-    pub(crate) data_age_ms: u64,
+    /// Its primary's stream comes to no end, and last carried anything so many milliseconds ago.
+    pub(crate) endless: Option<u64>,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
     /// How many keys it says it holds in the slot that is asked about.
@@ -89,7 +87,7 @@ impl Stub {
             self.move_on(now, &mut seen, out);
         }
         let offset = seen.offset;
-        let (linked, loading, data_age_ms) = (true, false, Some(seen.data_age_ms));
+        let (linked, loading, data_age_ms) = (true, false, seen.endless.or(Some(0)));
         let state = ToCluster::State { offset, linked, data_age_ms, loading };
         out.mail(self.cluster, Box::new(state));
         // It has no replication handshakes to wait for, and nothing to copy.
@@ -158,7 +156,7 @@ impl Stub {
                 out.mail(from, Box::new(ToCluster::Applied { generation }));
             }
             ToNode::Lease(lease) => seen.lease = lease,
-            ToNode::Freeze { to_the_end: true, .. } if seen.endless => {}
+            ToNode::Freeze { to_the_end: true, .. } if seen.endless.is_some() => {}
             ToNode::Freeze { epoch, to_the_end } => {
                 if to_the_end && !seen.frozen {
                     self.move_on(now, &mut seen, out);

@@ -1,8 +1,8 @@
 //! The data plane's part in a cluster: serving by the picture the control plane gives.
 //!
 //! `route` decides whether a request is for this node, `asking` keeps what clients have asked the
-//! control plane, `notes` is what it tells the replicas' one, `commits` waits for the replicas, `nodes`
-//! writes a picture out.
+//! control plane, `notes` is what it tells the replicas' one, `commits` waits for the replicas,
+//! `nodes` writes a picture out.
 
 mod asking;
 mod commits;

@@ -218,9 +218,8 @@ fn interrupted(nodes: &Nodes) {
     assert_eq!(nodes.say(0, "INCR {foo}1"), ":2");
     assert_eq!(nodes.say(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}2 0 5000")), "+OK");
     nodes.say(1, "CLUSTER SETSLOT 12182 STABLE");
-    let said = nodes.expect(0, &format!("fix {seed}"), "*** Replacing target keys...");
-    assert!(said.contains("Case 1: Moving slot 12182 from"), "{said}");
-    assert!(said.contains("Keys(s):\n    - {foo}1\n[WARNING]"), "the discarded value: {said}");
+    let said = nodes.expect(0, &format!("fix {seed}"), "Keys(s):\n    - {foo}1\n[WARNING]");
+    assert!(said.contains("Case 1: Moving slot 12182") && said.contains("Replacing"), "{said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (0, 3));
     assert_eq!(nodes.say(1, "GET {foo}1"), "2", "what the owner served counts");
 

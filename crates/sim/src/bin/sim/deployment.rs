@@ -78,16 +78,21 @@ pub(crate) struct Deployment {
     pub(crate) record: Option<Rc<RefCell<Record>>>,
     /// Of the clients of each stream, if there are any.
     pub(crate) streams: Vec<Rc<RefCell<Account>>>,
+    checks: Checks,
+    /// When it was formed: the zero of scenarios.
+    pub(crate) formed: u64,
+    /// How many servers have joined the cluster.
+    members: usize,
+}
+
+/// When the checkers look, and what they have found.
+struct Checks {
     /// Rises with each thing a node is told.
     told: Rc<Cell<u64>>,
     looked: u64,
     /// The server whose reply [`Deployment::ask`] waits for.
     asking: Option<usize>,
     next_watch: u64,
-    /// When it was formed: the zero of scenarios.
-    pub(crate) formed: u64,
-    /// How many servers have joined the cluster.
-    members: usize,
     verdict: Outcome<()>,
 }
 
@@ -115,13 +120,9 @@ impl Deployment {
             mover: None,
             record: None,
             streams: Vec::new(),
-            told,
-            looked: 0,
-            asking: None,
-            next_watch: 0,
+            checks: Checks { told, looked: 0, asking: None, next_watch: 0, verdict: Ok(()) },
             formed: 0,
             members: count,
-            verdict: Ok(()),
             world,
             shape,
         };
@@ -251,9 +252,9 @@ impl Deployment {
             let desk = desk.borrow();
             !desk.replies.is_empty() || !desk.connected || desk.connections != connection
         };
-        self.asking = Some(server);
+        self.checks.asking = Some(server);
         let waited = self.until(Span::secs(5), answered);
-        self.asking = None;
+        self.checks.asking = None;
         waited.ok()?;
         let reply = desk.borrow_mut().replies.pop_front();
         if reply.is_none() {
@@ -336,31 +337,34 @@ impl Deployment {
     /// The next thing happens, if it is due before `end`. Once an invariant is broken, every step
     /// fails: a caller that tolerates a failed command cannot hide it.
     fn step(&mut self, end: u64) -> Outcome<()> {
-        if self.verdict.is_ok() {
-            self.verdict = self.checked_step(end);
+        if self.checks.verdict.is_ok() {
+            self.checks.verdict = self.checked_step(end);
         }
-        self.verdict.clone()
+        self.checks.verdict.clone()
     }
 
     fn checked_step(&mut self, end: u64) -> Outcome<()> {
-        if self.world.time() >= self.next_watch {
-            self.next_watch = self.world.time() + WATCH.0;
+        if self.world.time() >= self.checks.next_watch {
+            self.checks.next_watch = self.world.time() + WATCH.0;
             self.watch()?;
         }
-        let limit = end.min(self.next_watch);
+        let limit = end.min(self.checks.next_watch);
         let left = Span(limit.saturating_sub(self.world.time()));
         let seen = Cell::new(0);
         let (mover, asked) = (self.mover.as_ref(), &self.servers);
         let answered = || {
             mover.is_some_and(Mover::is_answered)
-                || self.asking.is_some_and(|server| !asked[server].desk.borrow().replies.is_empty())
+                || self
+                    .checks
+                    .asking
+                    .is_some_and(|server| !asked[server].desk.borrow().replies.is_empty())
         };
         // As many steps as tell no node anything and as nobody logs anything in: there is nothing
         // to look at in between.
-        let told = self.told.get();
+        let told = self.checks.told.get();
         let logged = self.world.transcript().len();
         let ack = self.journal.borrow().acks.len();
-        let (counter, journal) = (Rc::clone(&self.told), Rc::clone(&self.journal));
+        let (counter, journal) = (Rc::clone(&self.checks.told), Rc::clone(&self.journal));
         let happened = self.world.run_until(left, |world| {
             seen.set(seen.get() + 1);
             let acknowledged = journal.borrow().acks.len() != ack;
@@ -370,8 +374,8 @@ impl Deployment {
         if !happened {
             self.world.run_for(Span(limit.saturating_sub(self.world.time())));
         }
-        if self.looked != self.told.get() {
-            self.looked = self.told.get();
+        if self.checks.looked != self.checks.told.get() {
+            self.checks.looked = self.checks.told.get();
             self.promises.look(self.world.time(), &self.servers)?;
         }
         self.promises.read(&self.journal.borrow())?;
@@ -388,7 +392,7 @@ impl Deployment {
 
     /// From now on nobody asks the servers anything.
     pub(crate) fn rest(&mut self) {
-        self.next_watch = u64::MAX;
+        self.checks.next_watch = u64::MAX;
     }
 
     /// Asks all servers for their replication state, and has the answers looked at.
@@ -558,7 +562,7 @@ impl Deployment {
         if server.health == Health::Paused {
             server.health = Health::Running;
             // It may write again without being told anything.
-            self.told.set(self.told.get() + 1);
+            self.checks.told.set(self.checks.told.get() + 1);
             self.world.resume(server.node);
             self.world.resume(server.bus);
         }

@@ -227,6 +227,12 @@ impl Scenario {
                     return Err(format!("the reply is {reply}"));
                 }
             }
+            ["verify", server, command @ .., "has", expected] => {
+                let reply = show(&d.answer(number(server, count)?, &command.join(" "))?);
+                if !reply.lines().any(|line| line == *expected) {
+                    return Err(format!("the reply is {reply}"));
+                }
+            }
             ["backup", server] => {
                 let server = number(server, count)?;
                 d.order(server, "SAVE")?;
