@@ -11,7 +11,7 @@
 //! 4. The target runs SETSLOT NODE, with an epoch above the source's.
 //!
 //! The target acts alone, as in Redis, if the source is marked as failed, does not know these
-//! messages, or is not migrating the slot to it.
+//! messages, or still owns the slot and is not migrating it to the target.
 //!
 //! A primary that may have been replaced changes no ownership: a new epoch would make its stale
 //! claim win over its successor's.
@@ -70,6 +70,8 @@ struct Source {
     /// Its process when the command came. A later one may have forgotten the migration.
     boot: Option<u64>,
     request_at: Instant,
+    /// It has answered that a third node has the slot.
+    moved_elsewhere: bool,
 }
 
 /// What becomes of a waiting command.
@@ -125,7 +127,8 @@ impl Cluster {
         let asked = fate == Fate::Node(self.members.my_key())
             && member.trust.hands_off
             && !member.is(flag::FAIL);
-        asked.then_some(Source { slot, key, boot: member.boot, request_at: Instant(0) })
+        let (boot, request_at) = (member.boot, Instant(0));
+        asked.then_some(Source { slot, key, boot, request_at, moved_elsewhere: false })
     }
 
     fn verdict(&self, now: Now, waiting: &Waiting) -> Verdict {
@@ -164,6 +167,7 @@ impl Cluster {
         }
         let same = self.slots.open.from.get(&source.slot) == Some(&source.key)
             && member.boot == source.boot
+            && !source.moved_elsewhere
             && !member.is(flag::FAIL);
         if same && waited.0 < self.config.timeout().0 + LEASE_TIMEOUT.0 {
             return Verdict::Wait;
@@ -174,13 +178,13 @@ impl Cluster {
         ))
     }
 
-    /// A handoff message came.
+    /// A handoff message about `slots` came from a node that claims `claimed`.
     pub(crate) fn handoff_in(
         &mut self,
         now: Now,
         from: Key,
         (step, config_epoch): (Handoff, u64),
-        slots: &SlotSet,
+        (slots, claimed): (&SlotSet, &SlotSet),
         out: &mut Out,
     ) {
         if !self.members.me().is_primary() || self.is_recovering() {
@@ -192,9 +196,14 @@ impl Cluster {
         self.store.epochs.current = self.store.epochs.current.max(config_epoch);
         let boot = self.members.get(from).and_then(|member| member.boot);
         for waiting in &mut self.slots.open.handoffs.waiting {
-            waiting.source.take_if(|source| {
-                source.key == from && source.boot == boot && slots.contains(source.slot)
-            });
+            let answered =
+                |it: &&mut Source| it.key == from && it.boot == boot && slots.contains(it.slot);
+            let Some(source) = waiting.source.as_mut().filter(answered) else { continue };
+            if step == Handoff::Declined && !claimed.contains(source.slot) {
+                source.moved_elsewhere = true;
+            } else {
+                waiting.source = None;
+            }
         }
         self.resume_waiting(now, out);
         if step == Handoff::Released {
@@ -240,7 +249,9 @@ impl Cluster {
         let mut declined = SlotSet::default();
         for slot in slots.iter() {
             let owner = self.slots.owner(slot);
-            if owner == Some(target) {
+            let is_free = self.slots.claimant(slot).is_none()
+                && !self.slots.open.released.contains_key(&slot);
+            if owner == Some(target) || is_free {
                 self.mark_released(slot, target);
             } else if owner == Some(self.members.my_key()) && self.slots.open.gives(slot, target) {
                 self.assign_internally(now, slot, id, out);

@@ -59,7 +59,7 @@ impl Cluster {
             (Body::Handoff { step, config_epoch, slots }, Some(key)) => {
                 let newest = self.store.epochs.current.saturating_add(EPOCH_LEAP);
                 if self.is_current(key, &header) && config_epoch <= newest {
-                    self.handoff_in(now, key, (step, config_epoch), &slots, out);
+                    self.handoff_in(now, key, (step, config_epoch), (&slots, &header.slots), out);
                 }
             }
             (Body::Unknown(kind), _) => {

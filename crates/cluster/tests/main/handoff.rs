@@ -76,6 +76,18 @@ fn a_migration_ends_when_only_the_source_is_told() {
 }
 
 #[test]
+fn a_former_target_does_not_take_a_slot_that_went_elsewhere() {
+    let mut rig = opened(9);
+    let (zero, one, two) = (rig.id(0), rig.id(1), rig.id(2));
+    rig.set_slot(2, &format!("7 importing {zero}"));
+    rig.set_slot(0, &format!("7 migrating {two}"));
+    assert_eq!(rig.set_slot(0, &format!("7 node {two}")), "+OK");
+    assert!(rig.set_slot(1, &format!("7 node {one}")).contains("has not released hash slot 7"));
+    assert_eq!(rig.set_slot(1, "7 stable"), "+OK");
+    all_agree(&mut rig, 7, 2);
+}
+
+#[test]
 fn the_new_owner_outbids_an_epoch_that_the_source_could_not_save() {
     let mut rig = opened(5);
     rig.say(1, "BUMPEPOCH");
