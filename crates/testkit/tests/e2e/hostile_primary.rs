@@ -157,9 +157,11 @@ fn survives(rdb: &[u8], load: &str) {
         }
     }
     until("it is let go", || (client.line("REPLICAOF NO ONE") == "+OK").then_some(()));
-    let names = replica.home.names();
+    // The change of role is saved in the background, through a temporary file.
     let expected = [String::from("dump.rdb"), format!("replicas-{}.conf", replica.port)];
-    assert!(names.iter().all(|name| expected.contains(name)), "{names:?}");
+    until("no temporary file is left", || {
+        replica.home.names().iter().all(|name| expected.contains(name)).then_some(())
+    });
 }
 
 /// Redis does not take an acknowledgement for the beginning of the stream while the process that
