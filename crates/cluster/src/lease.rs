@@ -373,8 +373,8 @@ impl Cluster {
         old.is_some_and(|old| old.trust.has_conceded && old.announced_primary() == Some(heir.id()))
     }
 
-    /// `sender` takes a slot of `owner`. If it was elected, it has to wait for the lease of whoever
-    /// had the slot last: the primary it followed, or a sibling that was elected just before it.
+    /// `sender` was elected and takes a slot of `owner`. It has to wait for the lease of the last
+    /// owner: its former primary, or a sibling that was elected just before it.
     pub(crate) fn withhold_from(&mut self, now: Now, sender: Key, owner: Option<Key>) {
         let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
         let heard = old.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
@@ -392,9 +392,6 @@ impl Cluster {
             *candidate != sender && followed.is_some() && followed != new
         });
         let Some(new) = self.members.get_mut(sender) else { return };
-        if new.trust.successor_of.is_none() {
-            return;
-        }
         new.trust.voted = rival.or(new.trust.voted);
         if !gone && now.mono < until && new.trust.withheld_until.is_none_or(|other| other < until) {
             new.trust.successor_of = of;

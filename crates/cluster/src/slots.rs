@@ -187,19 +187,20 @@ impl Cluster {
             Some((key, _)) => key,
             None => self.members.my_key(),
         };
-        let elected = |member: &Member| member.trust.successor_of.is_some();
-        let elected = self.members.get(sender).is_some_and(elected);
         let owned = self.slots.of(sender);
         self.slots.claimed_by(sender);
         self.slots.unclaim(&owned.without(claimed));
         let (won, outbid) = self.contest(now, sender, epoch, &claimed.without(&owned));
         let mut losers: BTreeMap<Option<Key>, usize> = BTreeMap::new();
-        let mut unasked = false;
+        let (mut taken_from_us, mut elected) = (false, false);
         for &(first, last) in &won {
             let owner = self.slots.owner(first);
             *losers.entry(owner).or_default() += usize::from(last - first) + 1;
-            unasked |= owner == Some(ours) && !self.slots.open.gives(first, sender);
-            self.withhold_from(now, sender, owner);
+            taken_from_us |= owner == Some(ours) && !self.slots.open.gives(first, sender);
+            if self.is_takeover(sender, owner, owned.is_empty()) {
+                elected = true;
+                self.withhold_from(now, sender, owner);
+            }
             self.slots.set_run((first, last), Some(sender), &mut self.members);
             // There is nothing left to give away.
             self.slots.open.claimed(first);
@@ -217,14 +218,25 @@ impl Cluster {
         if outbid {
             self.raise_epoch(out);
         }
-        if unasked {
+        if taken_from_us {
             self.yield_to(now, sender);
         }
         // A shard that has given its last slot away stays while it imports another.
-        let imports = !unasked && !self.slots.open.from.is_empty();
+        let imports = !taken_from_us && !self.slots.open.from.is_empty();
         let moved = losers.get(&Some(ours)).copied().filter(|_| !imports).unwrap_or(0);
         self.follow_slots(now, sender, ours, (moved, claimed.len()), out);
         !won.is_empty()
+    }
+
+    /// Whether `sender` gets a slot of `owner` by a failover. What a promoted replica claims from
+    /// another shard after its first claim, it has imported.
+    fn is_takeover(&self, sender: Key, owner: Option<Key>, is_first_claim: bool) -> bool {
+        let Some(Member { trust, .. }) = self.members.get(sender) else { return false };
+        let of_its_shard = |owner| {
+            [trust.successor_of, trust.replaces].contains(&Some(owner))
+                || self.members.share_shard(sender, owner)
+        };
+        trust.successor_of.is_some() && (is_first_claim || owner.is_some_and(of_its_shard))
     }
 
     /// Which runs of these slots, none of them its own yet, a claim wins; and whether this

@@ -142,3 +142,21 @@ fn the_source_of_a_last_slot_accepts_the_command_that_it_has_anticipated() {
     assert_eq!(rig.set_slot(0, &format!("0 node {one}")), "+OK");
     all_agree(&mut rig, 0, 1);
 }
+
+#[test]
+fn a_promoted_replica_imports_a_slot_while_its_former_primary_is_down() {
+    let mut rig = Rig::formed(11);
+    rig.kill(1);
+    rig.wait("a fast failover", SECOND, |rig| has_lease(rig, 4));
+    rig.run(Span::millis(2 * TIMEOUT));
+    let four = rig.id(4);
+    // Each voter sees one of the two migrations as a third party.
+    for (source, slot) in [(0, 7), (2, 16000)] {
+        let id = rig.id(source);
+        assert_eq!(rig.set_slot(4, &format!("{slot} importing {id}")), "+OK");
+        assert_eq!(rig.set_slot(source, &format!("{slot} migrating {four}")), "+OK");
+        assert_eq!(rig.set_slot(4, &format!("{slot} node {four}")), "+OK");
+        all_agree(&mut rig, slot, 4);
+    }
+    assert!(!rig.until(Span::millis(2 * TIMEOUT), |rig| !has_lease(rig, 4)));
+}
