@@ -8,6 +8,8 @@
 //! A silent replica is either dead or about to replace this node. A lease that was renewed after
 //! the step rules out the second. The commit then succeeds without that replica, and later commits
 //! ignore it until it has caught up. If the lease expires instead, the commit fails.
+//!
+//! A replica that is alive but has no replication link gets time to reconnect, once.
 
 use cluster::topology::Lease;
 use machine::{Instant, Span};
@@ -15,6 +17,8 @@ use std::collections::VecDeque;
 
 /// A commit waits at least this long for a replica.
 const MIN_WAIT: Span = Span::secs(1);
+/// It waits this long for a replica to reconnect. Replicas retry at least once a second.
+const RECONNECT_WAIT: Span = Span::secs(2);
 
 /// Commits have rising numbers and end in that order.
 #[derive(Default)]
@@ -26,6 +30,8 @@ pub(crate) struct Commits {
     requested: bool,
     /// Replicas that have acknowledged less than this offset are not waited for.
     in_sync: u64,
+    /// So many replicas have failed to reconnect in time, and are not waited for.
+    left_behind: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -51,6 +57,8 @@ pub(crate) enum Outcome {
 pub(crate) struct Shard<'n> {
     /// The offsets that the connected Holdfast replicas have acknowledged.
     pub(crate) acknowledged: &'n [u64],
+    /// How many replicas answer on the bus but do not receive the replication stream.
+    pub(crate) disconnected: usize,
     pub(crate) is_primary: bool,
     pub(crate) lease: Lease,
     pub(crate) node_timeout: Span,
@@ -84,8 +92,11 @@ impl Commits {
         let Commit { number, offset, since } = *self.pending.front()?;
         let mut awaited = shard.acknowledged.iter().filter(|acked| **acked >= self.in_sync);
         let replicated = shard.acknowledged.iter().any(|acked| *acked >= offset);
+        self.left_behind = self.left_behind.min(shard.disconnected);
         let outcome = if !shard.is_primary {
             Outcome::Failed
+        } else if shard.disconnected > self.left_behind && now.since(since) < RECONNECT_WAIT {
+            return None;
         } else if awaited.all(|acked| *acked >= offset) {
             Outcome::Committed { replicated }
         } else if now.since(since) < MIN_WAIT {
@@ -98,13 +109,14 @@ impl Commits {
         } else {
             return None;
         };
+        self.left_behind = shard.disconnected;
         self.pending.pop_front();
         Some((number, outcome))
     }
 
     /// This node has become a replica: offsets of its former replication stream mean nothing.
     pub(crate) fn forget_replicas(&mut self) {
-        self.in_sync = 0;
+        (self.in_sync, self.left_behind) = (0, 0);
     }
 }
 
@@ -120,7 +132,8 @@ mod tests {
 
     fn shard(acknowledged: &[u64], lease_until: u64) -> Shard<'_> {
         let lease = Lease(Some(at(lease_until)));
-        Shard { acknowledged, is_primary: true, lease, node_timeout: Span::secs(15) }
+        let node_timeout = Span::secs(15);
+        Shard { acknowledged, disconnected: 0, is_primary: true, lease, node_timeout }
     }
 
     fn started(commits: &mut Commits, offset: u64, seconds: u64) -> u64 {
@@ -154,6 +167,21 @@ mod tests {
         assert_eq!(commits.next_outcome(&shard(&[200, 50], 18), at(4)), Some((second, REPLICATED)));
         started(&mut commits, 300, 5);
         assert_eq!(commits.next_outcome(&shard(&[300, 200], 18), at(5)), None, "it has caught up");
+    }
+
+    #[test]
+    fn a_disconnected_replica_delays_one_commit_each_time_it_disconnects() {
+        let mut commits = Commits::default();
+        let without = |acknowledged| Shard { disconnected: 1, ..shard(acknowledged, 60) };
+        let first = started(&mut commits, 100, 0);
+        assert_eq!(commits.next_outcome(&without(&[100]), at(1)), None);
+        assert_eq!(commits.next_outcome(&without(&[100]), at(2)), Some((first, REPLICATED)));
+        let second = started(&mut commits, 200, 2);
+        assert_eq!(commits.next_outcome(&without(&[200]), at(2)), Some((second, REPLICATED)));
+        let third = started(&mut commits, 300, 3);
+        assert_eq!(commits.next_outcome(&shard(&[300, 300], 60), at(3)), Some((third, REPLICATED)));
+        started(&mut commits, 400, 4);
+        assert_eq!(commits.next_outcome(&without(&[400]), at(5)), None);
     }
 
     #[test]

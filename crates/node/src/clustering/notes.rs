@@ -76,11 +76,14 @@ impl Clustering {
         }
         self.commits.start(to.stream.end(), now);
         // Redis and Valkey replicas acknowledge only once a second.
-        let replicas = to.serving.replicas().iter().map(|(_, replica)| replica);
-        let online = replicas.filter(|replica| replica.holdfast && replica.stage == Stage::Online);
-        let acknowledged: Vec<u64> = online.map(|replica| replica.acked).collect();
+        let online = || {
+            let replicas = to.serving.replicas().iter().map(|(_, replica)| replica);
+            replicas.filter(|replica| replica.stage == Stage::Online)
+        };
+        let acknowledged: Vec<u64> = online().filter(|it| it.holdfast).map(|it| it.acked).collect();
         let shard = Shard {
             acknowledged: &acknowledged,
+            disconnected: self.live_replicas().saturating_sub(online().count()),
             is_primary: !to.replica,
             lease: self.lease,
             node_timeout: to.node_timeout,
@@ -88,6 +91,13 @@ impl Clustering {
         while let Some((commit, outcome)) = self.commits.next_outcome(&shard, now) {
             self.end_commit(commit, outcome, sessions, out);
         }
+    }
+
+    /// How many replicas of this node answer on the bus.
+    fn live_replicas(&self) -> usize {
+        let Some(topology) = &self.topology else { return 0 };
+        let replicas = topology.replicas(topology.me().id);
+        replicas.filter(|replica| replica.linked && !replica.pfail && !replica.fail).count()
     }
 
     fn put_notes(&mut self, to: &mut Carrier<'_>) {

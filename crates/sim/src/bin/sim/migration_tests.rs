@@ -83,3 +83,28 @@ fn a_dead_replica_does_not_stop_a_migration() {
     d.crash(4);
     assert_eq!(reply(&mut d, 0, &migrate().replace("4000", "60000")).as_deref(), Some("OK"));
 }
+
+/// Ends the replication link of the target's replica for good. Its bus links stay up.
+fn disconnect_replica(d: &mut Deployment) {
+    d.order(4, "CONFIG SET masterauth wrong").expect("it is accepted");
+    assert_eq!(reply(d, 4, "CLIENT KILL TYPE master").as_deref(), Some("1"));
+    d.run(Span::millis(100)).expect("the invariants hold");
+}
+
+#[test]
+fn the_source_keeps_a_key_while_the_replica_of_the_target_reconnects() {
+    let mut d = opened();
+    disconnect_replica(&mut d);
+    let _tool = client(&mut d, 0, &migrate());
+    d.run(Span::millis(1500)).expect("the invariants hold");
+    d.crash(1);
+    d.run(Span::secs(6)).expect("the invariants hold");
+    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_replica_that_cannot_reconnect_does_not_stop_a_migration() {
+    let mut d = opened();
+    disconnect_replica(&mut d);
+    assert_eq!(reply(&mut d, 0, &migrate()).as_deref(), Some("OK"));
+}
