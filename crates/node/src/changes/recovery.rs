@@ -4,9 +4,12 @@
 use crate::node::Node;
 use crate::recovery::{Purpose, Role, Surroundings, Task};
 use crate::waiting::hold;
-use front::Session;
+use front::{Session, Topic};
 use machine::{FileError, FileOutput, Now, Out, Ticket};
 use restart::{Loss, Mode};
+
+/// Every Sentinel subscribes to this channel on the servers that it monitors.
+const SENTINEL_CHANNEL: &[u8] = b"__sentinel__:hello";
 
 /// Startup recovery.
 impl Node {
@@ -82,6 +85,7 @@ impl Node {
                 following: &self.following,
                 stream: &self.stream,
                 has_replica: self.serving.is_followed(),
+                replicas: self.serving.replicas().iter().count(),
                 rescuing: self.rescue.is_pending(),
                 released: self.clustering.as_ref().is_some_and(|it| !it.is_recovering()),
             };
@@ -123,7 +127,10 @@ impl Node {
     pub(crate) fn update_record(&mut self, now: Now, out: &mut Out) {
         let role = match self.following.target() {
             Some(primary) => Role::Replica(self.following.is_up().then(|| primary.clone())),
-            None => Role::Primary(self.serving.recovery_sources(&self.sessions)),
+            None => Role::Primary {
+                connected: self.serving.recovery_sources(&self.sessions),
+                monitored: self.subscriptions.listeners(Topic::Channel, SENTINEL_CHANNEL) > 0,
+            },
         };
         self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
     }

@@ -40,7 +40,8 @@ const WAIT: Span = Span::millis(STANDALONE_WAIT_MS);
 const COPY_TIMEOUT: Span = Span::secs(3);
 /// It also fails when the replica has rejected or broken off this many resyncs.
 const COPY_ATTEMPTS: u32 = 4;
-/// How long writes wait for a replica to reconnect, so that a second crash does not lose them.
+/// How long writes wait for replicas to reconnect, so that neither a second crash nor a failover
+/// that happened during the restart loses them.
 const RECONNECT: Span = Span::millis(1500);
 
 /// See the module's documentation.
@@ -60,6 +61,8 @@ pub(crate) struct Recovery {
     unrecorded: Option<ReplicationId>,
     /// The node started as a replica, and its first link has not been related to its data yet.
     started_as_replica: bool,
+    /// How many replicas Sentinels could have promoted during a clean restart.
+    candidates: usize,
 }
 
 enum Stage {
@@ -110,6 +113,8 @@ pub(crate) struct Surroundings<'n> {
     pub(crate) stream: &'n Stream,
     /// A replica receives the replication stream.
     pub(crate) has_replica: bool,
+    /// How many replicas have asked for it.
+    pub(crate) replicas: usize,
     /// The dataset is being saved before a copy replaces it.
     pub(crate) rescuing: bool,
     /// The cluster's control plane has ended the recovery.
@@ -130,6 +135,7 @@ impl Recovery {
             window: None,
             unrecorded: None,
             started_as_replica: false,
+            candidates: 0,
         }
     }
 
@@ -175,6 +181,9 @@ impl Recovery {
         self.roster.update(self.disk.record.replicas.clone(), 0, now);
         self.stage = Stage::Recording;
         match self.start {
+            Start::Clean if self.disk.record.monitored && self.mode == Mode::Standalone => {
+                self.candidates = self.disk.record.replica_count;
+            }
             Start::Clean => {}
             Start::Restored => {
                 self.disk.record.gaps.clear();
@@ -393,7 +402,7 @@ impl Recovery {
             // A node without a record has nothing on disk that could mislead its next process.
             Stage::Recording if self.disk.is_settled() || !self.disk.was_found() => {
                 let answered = self.attempt.as_ref().is_some_and(|it| it.answered() > 0);
-                let hold_writes = answered && self.mode == Mode::Standalone;
+                let hold_writes = answered && self.mode == Mode::Standalone || self.candidates > 0;
                 if self.attempt.as_ref().is_some_and(Attempt::lacks_history) {
                     self.unrecorded = Some(node.stream.identity().id);
                 }
@@ -401,11 +410,19 @@ impl Recovery {
                     if hold_writes { Stage::Reconnecting(now + RECONNECT) } else { Stage::Done };
                 Task::Serve { hold_writes }
             }
-            Stage::Reconnecting(until) if node.has_replica || until <= now => {
+            Stage::Reconnecting(until) if self.are_replicas_back(node) || until <= now => {
                 self.stage = Stage::Done;
                 Task::ReleaseWrites
             }
             _ => Task::None,
+        }
+    }
+
+    fn are_replicas_back(&self, node: &Surroundings<'_>) -> bool {
+        match self.candidates {
+            0 => node.has_replica,
+            // The one that is missing may be the new primary.
+            all => node.replicas >= all,
         }
     }
 

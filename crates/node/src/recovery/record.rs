@@ -58,6 +58,8 @@ pub(super) struct Record {
     pub(super) replicas: Vec<Target>,
     /// Their number. The first format has no addresses.
     pub(super) replica_count: usize,
+    /// Sentinels monitor this primary, and replace it while it restarts.
+    pub(super) monitored: bool,
     /// The primary that a replica's data came from.
     pub(super) primary: Option<Target>,
     /// Replication IDs under which the primary may have lost writes, oldest first.
@@ -114,6 +116,7 @@ impl Record {
             "previous" => *previous = Some((id(1)?, number(words, 2)?)),
             "replicas" => self.replica_count = number(words, 1)?,
             "replica" => self.replicas.push(target()?),
+            "sentinels" => self.monitored = true,
             "primary" => self.primary = Some(target()?),
             "gap" => {
                 let retained = match *words.get(2)? {
@@ -166,6 +169,9 @@ impl fmt::Display for Record {
             // A peer chooses its host name, which has to stay one word.
             let host = target.host.replace(char::is_whitespace, "?");
             writeln!(f, "{keyword} {} {}", if host.is_empty() { "?" } else { &host }, target.port)?;
+        }
+        if self.monitored {
+            writeln!(f, "sentinels")?;
         }
         for (id, retained) in &self.gaps {
             match retained {
@@ -227,6 +233,14 @@ mod tests {
         assert_eq!(record.to_string(), SECOND);
         assert_eq!(record.shutdown, Some(DataFile::ALL.to_vec()));
         assert_eq!(record.files.map(|file| file.map(|it| it.external)), [Some(true), Some(false)]);
+    }
+
+    #[test]
+    fn sentinels_are_recorded() {
+        let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
+        let record = Record::parse(text.as_bytes()).expect("a record");
+        assert!(record.monitored && !Record::parse(SECOND.as_bytes()).unwrap().monitored);
+        assert_eq!(record.to_string(), text);
     }
 
     #[test]

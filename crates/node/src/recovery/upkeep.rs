@@ -8,8 +8,12 @@ use restart::Mode;
 
 /// The node's part in replication.
 pub(crate) enum Role {
-    /// With its connected Holdfast replicas.
-    Primary(Vec<Target>),
+    Primary {
+        /// Its connected Holdfast replicas.
+        connected: Vec<Target>,
+        /// A Sentinel is connected.
+        monitored: bool,
+    },
     /// With its primary, once its data has come from there.
     Replica(Option<Target>),
 }
@@ -39,7 +43,8 @@ impl Recovery {
     fn update_role(&mut self, role: Role, ttl: u64, now: Instant) {
         let disk = &mut self.disk;
         match role {
-            Role::Primary(connected) => {
+            Role::Primary { connected, monitored } => {
+                disk.record.monitored = monitored;
                 if !connected.is_empty() {
                     disk.wanted = true;
                     // The AOF is in use now, and no longer what the operator put there.
@@ -54,7 +59,7 @@ impl Recovery {
                 disk.record.primary.take_if(|_| !self.started_as_replica);
             }
             Role::Replica(primary) => {
-                disk.wanted = true;
+                (disk.wanted, disk.record.monitored) = (true, false);
                 disk.record.primary = primary.or(disk.record.primary.take());
             }
         }

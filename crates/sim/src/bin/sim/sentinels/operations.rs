@@ -56,7 +56,7 @@ pub(super) fn flush(site: &mut Site, primary: usize, away: Option<usize>) -> Out
 /// have resynced.
 pub(super) fn restore(site: &mut Site, primary: usize, backup: &[u8]) -> Outcome<()> {
     site.sentinels().for_each(|sentinel| site.kill(sentinel));
-    site.shut_down(primary)?;
+    site.shut_down(primary, "NOSAVE")?;
     site.lose_data(primary);
     site.world.write_file(site.programs[primary].host, "dump.rdb", backup);
     site.restart_as(primary, None);

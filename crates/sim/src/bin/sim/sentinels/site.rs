@@ -234,9 +234,9 @@ impl Site {
         self.world.kill(program.process);
     }
 
-    /// Stops a server with SHUTDOWN NOSAVE, and waits for its exit.
-    pub(super) fn shut_down(&mut self, number: usize) -> Outcome<()> {
-        self.tell(number, "SHUTDOWN NOSAVE");
+    /// Stops a server with SHUTDOWN and this option, and waits for its exit.
+    pub(super) fn shut_down(&mut self, number: usize, option: &str) -> Outcome<()> {
+        self.tell(number, &format!("SHUTDOWN {option}"));
         let program = &mut self.programs[number];
         program.health = Health::Dead;
         match self.world.run_until(Span::secs(15), |world| !world.is_alive(program.process)) {

@@ -222,3 +222,63 @@ impl Story {
         if self.faults.orphaned { Ok(()) } else { nobody_is_wiped(&mut self.site) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::PORT;
+    use sim::desk::{Clerk, Desk, request};
+    use std::cell::RefCell;
+    use std::net::{Ipv4Addr, SocketAddr};
+    use std::rc::Rc;
+
+    /// A settled group whose primary, server 0, has saved its data and exited.
+    fn after_shutdown(seed: u64) -> Story {
+        let mut plan = Plan::new(seed);
+        (plan.shape.files, plan.shape.latency) = (true, Span::micros(200));
+        let mut story = Story::new(&plan);
+        story.settle(MEETING).expect("it settles");
+        story.site.shut_down(0, "SAVE").expect("it exits");
+        story
+    }
+
+    /// Restarts server 0, and returns what a client that retries a write there is answered.
+    fn replies_after_restart(site: &mut Site, within: Span) -> Vec<String> {
+        site.restart(0);
+        let desk = Rc::new(RefCell::new(Desk::default()));
+        let (shared, to) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
+        let host = site.programs[0].host;
+        let client = site.world.start(host, move |_| Box::new(Clerk::new(to, Rc::clone(&shared))));
+        for _ in 0..within.as_millis() {
+            if desk.borrow().outgoing.is_empty() {
+                desk.borrow_mut().outgoing.push_back(request("SET late 1"));
+                site.world.wake(client);
+            }
+            site.world.run_for(Span::millis(1));
+        }
+        desk.borrow().replies.iter().map(show).collect()
+    }
+
+    #[test]
+    fn a_primary_that_was_replaced_during_a_clean_restart_acknowledges_no_write() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            let is_replaced = |site: &Site| site.written() != Some(0);
+            assert!(site.until(FINDING, is_replaced).expect("the invariants hold"));
+            let replies = replies_after_restart(site, Span::secs(3));
+            assert!(!replies.contains(&"OK".into()), "seed {seed}: {:?}", replies.first());
+            let reply = show(&site.ask(0, "SET late 1").expect("a reply"));
+            assert!(reply.starts_with("-READONLY"), "seed {seed}: {reply}");
+        }
+    }
+
+    #[test]
+    fn a_primary_that_was_not_replaced_accepts_writes_once_its_replicas_are_back() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            site.sentinels().for_each(|sentinel| site.kill(sentinel));
+            let replies = replies_after_restart(site, Span::millis(500));
+            assert!(replies.contains(&"OK".into()), "seed {seed}: {:?}", replies.first());
+        }
+    }
+}
