@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn sentinels_are_recorded() {
+    fn the_sentinels_line_of_d36e2163_is_read_and_written() {
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let record = Record::parse(text.as_bytes()).expect("a record");
         assert!(record.monitored && !Record::parse(SECOND.as_bytes()).unwrap().monitored);
