@@ -304,9 +304,22 @@ fn ends(d: &Deployment, at_hand: &Move) -> Option<(Option<usize>, usize)> {
         let view = d.servers[*n].view.borrow();
         source.is_none() && view.imports(slot) && view.primary().is_none()
     });
-    let target = keeper.unwrap_or(target);
+    let target = keeper.or_else(|| importer(d, slot, source?)).unwrap_or(target);
     let both = is_running(d, target) && source.is_none_or(|source| is_running(d, source));
     both.then_some((source, target))
+}
+
+/// The primary at the other end of a slot that is open at both. It may have keys already, so as with
+/// `cluster fix` the move ends there, even if the server that stood for its shard has left that.
+fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
+    let end = d.servers[source].view.borrow().receiver(slot)?;
+    (0..d.servers.len()).find(|n| {
+        let view = d.servers[*n].view.borrow();
+        is_running(d, *n)
+            && view.id() == Some(end)
+            && view.primary().is_none()
+            && view.imports(slot)
+    })
 }
 
 impl Deployment {
