@@ -321,12 +321,14 @@ impl Replicas {
             if replica.stage != Stage::Online {
                 continue;
             }
+            // A replica that keeps up gets everything now, before any client gets its reply.
+            let is_backed_up = out.queued(*conn) > 0;
             while out.queued(*conn) < AHEAD
                 && let Some(piece) = backlog.at(replica.position)
             {
                 // A copy would only wait, and a chunk that is nearly all copied be kept for its
                 // rest: it waits in the backlog, until it is full or what is queued has gone.
-                if matches!(piece, Piece::Fresh(_)) && out.queued(*conn) > 0 {
+                if matches!(piece, Piece::Fresh(_)) && is_backed_up {
                     break;
                 }
                 replica.position += piece.len() as u64;

@@ -203,3 +203,19 @@ fn a_received_snapshot_survives_a_crash_of_the_machine() {
         assert_eq!(d.ask(1, "DBSIZE"), ":400");
     }
 }
+
+#[test]
+fn a_replica_gets_a_write_that_crosses_a_backlog_chunk_before_the_client_gets_its_reply() {
+    // One of these values ends in the backlog's second chunk.
+    for round in 1..=20 {
+        let mut d = Deployment::new(round, 2);
+        d.attach(1, 0);
+        let set = |n: u64| format!("SET key:{n} {}", "x".repeat(4000));
+        (1..round).for_each(|n| assert_eq!(d.ask(0, &set(n)), "OK"));
+        d.world.run_for(Span::millis(50));
+        d.world.kill_after_writes(d.machines[0], 2);
+        assert_eq!(d.ask(0, &set(round)), "OK");
+        d.world.run_for(Span::millis(50));
+        assert_eq!(d.ask(1, "DBSIZE"), format!(":{round}"));
+    }
+}
