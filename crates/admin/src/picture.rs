@@ -42,6 +42,19 @@ impl Member {
             .collect();
         Ok(Member { node, view: owners.join("|"), known, unlinked, others })
     }
+
+    /// Leaves out nodes that are known to be down. In a handshake only the address identifies one.
+    #[must_use]
+    pub fn without(mut self, down: &[Node]) -> Member {
+        let is_down = |node: &mut Node| {
+            down.iter().any(|it| it.id == node.id || it.address() == node.address())
+        };
+        for node in self.others.extract_if(.., is_down) {
+            self.known.remove(&node.id);
+            self.unlinked.retain(|(address, _)| *address != node.address());
+        }
+        self
+    }
 }
 
 /// See the module's documentation.

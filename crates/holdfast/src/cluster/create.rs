@@ -153,7 +153,7 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
         session.say(node, &words)?;
     }
     tell("Waiting for the cluster to join");
-    wait_joined(session, &all, JOIN)?;
+    wait_joined(session, &all, &[], JOIN)?;
     for (node, (first, last)) in &plan.primaries {
         let slots: Vec<String> = (*first..=*last).map(|slot| slot.to_string()).collect();
         let words = ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str));
@@ -191,17 +191,18 @@ fn serving(session: &mut Session, nodes: &[Address]) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Waits until all nodes know one another.
+/// Waits until all nodes know one another. Links to the nodes that are `down` are not expected.
 pub(super) fn wait_joined(
     session: &mut Session,
     nodes: &[Address],
-    patience: Duration,
+    down: &[admin::Node],
+    timeout: Duration,
 ) -> Result<(), String> {
     let mut seen: Result<Picture, String> = Err(String::from("no node was asked"));
-    let done = wait_until(patience, || {
+    let done = wait_until(timeout, || {
         seen = nodes
             .iter()
-            .map(|node| session.member(node))
+            .map(|node| session.member(node).map(|member| member.without(down)))
             .collect::<Result<_, _>>()
             .map(|members: Vec<Member>| Picture { members, silent: Vec::new() });
         matches!(&seen, Ok(picture) if picture.joined())
@@ -213,7 +214,7 @@ pub(super) fn wait_joined(
     let missed = seen.unreachable();
     let mut error = format!(
         "[ERR] The nodes did not join within {} s. Warning: {} node(s) may be unreachable",
-        patience.as_secs(),
+        timeout.as_secs(),
         missed.len()
     );
     for ((node, bus), from) in missed {

@@ -134,9 +134,9 @@ fn join(
     let mut nodes: Vec<Address> = picture.nodes().map(Node::address).collect();
     nodes.push(new.clone());
     desk.talk.line("Waiting for the cluster to join");
-    if wait_joined(&mut desk.session, &nodes, SOON).is_err() {
+    if wait_joined(&mut desk.session, &nodes, &picture.silent, SOON).is_err() {
         introduce(desk, picture, new)?;
-        wait_joined(&mut desk.session, &nodes, JOIN)?;
+        wait_joined(&mut desk.session, &nodes, &picture.silent, JOIN)?;
     }
     if let Some(primary) = primary {
         let at = text(&primary.address());

@@ -33,12 +33,13 @@ fn cluster() {
     let lost = deployment.node_id(shard.primary);
     deployment.servers[shard.primary].kill();
     deployment.settle();
+    // The replacement joins while the lost node is still a member.
+    deployment.add_node(Tool::native(), Some(shard.replicas[0]));
     for (_, node) in deployment.running() {
         // Gossip may have spread the ban already.
         let reply = node.text(&format!("CLUSTER FORGET {lost}")).expect("a reply");
         assert!(reply == "+OK" || reply.contains("Unknown node"), "{reply}");
     }
-    deployment.add_node(Tool::native(), Some(shard.replicas[0]));
     deployment.verify();
     Tool::native().run(&format!("check {}", deployment.entry_point()));
 }
