@@ -148,6 +148,7 @@ impl Cluster {
             self.elect(now, out);
         }
         self.take_over(now, out);
+        self.confirm_takeover(now, out);
         self.advance_recovery(now, out);
         self.finish_stepdowns(now);
         if self.picture_is_old() {
@@ -191,6 +192,7 @@ impl Cluster {
                 self.data.linked = false;
                 self.loads(now, true, out);
             }
+            ToCluster::Leaving => self.leave(now, out),
             ToCluster::Settings(config) => self.obey(*config, out),
             ToCluster::Command { number, words, held } => {
                 self.command_in(now, Command { number, words, held }, out);

@@ -109,6 +109,11 @@ impl Election {
     pub(crate) fn reset(&mut self) {
         *self = Election { slowest: self.slowest, ..Election::default() };
     }
+
+    /// Whether votes for the current epoch can still make this node a primary.
+    pub(crate) fn counts_votes(&self) -> bool {
+        matches!(self.stage, Stage::Saving | Stage::Voting(_))
+    }
 }
 
 /// The candidate.
@@ -133,8 +138,13 @@ impl Cluster {
     pub(crate) fn elect(&mut self, now: Now, out: &mut Out) {
         if !self.may_elect(now) {
             if self.election.stage != Stage::Idle || self.election.frozen {
+                let had_votes = self.election.counts_votes() || self.election.failures > 0;
                 self.thaw(out);
                 self.election.reset();
+                if had_votes {
+                    // Its voters withhold the primary's lease until they know.
+                    self.broadcast_pong(now, out);
+                }
             }
             return;
         }
@@ -397,24 +407,17 @@ impl Cluster {
         self.election.slowest = self.election.slowest.max(now.mono.since(asked));
         if self.election.votes.len() >= self.quorum() && self.may_elect(now) {
             self.election.due = true;
-            self.win(now);
+            self.win(now, self.election.epoch);
         }
     }
 
-    /// Takes our primary's place without asking anybody.
-    pub(crate) fn seize(&mut self, now: Now) {
-        let epoch = self.store.epochs.current.max(self.members.max_epoch()) + 1;
-        self.store.epochs.current = epoch;
-        self.election.epoch = epoch;
-        self.election.due = true;
-        self.win(now);
-    }
-
-    fn win(&mut self, now: Now) {
-        let epoch = self.election.epoch;
+    /// Takes our primary's place in this epoch.
+    pub(crate) fn win(&mut self, now: Now, epoch: u64) {
         let Some((old, _)) = self.members.my_primary() else { return };
         let slots = self.heritage(old);
         let me = self.members.my_key();
+        // Whoever replaced this node in an earlier failover must not win a tie against it now.
+        self.conceded(me);
         self.members.me_mut().become_primary();
         self.members.me_mut().set_config_epoch(epoch);
         self.members.me_mut().trust.successor_of = Some(old);
@@ -477,7 +480,7 @@ impl Cluster {
 impl Cluster {
     /// Someone asks for our vote.
     pub(crate) fn consider_vote(&mut self, now: Now, from: Key, header: &Header, out: &mut Out) {
-        if !self.members.me().is_voter() || !self.voice.said.primary {
+        if !self.members.me().is_voter() || !self.voice.said.primary || self.health.leaving {
             return;
         }
         let epoch = self.store.epochs.current;
@@ -496,7 +499,36 @@ impl Cluster {
         {
             member.trust.voted = Some((now.mono, from));
         }
+        if let Some(candidate) = self.members.get_mut(from) {
+            candidate.trust.has_our_vote = Some(epoch);
+        }
         self.after_save(Then::Vote(from, epoch));
+    }
+
+    /// A replica counts no votes up to this epoch. Once that holds for every sibling that we have
+    /// voted for, our votes cannot replace their primary any more.
+    pub(crate) fn candidate_withdrew(&mut self, candidate: Key, epoch: u64) {
+        let Some(member) = self.members.get_mut(candidate) else { return };
+        if member.trust.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {
+            return;
+        }
+        let Some(primary) = member.primary() else { return };
+        let stands = |it: &Member| it.primary() == Some(primary) && it.trust.has_our_vote.is_some();
+        if self.members.iter().any(|(_, member)| stands(member)) {
+            return;
+        }
+        let is_out = |(_, key): (Instant, Key)| {
+            let voted_for = self.members.get(key);
+            voted_for.is_some_and(|it| it.primary() == Some(primary))
+        };
+        let primary = self.members.key(primary);
+        let cleared = primary.filter(|key| {
+            self.members.get(*key).is_some_and(|primary| primary.trust.voted.is_some_and(is_out))
+        });
+        if let Some(primary) = cleared.and_then(|key| self.members.get_mut(key)) {
+            primary.trust.voted = None;
+            self.grants.moved = true;
+        }
     }
 
     /// We hold evidence now that this node is gone: perhaps a vote waits for that.

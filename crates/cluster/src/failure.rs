@@ -39,6 +39,7 @@ impl Cluster {
                 self.look_after(now, key, out);
             }
         }
+        self.end_outlived_successions();
         self.ask_to_concede(now, out);
         let all = self.clock.iteration.is_multiple_of(self.round());
         if all {
@@ -50,7 +51,8 @@ impl Cluster {
             self.send_follow(out);
         }
         self.election.due = true;
-        self.health.dirty |= !self.health.ok;
+        let is_away = |member: &Member| member.trust.leaving && member.is_voter();
+        self.health.dirty |= !self.health.ok || self.members.iter().any(|(_, it)| is_away(it));
         self.picture.dirty |= all;
     }
 

@@ -275,8 +275,17 @@ impl Cluster {
     /// Whether to leave others a moment to replace it, or itself to decide, before it is called
     /// dead.
     pub(crate) fn is_being_replaced(&self, now: Now, key: Key) -> bool {
-        let stage = self.members.get(key).map(|member| member.gone.stage);
-        matches!(stage, Some(Stage::Held(since)) if now.mono.since(since) < GRACE)
+        self.members.get(key).is_some_and(|member| {
+            matches!(member.gone.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
+                || self.may_be_restarting(now, member)
+        })
+    }
+
+    /// Whether a member has shut down less than node-timeout ago. Its replicas may replace it, but
+    /// as in Redis it does not count as failed yet, which would stop the other shards.
+    pub(crate) fn may_be_restarting(&self, now: Now, member: &Member) -> bool {
+        let recent = |at| now.mono.since(at) < self.config.timeout();
+        member.trust.leaving && member.times.heard.is_some_and(recent)
     }
 
     /// How many primaries that are gone come before this one: their shards elect one after the

@@ -44,6 +44,8 @@ pub(crate) struct Health {
     pub(crate) minority: Option<Instant>,
     /// Some member may be stepping down: see [`crate::stepdown`].
     pub(crate) stepdowns: bool,
+    /// The process is about to exit.
+    pub(crate) leaving: bool,
 }
 
 impl Cluster {
@@ -101,7 +103,8 @@ impl Cluster {
         let covered = !self.config.require_full_coverage || self.slots.all_owned_by(alive);
         let reachable = members
             .iter()
-            .filter(|(_, member)| member.is_voter() && !member.is(flag::FAIL | flag::PFAIL))
+            .filter(|(_, member)| member.is_voter() && !member.is(flag::FAIL))
+            .filter(|(_, member)| !member.is(flag::PFAIL) || self.may_be_restarting(now, member))
             .count();
         let majority = reachable >= self.quorum();
         // Those whose processes are gone are not cut off from us, and know nothing newer.

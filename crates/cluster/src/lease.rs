@@ -73,6 +73,8 @@ pub(crate) struct Grants {
     refused: BTreeSet<Key>,
     /// When the PINGs were sent that each connection has yet to answer.
     flights: BTreeMap<ConnId, VecDeque<Instant>>,
+    /// Links whose voter has announced its exit.
+    leaving: BTreeSet<ConnId>,
     last: Lease,
     /// Something has changed that the lease depends on, time apart.
     pub(crate) moved: bool,
@@ -110,11 +112,19 @@ impl Grants {
         Some(sent)
     }
 
+    /// The voter on this link is about to exit. It cannot take the end of the link for our death,
+    /// and its next process waits for node-timeout, so its grant holds until it expires.
+    pub(crate) fn outlives(&mut self, conn: ConnId) {
+        self.leaving.insert(conn);
+    }
+
     /// A link is over, and what came over it with it.
     pub(crate) fn unlinked(&mut self, conn: ConnId, to: Key) {
         self.moved = true;
         self.flights.remove(&conn);
-        self.granted.remove(&to);
+        if !self.leaving.remove(&conn) {
+            self.granted.remove(&to);
+        }
     }
 
     pub(crate) fn start_over(&mut self, now: Instant) {
@@ -166,6 +176,18 @@ impl Cluster {
                     CRON.as_millis()
                 ),
             );
+        }
+    }
+
+    /// The process is about to exit: tells the Holdfast nodes, on their links to this node, that
+    /// this is no failure and that they may keep what it has granted.
+    pub(crate) fn leave(&mut self, now: Now, out: &mut Out) {
+        self.health.leaving = true;
+        let is_holdfast = |id| self.members.by_id(id).is_some_and(|member| member.boot.is_some());
+        let inbound = self.links.iter().filter(|(_, link)| link.to.is_none());
+        let inbound = inbound.filter(|(_, link)| link.from.is_some_and(is_holdfast));
+        for conn in inbound.map(|(conn, _)| conn).collect::<Vec<_>>() {
+            self.touch(now, conn, Touch::Pong, own_flag::LEAVING | own_flag::WITHHELD, out);
         }
     }
 
@@ -231,8 +253,9 @@ impl Cluster {
             out.log(
                 Level::Warning,
                 format_args!(
-                    "No write lease for {} ms, rejecting writes: {}. Bring the other primaries \
-                     back, or remove those that are lost with CLUSTER FORGET",
+                    "No write lease for {} ms, rejecting writes: {}. If this lasts longer than \
+                     cluster-node-timeout, bring the other primaries back, or remove those that \
+                     are lost with CLUSTER FORGET",
                     EAGER.as_millis(),
                     self.shortfall()
                 ),
@@ -359,6 +382,7 @@ impl Cluster {
     pub(crate) fn pong_flags(&self, now: Now, sender: Option<Key>, header: &Header) -> u16 {
         let leased = if self.grants.has_lease(now.mono) { own_flag::LEASED } else { 0 };
         match sender {
+            _ if self.health.leaving => own_flag::LEAVING | own_flag::WITHHELD,
             Some(key) if self.grants_lease(now, key, header) => {
                 leased | if self.is_heir(key) { own_flag::INHERITED } else { 0 }
             }
@@ -398,6 +422,20 @@ impl Cluster {
             self.grants.successors = true;
             new.trust.withheld_until = Some(until);
         }
+    }
+
+    /// A former primary that has a higher epoch than its successor has outlived the failover with
+    /// other slots. From now on slots that pass between the two are migrated, not taken over.
+    pub(crate) fn end_outlived_successions(&mut self) {
+        if !self.grants.successors {
+            return;
+        }
+        let outlived = self.members.iter().filter_map(|(_, new)| {
+            let key = new.trust.replaces.filter(|_| new.is_primary())?;
+            let old = self.members.get(key)?;
+            (old.is_primary() && old.config_epoch() > new.config_epoch()).then_some(key)
+        });
+        outlived.collect::<Vec<Key>>().into_iter().for_each(|old| self.conceded(old));
     }
 
     /// A former primary says that it is a replica: its successors need not wait.

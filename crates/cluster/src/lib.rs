@@ -38,6 +38,7 @@ mod recovery;
 mod slots;
 mod stepdown;
 mod store;
+mod takeover;
 pub mod topology;
 mod traffic;
 mod version;

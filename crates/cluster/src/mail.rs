@@ -112,6 +112,8 @@ pub enum ToCluster {
     },
     /// Follows each [`ToCluster::State`] of a recovering primary.
     Recovery(RecoveryReport),
+    /// The process is about to exit.
+    Leaving,
     /// Directives were changed.
     Settings(Box<Config>),
     /// A CLUSTER subcommand that changes something: MEET, ADDSLOTS, ADDSLOTSRANGE, DELSLOTS,

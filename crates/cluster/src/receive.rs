@@ -152,6 +152,9 @@ impl Cluster {
         if header.current_epoch > self.store.epochs.current {
             self.store.epochs.current = header.current_epoch;
         }
+        if says(header, own_flag::WITHDRAWN) {
+            self.candidate_withdrew(key, header.current_epoch);
+        }
     }
 
     #[allow(clippy::too_many_arguments)]
@@ -204,6 +207,11 @@ impl Cluster {
     /// A PONG over our own link answers our oldest PING.
     fn pong_in(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
         let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
+        let leaving = says(header, own_flag::LEAVING);
+        self.members.get_mut(key).into_iter().for_each(|member| member.trust.leaving = leaving);
+        if leaving {
+            return self.grants.outlives(conn);
+        }
         let answer = match header.own {
             _ if says(header, own_flag::WITHHELD) => Answer::Withheld,
             Some(own) if own.flags & own_flag::INHERITED == 0 => Answer::Granted,
@@ -291,7 +299,8 @@ impl Cluster {
         let collides = mine.is_primary() && header.config_epoch == mine.config_epoch();
         let me = self.members.my_key();
         // Who was given a slot raises its epoch without asking, perhaps just as it is replaced.
-        let yields = self.members.succeeds(sender, me);
+        let yields = self.members.succeeds(sender, me)
+            || self.members.succeeds(me, sender) && mine.trust.provisional.is_some();
         let our_turn = header.sender > mine.id().0 || self.members.succeeds(me, sender);
         // A new epoch would let a replaced primary win over its successor. Only a dispute over a
         // slot cannot wait for the lease, because it is what the lease is withheld for.

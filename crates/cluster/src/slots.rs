@@ -295,7 +295,9 @@ impl Cluster {
         if let Some(id) = id
             && moved > 0
             && stripped
-            && (self.config.migration_barrier.is_some() || total == moved)
+            && (self.config.migration_barrier.is_some()
+                || total == moved
+                || self.members.share_shard(sender, ours))
         {
             out.log(
                 Level::Warning,

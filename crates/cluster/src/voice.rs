@@ -233,7 +233,10 @@ impl Cluster {
         let loading = if self.data.loading { own_flag::LOADING } else { 0 };
         let conceded = said.replica_of.is_some() && said.replica_of == self.voice.conceded_to;
         let conceded = if conceded { own_flag::CONCEDED } else { 0 };
-        let own_flags = own_flags | recovering | busy | loading | conceded | own_flag::HANDOFF;
+        let withdrawn = me.is_replica() && !said.primary && !self.election.counts_votes();
+        let withdrawn = if withdrawn { own_flag::WITHDRAWN } else { 0 };
+        let own_flags =
+            own_flags | recovering | busy | loading | conceded | withdrawn | own_flag::HANDOFF;
         let role = if said.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {

@@ -400,7 +400,8 @@ impl Node {
 
     /// The gates that a replica's role closes.
     fn role_gates(&self) -> u32 {
-        if !self.following.is_on() {
+        // A primary that copies lost writes is loading, and no replica to its clients.
+        if !self.following.is_on() || self.recovery.is_copying() {
             return 0;
         }
         let readonly = if self.config.replica_read_only { gate::WRITE } else { 0 };

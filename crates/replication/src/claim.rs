@@ -10,8 +10,9 @@ use restart::{Holding, Loss, Relation};
 
 const PREFIX: &str = "holds:";
 const ERROR: &str = "DATALOST";
-const RELATIONS: [(Relation, &str); 5] = [
+const RELATIONS: [(Relation, &str); 6] = [
     (Relation::Accepting, "accepting"),
+    (Relation::Leftover, "leftover"),
     (Relation::New, "new"),
     (Relation::Unverified, "unverified"),
     (Relation::Stored, "stored"),

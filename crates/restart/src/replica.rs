@@ -7,6 +7,9 @@ use crate::Mode;
 pub enum Relation {
     /// It has `replica-accept-empty-primary yes`.
     Accepting,
+    /// It has neither save points nor an AOF, and started from the dump of its last full sync,
+    /// which may be of any age.
+    Leftover,
     /// It was pointed at this address and has not replicated from it since.
     New,
     /// It started from a file, and does not know which primary the file came from.
@@ -84,7 +87,7 @@ pub enum Late {
 /// was recorded.
 pub fn is_source(relation: Relation, shares_history: Option<bool>) -> bool {
     match (relation, shares_history) {
-        (Relation::Accepting, _) => false,
+        (Relation::Accepting | Relation::Leftover, _) => false,
         (_, Some(shares)) => shares,
         (relation, None) => matches!(relation, Relation::Stored | Relation::Live),
     }
@@ -104,7 +107,7 @@ pub fn loss(retained: Retained, primary_has_keys: bool, replica: Holding) -> Opt
 /// outcome rolls the primary back.
 pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> Late {
     match (relation, mode, loss) {
-        (Relation::Accepting | Relation::New, ..) => Late::Resync,
+        (Relation::Accepting | Relation::Leftover | Relation::New, ..) => Late::Resync,
         (_, Mode::Cluster, _) => Late::SaveAndResync,
         (Relation::Live, ..) | (_, _, Loss::Empty) => Late::Refuse,
         // Both ends come from files, and the primary's counts.
@@ -116,7 +119,7 @@ pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> Late {
 mod tests {
     use super::*;
     use Late::{Refuse, Resync, SaveAndResync};
-    use Relation::{Accepting, Live, New, Stored, Unverified};
+    use Relation::{Accepting, Leftover, Live, New, Stored, Unverified};
 
     const RELATIONS: [Relation; 5] = [Accepting, New, Unverified, Stored, Live];
 
@@ -126,6 +129,14 @@ mod tests {
         assert_eq!(sources(None), [false, false, false, true, true]);
         assert_eq!(sources(Some(true)), [false, true, true, true, true]);
         assert_eq!(sources(Some(false)), [false; 5]);
+    }
+
+    #[test]
+    fn a_leftover_dump_is_neither_copied_nor_protected() {
+        assert!(!is_source(Leftover, Some(true)) && !is_source(Leftover, None));
+        for mode in [Mode::Standalone, Mode::Cluster] {
+            assert_eq!(late_replica(mode, Leftover, Loss::Empty), Resync);
+        }
     }
 
     #[test]

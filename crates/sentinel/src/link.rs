@@ -121,6 +121,8 @@ pub(crate) struct Link {
     tried: Option<Instant>,
     /// Whether the process is known to run, or to have ended.
     life: Life,
+    /// The process has announced a shutdown.
+    pub(crate) shuts_down: bool,
     /// When it last answered that it is well, and when it last answered a PING at all.
     pub(crate) well: Instant,
     pub(crate) answered: Instant,
@@ -151,6 +153,7 @@ impl Link {
             local: None,
             tried: None,
             life: Life::Unknown,
+            shuts_down: false,
             well: now,
             answered: now,
             unanswered: Some(now),
@@ -193,6 +196,13 @@ impl Link {
     /// Whether the process that was there is there no more.
     pub(crate) fn has_ended(&self) -> bool {
         self.life == Life::Ended
+    }
+
+    /// Whether it has ended without announcing that. An operator who shuts a primary down may stop
+    /// the other servers and Sentinels next, and a failover that only some of them have seen loses
+    /// writes when they start again.
+    pub(crate) fn has_crashed(&self) -> bool {
+        self.has_ended() && !self.shuts_down
     }
 
     /// Whether there has ever been a connection.
@@ -281,7 +291,7 @@ impl Link {
     ) {
         let Some(wire) = self.wire(channel) else { return out.close(conn) };
         *wire = Wire { state: State::Up(conn), since: now };
-        self.life = Life::Runs;
+        (self.life, self.shuts_down) = (Life::Runs, false);
         wires.conns.insert(conn, (owner, channel));
         out.queue(conn, greeting);
         if channel {

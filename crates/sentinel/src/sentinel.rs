@@ -11,7 +11,6 @@ use crate::pulse::{Change, Pulse};
 use crate::routes::Routes;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
-use crate::watch::CHANNEL;
 use core::net::IpAddr;
 use front::{Sessions, Subscriptions};
 use machine::{
@@ -20,6 +19,7 @@ use machine::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use wire::request::encode;
+use wire::sentinel::HELLO_CHANNEL;
 use wire::value::{self, Value};
 
 /// Where a Sentinel meets others, and what it is called.
@@ -227,7 +227,7 @@ impl Sentinel {
         let id = self.settings.id.get(..8).unwrap_or_default();
         encode(&[name("CLIENT"), "SETNAME", &format!("sentinel-{id}-{kind}")], &mut bytes);
         if channel {
-            encode(&[name("SUBSCRIBE"), CHANNEL], &mut bytes);
+            encode(&[name("SUBSCRIBE"), HELLO_CHANNEL], &mut bytes);
         }
         (bytes, 1 + usize::from(said))
     }
@@ -328,6 +328,9 @@ impl Sentinel {
                     && let [Value::Bulk(kind), _, Value::Bulk(text)] = &parts[..]
                     && kind == b"message"
                 {
+                    if text == wire::sentinel::SHUTDOWN_NOTICE.as_bytes() {
+                        self.link(owner, |link, _| link.shuts_down = true);
+                    }
                     self.greeted(text, now, out);
                 }
             }

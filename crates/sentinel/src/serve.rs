@@ -168,7 +168,7 @@ impl Sentinel {
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match id {
-            CommandId::Publish if args[1] != crate::watch::CHANNEL.as_bytes() => {
+            CommandId::Publish if args[1] != wire::sentinel::HELLO_CHANNEL.as_bytes() => {
                 reply.error("ERR Only HELLO messages are accepted by Sentinel instances.");
             }
             CommandId::Publish => {

@@ -6,6 +6,7 @@ use crate::link::{Asked, MOST_PENDING, Owner, Way};
 use crate::sentinel::{Peer, Sentinel};
 use crate::server::{Reconf, Role, Server};
 use machine::{Instant, Level, Out, Span};
+use wire::sentinel::HELLO_CHANNEL;
 
 /// A hello message that is unanswered for so long is taken to be blocked by a write pause.
 const HELLO_BLOCKED: Span = Span::millis(100);
@@ -77,7 +78,7 @@ impl Sentinel {
             let local = server.link.local;
             let hello = self.hello(group, local);
             if let Some((terms, server)) = group.parts(member) {
-                server.link.ask(&[terms.name("PUBLISH"), CHANNEL, &hello], said, out);
+                server.link.ask(&[terms.name("PUBLISH"), HELLO_CHANNEL, &hello], said, out);
                 server.link.hello_sent = now;
             }
         }
@@ -93,7 +94,7 @@ impl Sentinel {
             return;
         }
         let (after, reboot) = (terms.down_after, terms.reboot_down_after);
-        let has_ended = leads && terms.down_when_refused && server.link.has_ended();
+        let has_ended = leads && terms.down_when_refused && server.link.has_crashed();
         server.link.renew(after, &self.periods, now, (&mut self.wires, out));
         let patience = match server.demoted_at_start {
             true => Span(0),
@@ -139,9 +140,6 @@ impl Sentinel {
     }
 }
 
-/// The channel on which Sentinels say hello.
-pub(crate) const CHANNEL: &str = "__sentinel__:hello";
-
 /// The other Sentinels.
 impl Sentinel {
     /// Connects to all of them, and asks whether they are well.
@@ -173,7 +171,7 @@ impl Sentinel {
             }
             let hello = self.hello(group, peer.link.local);
             if let Some(peer) = self.peers.get_mut(&id) {
-                peer.link.ask(&["PUBLISH", CHANNEL, &hello], said, out);
+                peer.link.ask(&["PUBLISH", HELLO_CHANNEL, &hello], said, out);
             }
         }
     }

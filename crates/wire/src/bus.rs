@@ -100,6 +100,10 @@ pub mod own_flag {
     pub const CONCEDED: u16 = 512;
     /// The receiver of this PONG took its slots directly from a primary that has conceded to it.
     pub const INHERITED: u16 = 1024;
+    /// The sender is a replica that counts no votes from its current epoch or an earlier one.
+    pub const WITHDRAWN: u16 = 2048;
+    /// The sender of this PONG is about to exit. It gives no further vote or lease.
+    pub const LEAVING: u16 = 4096;
 }
 
 /// What Holdfast nodes tell one another beyond Redis's header.

@@ -16,6 +16,7 @@ pub mod number;
 pub mod reply;
 pub mod request;
 pub mod saved;
+pub mod sentinel;
 pub mod slot;
 pub mod value;
 pub mod words;

@@ -64,12 +64,18 @@ pub(crate) struct Times {
 pub(crate) struct Trust {
     /// When we last voted for one of its replicas, and for which.
     pub(crate) voted: Option<(Instant, Key)>,
+    /// The epoch in which we last voted for it, until it has withdrawn.
+    pub(crate) has_our_vote: Option<u64>,
     /// No ground for its lease before this time.
     pub(crate) withheld_until: Option<Instant>,
     /// The owner whose lease it waits for, until that one concedes.
     pub(crate) successor_of: Option<Key>,
     /// The primary that it was a replica of, until that one concedes.
     pub(crate) replaces: Option<Key>,
+    /// Of this node itself: it has taken over without votes, and has no epoch of its own yet.
+    pub(crate) provisional: Option<crate::takeover::Provisional>,
+    /// Its last PONG announced its exit.
+    pub(crate) leaving: bool,
     /// The owner from which it took most of its first slots.
     pub(crate) took_from: Option<Key>,
     /// It says [`CONCEDED`](wire::bus::own_flag::CONCEDED).

@@ -1,6 +1,6 @@
 //! Leases while a third of the cluster is dead, and elections that must not wait.
 
-use crate::rig::{Rig, TIMEOUT};
+use crate::rig::{BOUND, Rig, TIMEOUT};
 use machine::Span;
 
 const SECOND: Span = Span::secs(1);
@@ -105,4 +105,45 @@ fn a_silent_replication_link_delays_a_fast_failover_by_less_than_a_second() {
     rig.servers[3].seen.borrow_mut().endless = Some(1000);
     rig.kill(0);
     rig.wait("takeover", SECOND, |rig| rig.writer(0) == Some(3));
+}
+
+#[test]
+fn an_elected_replica_wins_a_tie_against_a_primary_that_once_replaced_it() {
+    for seed in 0..10 {
+        let mut rig = Rig::formed(seed);
+        for replica in [3, 0] {
+            assert_eq!(rig.say(replica, "FAILOVER"), "+OK");
+            rig.wait("it takes over", SECOND, |rig| rig.writer(0) == Some(replica));
+            rig.run(SECOND);
+        }
+        assert!(rig.say(1, "BUMPEPOCH").starts_with("+BUMPED"));
+        rig.run(SECOND);
+        rig.cut(&[0]);
+        assert!(rig.say(0, "BUMPEPOCH").starts_with("+BUMPED"));
+        rig.wait("an election", BOUND, |rig| !rig.is_replica(3));
+        assert_eq!(rig.epoch(0), rig.epoch(3));
+        rig.world.heal_all();
+        rig.run(BOUND);
+        assert_eq!(rig.writer(0), Some(3), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_partitioned_takeover_does_not_take_back_a_migrated_slot() {
+    for seed in 0..10 {
+        let mut rig = Rig::formed(seed);
+        rig.run(SECOND);
+        rig.cut(&[3]);
+        let (zero, one) = (rig.id(0), rig.id(1));
+        assert_eq!(rig.set_slot(1, &format!("7 importing {zero}")), "+OK");
+        assert_eq!(rig.set_slot(0, &format!("7 migrating {one}")), "+OK");
+        assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
+        assert_eq!(rig.say(3, "FAILOVER TAKEOVER"), "+OK");
+        rig.run(SECOND);
+        rig.world.heal_all();
+        rig.wait("the takeover holds", BOUND, |rig| rig.writer(0) == Some(3));
+        rig.run(SECOND);
+        assert!((0..6).all(|server| rig.owner(server, 7) == one), "seed {seed}");
+        assert!(rig.epoch(3) > rig.epoch(1));
+    }
 }

@@ -4,7 +4,10 @@ use crate::ending::Exit;
 use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::waiting::hold;
+use cluster::mail::ToCluster;
+use front::Topic;
 use machine::{Action, Level, Now, Out, Signal, Span};
+use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
 
 /// When the process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -127,7 +130,19 @@ impl Node {
         let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
         self.recovery.close(complete.into_iter().flatten().collect(), aof_sync);
         self.update_record(now, out);
+        self.announce_shutdown(out);
         Over::Later
+    }
+
+    /// Tells Sentinels and cluster nodes, while the record is being written, that the coming exit
+    /// is no crash.
+    fn announce_shutdown(&mut self, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            return clustering.tell(ToCluster::Leaving, out);
+        }
+        let (channel, notice) = (HELLO_CHANNEL.as_bytes(), SHUTDOWN_NOTICE.as_bytes());
+        self.subscriptions.publish(Topic::Channel, channel, notice, false);
+        self.tell_listeners(out);
     }
 
     /// A save has failed, perhaps the one that the process waits for.

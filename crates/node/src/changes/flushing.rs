@@ -30,7 +30,7 @@ impl Node {
         if self.config.save_points().is_empty() {
             return None;
         }
-        let data = self.saved_form(false, now).without_keys();
+        let data = self.flushed_dump(now);
         let path = self.config.dbfilename.clone();
         let ticket = out.file(FileOp::Replace { path, data });
         self.recovery.file_replaced(DataFile::Rdb, &self.config, out);

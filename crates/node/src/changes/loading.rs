@@ -157,12 +157,14 @@ impl Node {
     /// A snapshot from our primary has been loaded.
     fn sync_loaded(&mut self, now: Now, out: &mut Out) {
         let Some((path, settled)) = self.following.finish() else { return };
-        if self.config.keeps_no_files() {
+        // A primary that keeps no dump would load this one at its next start.
+        let is_unwanted = self.recovery.copies_without_dump() && !self.config.is_persistent();
+        if self.config.keeps_no_files() || is_unwanted {
             out.file(FileOp::Remove { path });
         } else {
             let to = self.config.dbfilename.clone();
             out.file(FileOp::Rename { from: path, to });
-            self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
+            self.recovery.sync_file_kept(&self.config, out);
         }
         self.settle_in(settled, now, out);
     }
@@ -181,7 +183,7 @@ impl Node {
         self.stream.unwanted_since(now.mono);
         out.log(
             Level::Notice,
-            format_args!("The data is that of history {id} at position {position}"),
+            format_args!("The loaded data has replication ID {id} and offset {position}"),
         );
     }
 

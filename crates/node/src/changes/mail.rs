@@ -237,9 +237,8 @@ impl Node {
             loading: replica && (!self.stream.has_place() || aside),
         };
         clustering.tell(state, out);
-        let persistent = self.config.aof.on || !self.config.save_points().is_empty();
         if clustering.is_recovering()
-            && let Some(report) = self.recovery.report(persistent)
+            && let Some(report) = self.recovery.report(self.config.is_persistent())
         {
             clustering.tell(ToCluster::Recovery(report), out);
         }

@@ -7,9 +7,7 @@ use crate::waiting::hold;
 use front::{Session, Topic};
 use machine::{FileError, FileOutput, Now, Out, Ticket};
 use restart::{Loss, Mode};
-
-/// Every Sentinel subscribes to this channel on the servers that it monitors.
-const SENTINEL_CHANNEL: &[u8] = b"__sentinel__:hello";
+use wire::sentinel::HELLO_CHANNEL;
 
 /// Startup recovery.
 impl Node {
@@ -39,7 +37,8 @@ impl Node {
     pub(super) fn defer_to_primary(&mut self, now: Now, out: &mut Out) {
         self.recovery.demote();
         self.pause.hold(hold::RECONNECT, false);
-        let relation = self.following.target().and_then(|it| self.recovery.take_relation(it));
+        let (primary, persistent) = (self.following.target(), self.config.is_persistent());
+        let relation = primary.and_then(|it| self.recovery.take_relation(it, persistent));
         if let Some(relation) = relation.filter(|_| self.stream.is_placed()) {
             self.following.resume_from_file(relation);
         }
@@ -129,7 +128,8 @@ impl Node {
             Some(primary) => Role::Replica(self.following.is_up().then(|| primary.clone())),
             None => Role::Primary {
                 connected: self.serving.recovery_sources(&self.sessions),
-                monitored: self.subscriptions.listeners(Topic::Channel, SENTINEL_CHANNEL) > 0,
+                monitored: self.subscriptions.listeners(Topic::Channel, HELLO_CHANNEL.as_bytes())
+                    > 0,
             },
         };
         self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);

@@ -5,6 +5,7 @@ use crate::files::aof::place;
 use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::snapshot::{Form, Outcome, Saved, Weighing};
+use crate::stream::new_id;
 use machine::{FileError, FileOutput, Letter, Level, Now, Out, Span, Ticket};
 
 impl Node {
@@ -48,13 +49,27 @@ impl Node {
 
     /// The form of a file with all data; `base`: of the append-only file.
     pub(super) fn saved_form(&self, base: bool, now: Now) -> Form {
+        self.form_with(Origin::fields(&self.stream, self.following.is_on()), base, now)
+    }
+
+    /// The dump that FLUSHALL writes. The replication stream does not have that command yet, and a
+    /// replica at the same offset has all keys: under a new ID, neither resyncs partially with it.
+    pub(super) fn flushed_dump(&mut self, now: Now) -> Vec<u8> {
+        let mut origin = Origin::fields(&self.stream, self.following.is_on());
+        if let Some((_, id)) = origin.iter_mut().find(|(name, _)| *name == "repl-id") {
+            *id = new_id(&mut self.random).to_string();
+        }
+        self.form_with(origin, false, now).without_keys()
+    }
+
+    fn form_with(&self, origin: Vec<(&'static str, String)>, base: bool, now: Now) -> Form {
         let mut aux = vec![
             ("redis-ver", crate::REDIS_VERSION.to_string()),
             ("redis-bits", "64".to_string()),
             ("ctime", now.wall.secs().to_string()),
             ("used-mem", self.vitals.memory_allocated.to_string()),
         ];
-        aux.extend(Origin::fields(&self.stream, self.following.is_on()));
+        aux.extend(origin);
         aux.push(("aof-base", u8::from(base).to_string()));
         Form::rdb(self.config.rdb_options(now), &aux, &self.data.keyspace.functions)
     }

@@ -38,7 +38,12 @@ impl Config {
 
     /// Whether data is to be on disk no longer than a sync needs it.
     pub(crate) fn keeps_no_files(&self) -> bool {
-        self.repl.delete_files && self.save_points().is_empty() && !self.aof.on
+        self.repl.delete_files && !self.is_persistent()
+    }
+
+    /// Whether there are save points or an AOF.
+    pub(crate) fn is_persistent(&self) -> bool {
+        self.aof.on || !self.save_points().is_empty()
     }
 
     /// What keys are marked with that are used now.

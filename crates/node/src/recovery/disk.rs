@@ -171,6 +171,7 @@ impl Disk {
             (Operation::Read, _) => self.unreadable(&"it cannot be opened or read", out),
             (Operation::FirstStat(file), _) => {
                 self.unchanged[file as usize] = self.note_version(file, result, true);
+                self.record.dump_from_sync &= self.was_unchanged(DataFile::Rdb);
             }
             (Operation::Stat(file), _) => {
                 self.note_version(file, result, false);

@@ -251,7 +251,7 @@ impl Recovery {
     }
 
     /// Once, for a node that started as a replica: how its data is related to this primary.
-    pub(crate) fn take_relation(&mut self, primary: &Target) -> Option<Relation> {
+    pub(crate) fn take_relation(&mut self, primary: &Target, persistent: bool) -> Option<Relation> {
         if self.is_loading() || !std::mem::take(&mut self.started_as_replica) {
             return None;
         }
@@ -260,6 +260,7 @@ impl Recovery {
             self.disk.take_external(file);
         }
         Some(match &self.disk.record.primary {
+            _ if self.disk.record.dump_from_sync && !persistent => Relation::Leftover,
             Some(recorded) if recorded == primary => Relation::Stored,
             Some(_) => Relation::New,
             None => Relation::Unverified,
@@ -307,6 +308,11 @@ impl Recovery {
     /// Whether this primary replicates from its own replica.
     pub(crate) fn is_copying(&self) -> bool {
         matches!(self.stage, Stage::Copying(_))
+    }
+
+    /// Whether it does so after starting without a data file.
+    pub(crate) fn copies_without_dump(&self) -> bool {
+        self.is_copying() && self.loaded.is_none()
     }
 
     /// Whether the source of a copy had reported more than this offset.

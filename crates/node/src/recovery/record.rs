@@ -66,6 +66,8 @@ pub(super) struct Record {
     pub(super) gaps: Vec<(ReplicationId, Retained)>,
     /// By [`DataFile`].
     pub(super) files: [Option<FileVersion>; 2],
+    /// A full sync has left the dump; no save has replaced it.
+    pub(super) dump_from_sync: bool,
     /// After a clean shutdown: the files that hold every write.
     pub(super) shutdown: Option<Vec<DataFile>>,
 }
@@ -131,6 +133,7 @@ impl Record {
                 let version = FileVersion { stamp, external: words.get(4) == Some(&"external") };
                 self.files[DataFile::parse(words.get(1)?)? as usize] = Some(version);
             }
+            "dump-from-sync" => self.dump_from_sync = true,
             "shutdown" => {
                 let complete = words[1..].iter().filter_map(|word| DataFile::parse(word));
                 self.shutdown = Some(complete.collect());
@@ -185,6 +188,9 @@ impl fmt::Display for Record {
             let external = if external { " external" } else { "" };
             writeln!(f, "file {} {} {}{external}", file.name(), stamp.len, stamp.modified_ns)?;
         }
+        if self.dump_from_sync {
+            writeln!(f, "dump-from-sync")?;
+        }
         let Some(complete) = &self.shutdown else { return Ok(()) };
         f.write_str("shutdown")?;
         complete.iter().try_for_each(|file| write!(f, " {}", file.name()))?;
@@ -236,10 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn the_sentinels_line_of_d36e2163_is_read_and_written() {
+    fn the_optional_lines_are_written_as_they_were_read() {
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
+        let text = text.replace("shutdown", "dump-from-sync\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");
-        assert!(record.monitored && !Record::parse(SECOND.as_bytes()).unwrap().monitored);
+        assert!(record.monitored && record.dump_from_sync);
         assert_eq!(record.to_string(), text);
     }
 

@@ -45,6 +45,7 @@ impl Recovery {
         match role {
             Role::Primary { connected, monitored } => {
                 disk.record.monitored = monitored;
+                disk.wanted |= monitored;
                 if !connected.is_empty() {
                     disk.wanted = true;
                     // The AOF is in use now, and no longer what the operator put there.
@@ -74,7 +75,14 @@ impl Recovery {
 
     /// The server has requested an operation that may replace a data file.
     pub(crate) fn file_replaced(&mut self, file: DataFile, config: &Config, out: &mut Out) {
+        self.disk.record.dump_from_sync &= file != DataFile::Rdb;
         self.disk.refresh(file, config, out);
+    }
+
+    /// The server has requested that the file of a full sync becomes the dump.
+    pub(crate) fn sync_file_kept(&mut self, config: &Config, out: &mut Out) {
+        self.file_replaced(DataFile::Rdb, config, out);
+        self.disk.record.dump_from_sync = true;
     }
 
     /// Takes the result of a file operation; whether it concerned the record.

@@ -307,3 +307,42 @@ fn a_primary_in_an_empty_directory_gets_its_data_back() {
     primary.replicate("new");
     assert_eq!(replica.client().integer("DBSIZE"), 2);
 }
+
+#[test]
+fn a_replica_that_missed_flushall_is_emptied_after_a_crash_of_the_primary() {
+    let mut primary = Installed::new(&["--repl-ping-replica-period", "3600"]);
+    let mut replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    // WAIT has put a request for acknowledgements behind the write.
+    replica.wait("master_repl_offset", &primary.client().info("master_repl_offset"));
+    replica.shut_down("SHUTDOWN SAVE");
+    assert_eq!(primary.client().line("FLUSHALL"), "+OK");
+    primary.kill();
+    primary.start();
+    replica.start();
+    replica.wait("master_link_status", "up");
+    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+}
+
+#[test]
+fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
+    let cache = ["--save", "", "--repl-diskless-sync-delay", "0"];
+    let mut primary = Installed::new(&cache);
+    assert_eq!(primary.client().line("SET old 1"), "+OK");
+    let port = primary.port.to_string();
+    let link = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
+    let mut replica = Installed::new(&[&cache[..], &link].concat());
+    replica.wait("master_link_status", "up");
+    primary.replicate("new");
+    primary.shut_down("SHUTDOWN");
+    primary.start();
+    assert_eq!(primary.client().integer("DBSIZE"), 2, "copied from the running replica");
+
+    replica.shut_down("SHUTDOWN");
+    primary.shut_down("SHUTDOWN");
+    assert!(replica.home.file("dump.rdb").exists());
+    replica.start();
+    primary.start();
+    replica.wait("master_link_status", "up");
+    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+}

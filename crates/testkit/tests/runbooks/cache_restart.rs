@@ -16,9 +16,10 @@ fn restart_cache(topology: Topology) {
     }
 
     let shards = deployment.stop_all();
-    for node in &deployment.servers {
-        // A full resync leaves this file even without save points.
-        let _ = fs::remove_file(node.home.file("dump.rdb"));
+    if shards.iter().all(|now| now.primary != shard.primary) {
+        // As in Redis, a promoted replica has the dump of its last full sync and would load it.
+        let files = shards.iter().map(|it| deployment.servers[it.primary].home.file("dump.rdb"));
+        files.for_each(|file| drop(fs::remove_file(file)));
     }
     deployment.start_all(Some(shards[0].replicas[0]));
     let gone = deployment.writer.split_off(0);

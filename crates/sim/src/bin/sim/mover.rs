@@ -309,8 +309,8 @@ fn ends(d: &Deployment, at_hand: &Move) -> Option<(Option<usize>, usize)> {
     both.then_some((source, target))
 }
 
-/// The primary at the other end of a slot that is open at both. It may have keys already, so as with
-/// `cluster fix` the move ends there, even if the server that stood for its shard has left that.
+/// The primary at the other end of a slot that is open at both. It may have keys already, so the
+/// move ends there, as with `cluster fix`, even if the server that stood for its shard has left.
 fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
     let end = d.servers[source].view.borrow().receiver(slot)?;
     (0..d.servers.len()).find(|n| {

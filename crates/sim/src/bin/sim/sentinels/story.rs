@@ -260,6 +260,19 @@ mod tests {
     }
 
     #[test]
+    fn a_shutdown_causes_no_failover_before_down_after_milliseconds() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            let almost = Span(Plan::new(seed).shape.down_after.0 * 3 / 4);
+            let is_promoted = |site: &Site| {
+                (1..SERVERS).any(|server| site.programs[server].field("role") == Some("master"))
+            };
+            assert_eq!(site.until(almost, is_promoted), Ok(false), "seed {seed}");
+            assert_eq!(site.until(FINDING, is_promoted), Ok(true), "seed {seed}");
+        }
+    }
+
+    #[test]
     fn a_primary_that_was_replaced_during_a_clean_restart_acknowledges_no_write() {
         for seed in 1..=8 {
             let site = &mut after_shutdown(seed).site;

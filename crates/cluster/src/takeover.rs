@@ -1,0 +1,57 @@
+//! CLUSTER FAILOVER TAKEOVER: a replica replaces its primary without votes.
+//!
+//! A partitioned replica does not know the newest epoch, nor which slots its shard has given away.
+//! With a new epoch it could take those back from the shard that has their keys. So it first claims
+//! its primary's slots with that primary's epoch, which wins against no other node, and raises the
+//! epoch once a majority of the voters has seen the claim and had time to correct it.
+
+use crate::cluster::Cluster;
+use crate::members::{Key, Member};
+use machine::{Instant, Now, Out, Span};
+
+/// Time for the UPDATE packets of voters that answer but grant no lease yet.
+const CORRECTION_TIME: Span = Span::millis(500);
+
+/// A claim that still has the former primary's epoch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Provisional {
+    since: Instant,
+    /// Since when a majority of the voters has answered.
+    answered: Option<Instant>,
+}
+
+impl Cluster {
+    /// Takes the primary's place without asking any other node.
+    pub(crate) fn seize(&mut self, now: Now) {
+        let new = self.store.epochs.current.max(self.members.max_epoch()) + 1;
+        self.store.epochs.current = new;
+        self.election.due = true;
+        // Redis, Valkey and older versions accept a claim only with a higher epoch.
+        let accepted = self.members.others().all(|(_, member)| member.trust.hands_off);
+        let primary = self.members.my_primary().map(|(_, primary)| primary);
+        let inherited = primary.filter(|it| accepted && it.slots() > 0).map(Member::config_epoch);
+        self.win(now, inherited.unwrap_or(new));
+        self.members.me_mut().trust.provisional =
+            inherited.map(|_| Provisional { since: now.mono, answered: None });
+    }
+
+    /// Gives a provisional claim an epoch of its own, at the latest when it could get a lease.
+    pub(crate) fn confirm_takeover(&mut self, now: Now, out: &mut Out) {
+        let Some(mut claim) = self.members.me().trust.provisional else { return };
+        let is_majority = |counts: &dyn Fn(Key, &Member) -> bool| {
+            let others =
+                self.members.others().filter(|(key, it)| it.is_voter() && counts(*key, it));
+            others.count() + 1 >= self.quorum()
+        };
+        if is_majority(&|_, voter| voter.times.pong > claim.since) {
+            claim.answered.get_or_insert(now.mono);
+        }
+        let is_confirmed = is_majority(&|key, _| self.grants.has_acknowledged(key))
+            || claim.answered.is_some_and(|at| now.mono.since(at) >= CORRECTION_TIME);
+        let has_slots = self.members.me().is_voter();
+        self.members.me_mut().trust.provisional = (has_slots && !is_confirmed).then_some(claim);
+        if has_slots && is_confirmed {
+            self.raise_epoch(out);
+        }
+    }
+}
