@@ -243,6 +243,7 @@ mod tests {
 
     #[test]
     fn the_optional_lines_are_written_as_they_were_read() {
+        // Written since `d36e2163` and `958d74dc`.
         let text = SECOND.replace("db-1 6379\n", "db-1 6379\nsentinels\n");
         let text = text.replace("shutdown", "dump-from-sync\nshutdown");
         let record = Record::parse(text.as_bytes()).expect("a record");
