@@ -191,6 +191,7 @@ impl Relay {
         }
         let front = self.servers[link.server as usize].1;
         let clustered = matches!(self.behind[usize::from(front)], Behind::Cluster(_));
+        self.links.suspect.extend((clustered && ready).then_some(link.server));
         let error = match why.filter(|_| !clustered) {
             Some(why) => format!("-ERR {why}\r\n").into_bytes(),
             None => UNKNOWN.to_vec(),

@@ -114,6 +114,8 @@ pub(crate) struct Link {
     pub(crate) heard: Instant,
     /// Something has been answered over it.
     pub(crate) proven: bool,
+    /// Its greeting is a PING, to which any reply will do.
+    pub(crate) is_probing: bool,
     /// How many replies have come before the one that counts.
     pub(crate) passed: u32,
     /// What has gone over it, for whoever counts.

@@ -4,7 +4,7 @@ use super::link::{Expected, Link, Stage, Traffic};
 use super::login::{Login, LoginId};
 use client::{Reach, Target};
 use machine::{ConnId, Instant, Out, Token};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::extent::Extent;
 
 /// With more than this on its way to a server, in bytes, whoever adds to it waits for his replies.
@@ -32,6 +32,9 @@ pub(crate) struct Links {
     /// With requests to be sent at the turn's end.
     unsent: Vec<LinkId>,
     count: u64,
+    /// Cluster nodes that have lost a connection and not answered since. A dying process may still
+    /// accept the next one, and a write sent over it would be in doubt too.
+    pub(crate) suspect: BTreeSet<u32>,
     /// A server has more on its way than it should.
     pub(crate) heavy: bool,
 }
@@ -106,6 +109,7 @@ impl Links {
             unsent: 0,
             heard: Instant(0),
             proven: false,
+            is_probing: false,
             passed: 0,
             traffic: Traffic::default(),
             omen: None,
@@ -138,11 +142,16 @@ impl Links {
             self.by_conn.resize(conn.0 as usize + 1, None);
         }
         self.by_conn[conn.0 as usize] = Some(id);
+        let server = self.get_mut(id)?.server;
+        let is_suspect = self.suspect.contains(&server);
         let link = self.get_mut(id)?;
         let (greeting, count) = login.greeting();
         if count > 0 {
             link.stage = Stage::Greeting(conn, count);
             out.queue(conn, &greeting);
+        } else if is_suspect {
+            (link.stage, link.is_probing) = (Stage::Greeting(conn, 1), true);
+            out.queue(conn, b"*1\r\n$4\r\nPING\r\n");
         } else {
             link.stage = Stage::Ready(conn);
             link.send(out);

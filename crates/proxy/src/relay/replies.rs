@@ -130,10 +130,11 @@ impl Relay {
     /// A server has answered the first words of a connection.
     #[cold]
     fn greeted(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
-        if !is_error(reply) {
-            if let Some(link) = self.links.get_mut(id) {
-                link.greeted(out);
-            }
+        let Some(link) = self.links.get_mut(id) else { return };
+        if !is_error(reply) || link.is_probing {
+            let server = link.server;
+            link.greeted(out);
+            self.links.suspect.remove(&server);
             return;
         }
         // Whoever waits is told why it cannot be.
