@@ -374,6 +374,8 @@ impl Cluster {
         }
         if let Some(member) = self.members.get_mut(key) {
             member.set_config_epoch(epoch);
+            // Its own packets from before that epoch may still be on their way.
+            member.said_epoch = member.said_epoch.max(epoch);
         }
         self.claim(now, key, epoch, slots, out);
     }
