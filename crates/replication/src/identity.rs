@@ -26,6 +26,13 @@ impl ReplicationId {
         id.iter().all(u8::is_ascii_alphanumeric).then_some(ReplicationId(id))
     }
 
+    /// The ID of the empty dump that FLUSHALL writes under this one, and the reverse.
+    #[must_use]
+    pub fn flushed(mut self) -> Self {
+        self.0.reverse();
+        self
+    }
+
     /// Its digits.
     pub fn as_str(&self) -> &str {
         core::str::from_utf8(&self.0).unwrap_or_default()

@@ -5,7 +5,6 @@ use crate::files::aof::place;
 use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::snapshot::{Form, Outcome, Saved, Weighing};
-use crate::stream::new_id;
 use machine::{FileError, FileOutput, Letter, Level, Now, Out, Span, Ticket};
 
 impl Node {
@@ -53,11 +52,11 @@ impl Node {
     }
 
     /// The dump that FLUSHALL writes. The replication stream does not have that command yet, and a
-    /// replica at the same offset has all keys: under a new ID, neither resyncs partially with it.
-    pub(super) fn flushed_dump(&mut self, now: Now) -> Vec<u8> {
+    /// replica at the same offset has all keys: another ID prevents a partial resync.
+    pub(super) fn flushed_dump(&self, now: Now) -> Vec<u8> {
         let mut origin = Origin::fields(&self.stream, self.following.is_on());
         if let Some((_, id)) = origin.iter_mut().find(|(name, _)| *name == "repl-id") {
-            *id = new_id(&mut self.random).to_string();
+            *id = self.stream.identity().id.flushed().to_string();
         }
         self.form_with(origin, false, now).without_keys()
     }

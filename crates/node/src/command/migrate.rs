@@ -11,6 +11,8 @@ use store::events::Event;
 use wire::command::CommandId;
 use wire::reply::Reply;
 
+const CLUSTER_DOWN: &str = "-CLUSTERDOWN The cluster is down";
+
 impl Node {
     /// MIGRATE.
     pub(super) fn migrate(&mut self, args: &[&[u8]], session: &mut Session, visit: &mut Visit<'_>) {
@@ -42,6 +44,10 @@ impl Node {
 
     /// At a turn's end: removes what has arrived, and runs what waited for that.
     pub(crate) fn settle_arrivals(&mut self, now: Now, out: &mut Out) {
+        if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
+            // A successor may have migrated these keys since, and the target have newer values.
+            self.migrations.abort_all(CLUSTER_DOWN, out);
+        }
         while !self.pause.is_on()
             && let Some(arrival) = self.migrations.take_arrival()
         {
@@ -76,9 +82,7 @@ impl Node {
                         instance state changed (master -> replica?)");
         }
         match &self.clustering {
-            Some(clustering) if !clustering.is_leased(now.mono) => {
-                Err("-CLUSTERDOWN The cluster is down")
-            }
+            Some(clustering) if !clustering.is_leased(now.mono) => Err(CLUSTER_DOWN),
             _ => Ok(()),
         }
     }

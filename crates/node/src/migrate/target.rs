@@ -173,6 +173,14 @@ impl Migrations {
         }
     }
 
+    /// Ends every command that is under way with this reply, and discards what it has not sent.
+    pub(crate) fn abort_all(&mut self, reply: &str, out: &mut Out) {
+        for job in self.jobs.iter_mut().filter(|job| !job.is_over()) {
+            job.conn().into_iter().for_each(|conn| out.close(conn));
+            job.state = State::Over(reply.into());
+        }
+    }
+
     /// Gives a connection up.
     fn give_up(
         &mut self,

@@ -30,7 +30,7 @@ use attempt::Attempt;
 use cluster::mail::RecoveryReport;
 use disk::Disk;
 use machine::{FileId, Instant, Level, Out, Span};
-use replication::{Introduction, Link, ReplicationId, Target};
+use replication::{Identity, Introduction, Link, ReplicationId, Target};
 use restart::{Files, Mode, Relation, Retained, STANDALONE_WAIT_MS, Situation, Start, Step};
 use roster::Roster;
 use std::fmt::Display;
@@ -205,7 +205,10 @@ impl Recovery {
 
     fn retained_by_files(&self, stream: &Stream) -> Retained {
         let unchanged = self.is_unchanged();
-        let shared = |(id, offset)| self.disk.record.history.is_none_or(|it| it.shares(id, offset));
+        let shared = |(id, offset): (ReplicationId, u64)| {
+            let shares = |it: Identity| it.shares(id, offset) || it.shares(id.flushed(), offset);
+            self.disk.record.history.is_none_or(shares)
+        };
         match stream.identity().previous.filter(|_| stream.is_placed()) {
             _ if self.start == Start::Missing => Retained::Nothing,
             // Not the end of the stream, which deletions of expired keys have moved.
