@@ -299,6 +299,10 @@ fn ends(d: &Deployment, at_hand: &Move) -> Option<(Option<usize>, usize)> {
     let target = (0..d.servers.len()).find(is).unwrap_or(at_hand.to);
     let slot = slot_of(at_hand.tag);
     let source = owner(d, slot);
+    // A server that has only just started does not show its slots yet.
+    if source.is_none() && d.servers.iter().any(|server| server.view.borrow().id().is_none()) {
+        return None;
+    }
     // What nobody has is given to who has its keys.
     let keeper = (0..d.servers.len()).find(|n| {
         let view = d.servers[*n].view.borrow();
