@@ -297,7 +297,7 @@ impl Node {
                 self.forget_dump(None, now, out);
             }
             CommandId::Flushdb => self.empty(db..db + 1),
-            _ => return self.apply_to_data(row, args, bodies, now),
+            _ => return self.apply_to_data(row, args, bodies, now, out),
         }
         true
     }
@@ -308,6 +308,7 @@ impl Node {
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
         now: Now,
+        out: &mut Out,
     ) -> bool {
         let row = args.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row);
         let handler = self.specs[row.id as usize].handler;
@@ -337,9 +338,16 @@ impl Node {
         self.data.splices.clear();
         self.data.block = None;
         let failed = scratch.first() == Some(&b'-');
+        // As in Redis, a writable replica keeps its clients' writes even if they make a command of
+        // the primary fail. A syntax error has another cause: an option that this version lacks.
+        let conflicts =
+            failed && !self.config.replica_read_only && !scratch.starts_with(b"-ERR syntax error");
         self.data.encoded = scratch;
         self.commit(db, args, &[]);
-        !failed
+        if conflicts {
+            self.report_failed_command(args, out);
+        }
+        !failed || conflicts
     }
 
     fn empty(&mut self, databases: std::ops::Range<u32>) {
@@ -354,8 +362,12 @@ impl Node {
     /// A command of the stream that we cannot apply leaves us different from the primary: said
     /// loudly, and never confirmed: nothing from here on counts for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
-        self.statistics.unexpected += 1;
         self.stream.diverge();
+        self.report_failed_command(args, out);
+    }
+
+    fn report_failed_command(&mut self, args: &[&[u8]], out: &mut Out) {
+        self.statistics.unexpected += 1;
         let name = args.first().map(|name| String::from_utf8_lossy(name)).unwrap_or_default();
         out.log(
             Level::Warning,

@@ -401,7 +401,9 @@ fn flushall_ends_a_refusal() {
 fn diverge(d: &mut Deployment) {
     assert_eq!(d.ask(0, "DEL clash").len(), 2);
     assert_eq!(d.ask(0, "WAIT 1 5000"), ":1");
+    assert_eq!(d.ask(1, "CONFIG SET replica-read-only no"), "OK");
     assert_eq!(d.ask(1, "LPUSH clash x"), ":1");
+    assert_eq!(d.ask(1, "CONFIG SET replica-read-only yes"), "OK");
     for command in ["MULTI", "INCR half", "INCR clash", "EXEC"] {
         d.ask(0, command);
     }
@@ -410,10 +412,7 @@ fn diverge(d: &mut Deployment) {
 
 #[test]
 fn a_diverged_replica_reports_it_rejects_reads_and_resyncs_with_backoff() {
-    let mut d = deployment(2, |config| {
-        config.replica_read_only = false;
-        config.repl.diskless_delay = 1;
-    });
+    let mut d = deployment(2, |config| config.repl.diskless_delay = 1);
     for round in 0..4 {
         diverge(&mut d);
         let diverged = d.world.time();
@@ -425,4 +424,14 @@ fn a_diverged_replica_reports_it_rejects_reads_and_resyncs_with_backoff() {
         assert_eq!(seconds, 1 + [0, 1, 2, 4][round]);
         assert_eq!(d.content(1), d.content(0));
     }
+}
+
+#[test]
+fn a_writable_replica_keeps_a_write_that_makes_a_command_of_its_primary_fail() {
+    let mut d = deployment(2, |config| config.replica_read_only = false);
+    assert_eq!(d.ask(1, "SET clash text"), "OK");
+    assert_eq!(d.ask(0, "INCR clash"), ":1");
+    d.world.run_for(Span::secs(10));
+    assert_eq!(d.ask(1, "GET clash"), "text");
+    assert_eq!(d.logged(1, "== CRITICAL =="), 1);
 }
