@@ -416,7 +416,7 @@ impl Cluster {
         let Some((old, _)) = self.members.my_primary() else { return };
         let slots = self.heritage(old);
         let me = self.members.my_key();
-        // Whoever replaced this node in an earlier failover must not win a tie against it now.
+        // A node that replaced this one in an earlier failover must not win an epoch tie now.
         self.conceded(me);
         self.members.me_mut().become_primary();
         self.members.me_mut().set_config_epoch(epoch);
@@ -517,16 +517,13 @@ impl Cluster {
         if self.members.iter().any(|(_, member)| stands(member)) {
             return;
         }
-        let is_out = |(_, key): (Instant, Key)| {
-            let voted_for = self.members.get(key);
-            voted_for.is_some_and(|it| it.primary() == Some(primary))
-        };
-        let primary = self.members.key(primary);
-        let cleared = primary.filter(|key| {
-            self.members.get(*key).is_some_and(|primary| primary.trust.voted.is_some_and(is_out))
-        });
-        if let Some(primary) = cleared.and_then(|key| self.members.get_mut(key)) {
-            primary.trust.voted = None;
+        let Some(key) = self.members.key(primary) else { return };
+        // The vote may have been inherited from a predecessor, and concern another shard's replica.
+        let voted_for = self.members.get(key).and_then(|it| self.members.get(it.trust.voted?.1));
+        if voted_for.is_some_and(|it| it.primary() == Some(primary))
+            && let Some(member) = self.members.get_mut(key)
+        {
+            member.trust.voted = None;
             self.grants.moved = true;
         }
     }

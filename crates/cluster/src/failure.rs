@@ -229,7 +229,7 @@ impl Cluster {
         if !member.is(flag::PFAIL) || member.is(flag::FAIL) || !enough {
             return;
         }
-        if self.is_being_replaced(now, key) {
+        if self.postpones_fail(now, key) {
             return;
         }
         let Some(member) = self.members.get(key) else { return };

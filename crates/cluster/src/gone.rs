@@ -274,7 +274,7 @@ impl Cluster {
 
     /// Whether to leave others a moment to replace it, or itself to decide, before it is called
     /// dead.
-    pub(crate) fn is_being_replaced(&self, now: Now, key: Key) -> bool {
+    pub(crate) fn postpones_fail(&self, now: Now, key: Key) -> bool {
         self.members.get(key).is_some_and(|member| {
             matches!(member.gone.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
                 || self.may_be_restarting(now, member)

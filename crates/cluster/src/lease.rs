@@ -114,7 +114,7 @@ impl Grants {
 
     /// The voter on this link is about to exit. It cannot take the end of the link for our death,
     /// and its next process waits for node-timeout, so its grant holds until it expires.
-    pub(crate) fn outlives(&mut self, conn: ConnId) {
+    pub(crate) fn keep_after_exit(&mut self, conn: ConnId) {
         self.leaving.insert(conn);
     }
 

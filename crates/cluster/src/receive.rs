@@ -210,7 +210,7 @@ impl Cluster {
         let leaving = says(header, own_flag::LEAVING);
         self.members.get_mut(key).into_iter().for_each(|member| member.trust.leaving = leaving);
         if leaving {
-            return self.grants.outlives(conn);
+            return self.grants.keep_after_exit(conn);
         }
         let answer = match header.own {
             _ if says(header, own_flag::WITHHELD) => Answer::Withheld,

@@ -49,15 +49,20 @@ fn reply(d: &mut Deployment, server: usize, words: &str) -> Option<String> {
     d.ask(server, words).map(|reply| show(&reply))
 }
 
+/// Starts MIGRATE, crashes the target after `delay`, and reads the key at the source.
+fn value_after_target_crash(d: &mut Deployment, delay: Span) -> Option<String> {
+    let _tool = client(d, 0, &migrate());
+    d.run(delay).expect("the invariants hold");
+    d.crash(1);
+    d.run(Span::secs(6)).expect("the invariants hold");
+    reply(d, 0, "GET bar")
+}
+
 #[test]
 fn the_source_keeps_a_key_that_the_replica_of_the_target_lacks() {
     let mut d = opened();
     isolate(&mut d, 1, 0);
-    let _tool = client(&mut d, 0, &migrate());
-    d.run(Span::millis(500)).expect("the invariants hold");
-    d.crash(1);
-    d.run(Span::secs(6)).expect("the invariants hold");
-    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+    assert_eq!(value_after_target_crash(&mut d, Span::millis(500)).as_deref(), Some("1"));
 }
 
 #[test]
@@ -95,11 +100,7 @@ fn disconnect_replica(d: &mut Deployment) {
 fn the_source_keeps_a_key_while_the_replica_of_the_target_reconnects() {
     let mut d = opened();
     disconnect_replica(&mut d);
-    let _tool = client(&mut d, 0, &migrate());
-    d.run(Span::millis(1500)).expect("the invariants hold");
-    d.crash(1);
-    d.run(Span::secs(6)).expect("the invariants hold");
-    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+    assert_eq!(value_after_target_crash(&mut d, Span::millis(1500)).as_deref(), Some("1"));
 }
 
 #[test]
