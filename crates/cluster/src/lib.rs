@@ -19,6 +19,7 @@ mod gossip;
 mod handoff;
 mod handshake;
 mod health;
+mod inheritance;
 mod label;
 mod lease;
 mod link;
@@ -43,6 +44,7 @@ pub mod topology;
 mod traffic;
 mod version;
 mod voice;
+mod voting;
 
 pub use cluster::Cluster;
 pub use config::{Announce, Config, Setup};

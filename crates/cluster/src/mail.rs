@@ -212,6 +212,6 @@ pub struct Held {
     pub nothing: bool,
     /// Keys in the slot that SETSLOT NODE is about: until the reply no client's write adds to it.
     pub in_slot: u64,
-    /// Nobody follows our stream: no replica has to hear of a command before it is done.
+    /// No replica is connected or expected, so none has to hear of a command before it is done.
     pub alone: bool,
 }

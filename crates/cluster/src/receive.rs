@@ -4,8 +4,9 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::lease::Answer;
 use crate::mail::Message;
-use crate::members::{Key, Place};
+use crate::members::{Key, Member, Place};
 use crate::topology::Progress;
+use core::cmp::Ordering;
 use machine::{ConnId, Level, Now, Out};
 use wire::bus::{Body, Gossip, Header, Packet, SlotSet, Touch, decode_light, flag, own_flag};
 
@@ -146,7 +147,8 @@ impl Cluster {
         let data = Progress { offset, loading: loading && header.primary.is_some() };
         self.picture.dirty |= member.data.loading != data.loading;
         member.data = data;
-        if header.config_epoch > member.config_epoch() {
+        // A recovering node's slots are ignored, and its epoch would make them look up to date.
+        if header.config_epoch > member.config_epoch() && !is_recovering(header) {
             member.set_config_epoch(header.config_epoch);
         }
         if header.current_epoch > self.store.epochs.current {
@@ -287,6 +289,7 @@ impl Cluster {
                 }
             }
             self.correct(key, header, out);
+            self.send_missed_slots(key, header, out);
         }
         if primary && self.has_to_outbid(now, key, header) {
             self.resolve_collision(NodeId(header.sender), out);
@@ -366,8 +369,11 @@ impl Cluster {
 
     fn update_in(&mut self, now: Now, id: NodeId, epoch: u64, slots: &SlotSet, out: &mut Out) {
         let Some(key) = self.members.key(id) else { return };
-        if self.members.get(key).is_none_or(|member| member.config_epoch() >= epoch) {
-            return;
+        let Some(known) = self.members.get(key).map(Member::config_epoch) else { return };
+        match epoch.cmp(&known) {
+            Ordering::Less => return,
+            Ordering::Equal => return self.missed_slots_in(now, key, slots, out),
+            Ordering::Greater => {}
         }
         if key != self.members.my_key() {
             self.turned_primary(key);

@@ -123,6 +123,11 @@ impl Slots {
         self.sets.get(&key).cloned().unwrap_or_default()
     }
 
+    /// The slots that a member owns and still claims.
+    pub(crate) fn claimed(&self, key: Key) -> SlotSet {
+        self.of(key).without(&self.unclaimed)
+    }
+
     /// The runs of slots of a member: first and last of each.
     pub(crate) fn runs_of(&self, key: Key) -> impl Iterator<Item = (u16, u16)> {
         self.sets.get(&key).into_iter().flat_map(SlotSet::runs)

@@ -13,7 +13,7 @@ use wire::value::Value;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The same for what waits for disks and replicas.
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_secs(600);
 /// So many commands are sent before their replies are read: a node need not keep many of them.
 const AT_ONCE: usize = 500;
 
@@ -63,11 +63,13 @@ impl Session {
     /// waited for.
     pub(super) fn say(&mut self, node: &Address, words: &[&str]) -> Result<String, String> {
         let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut reply = self.call(node, &bytes, None);
+        // The reply to SETSLOT waits for the node's replicas, for up to cluster-node-timeout.
+        let timeout = words.starts_with(&["CLUSTER", "SETSLOT"]).then_some(LONG);
+        let mut reply = self.call(node, &bytes, timeout);
         wait_until(TIMEOUT, || {
             let loading = matches!(&reply, Ok(Value::Error(text)) if text.starts_with(b"LOADING"));
             if loading {
-                reply = self.call(node, &bytes, None);
+                reply = self.call(node, &bytes, timeout);
             }
             !loading
         });

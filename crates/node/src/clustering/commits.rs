@@ -5,19 +5,19 @@
 //! an ASK redirect, wait for a *commit*: every Holdfast replica that is in sync has acknowledged
 //! the replication stream up to that step.
 //!
-//! A silent replica is either dead or about to replace this node. A lease that was renewed after
-//! the step rules out the second. The commit then succeeds without that replica, and later commits
-//! ignore it until it has caught up. If the lease expires instead, the commit fails.
-//!
-//! A replica that is alive but has no replication link gets time to reconnect, once.
+//! A commit continues without a replica only once the cluster has marked it as failed, or it has
+//! been unavailable for node-timeout: one that answers on the bus but cannot replicate is never
+//! marked. Such a replica may be about to replace this node, which a lease that was renewed after
+//! the step rules out. Later commits ignore it until it has caught up. If the lease expires
+//! instead, the commit fails.
 
 use cluster::topology::Lease;
 use machine::{Instant, Span};
 use std::collections::VecDeque;
 
-/// A commit waits at least this long for a replica.
+/// A commit waits at least this long for a connected replica.
 const MIN_WAIT: Span = Span::secs(1);
-/// It waits this long for a replica to reconnect. Replicas retry at least once a second.
+/// Time for a reconnect, however short node-timeout is. Replicas retry at least once a second.
 const RECONNECT_WAIT: Span = Span::secs(2);
 
 /// Commits have rising numbers and end in that order.
@@ -30,7 +30,7 @@ pub(crate) struct Commits {
     requested: bool,
     /// Replicas that have acknowledged less than this offset are not waited for.
     in_sync: u64,
-    /// So many replicas have failed to reconnect in time, and are not waited for.
+    /// So many replicas that are not marked as failed have timed out, and are not waited for.
     left_behind: usize,
 }
 
@@ -57,8 +57,8 @@ pub(crate) enum Outcome {
 pub(crate) struct Shard<'n> {
     /// The offsets that the connected Holdfast replicas have acknowledged.
     pub(crate) acknowledged: &'n [u64],
-    /// How many replicas answer on the bus but do not receive the replication stream.
-    pub(crate) disconnected: usize,
+    /// How many Holdfast replicas there should be: those that are not marked as failed.
+    pub(crate) expected: usize,
     pub(crate) is_primary: bool,
     pub(crate) lease: Lease,
     pub(crate) node_timeout: Span,
@@ -90,28 +90,36 @@ impl Commits {
         now: Instant,
     ) -> Option<(u64, Outcome)> {
         let Commit { number, offset, since } = *self.pending.front()?;
+        let waited = now.since(since);
         let mut awaited = shard.acknowledged.iter().filter(|acked| **acked >= self.in_sync);
-        let replicated = shard.acknowledged.iter().any(|acked| *acked >= offset);
-        self.left_behind = self.left_behind.min(shard.disconnected);
+        let copies = shard.acknowledged.iter().filter(|acked| **acked >= offset).count();
+        let in_sync = awaited.clone().count();
+        self.left_behind = self.left_behind.min(shard.expected.saturating_sub(in_sync));
+        let missing = shard.expected.saturating_sub(copies);
+        let committed = Outcome::Committed { replicated: copies > 0 };
         let outcome = if !shard.is_primary {
             Outcome::Failed
-        } else if shard.disconnected > self.left_behind && now.since(since) < RECONNECT_WAIT {
-            return None;
-        } else if awaited.all(|acked| *acked >= offset) {
-            Outcome::Committed { replicated }
-        } else if now.since(since) < MIN_WAIT {
+        } else if missing <= self.left_behind && awaited.all(|acked| *acked >= offset) {
+            committed
+        } else if waited < MIN_WAIT {
             return None;
         } else if !shard.lease.allows(now) {
             Outcome::Failed
+        } else if missing > self.left_behind && waited < shard.node_timeout.max(RECONNECT_WAIT) {
+            return None;
         } else if shard.lease.allows(since + shard.node_timeout) {
-            self.in_sync = offset;
-            Outcome::Committed { replicated }
+            (self.in_sync, self.left_behind) = (offset, missing);
+            committed
         } else {
             return None;
         };
-        self.left_behind = shard.disconnected;
         self.pending.pop_front();
         Some((number, outcome))
+    }
+
+    /// How many replicas have timed out and not caught up since.
+    pub(crate) fn left_behind(&self) -> usize {
+        self.left_behind
     }
 
     /// This node has become a replica: offsets of its former replication stream mean nothing.
@@ -133,7 +141,7 @@ mod tests {
     fn shard(acknowledged: &[u64], lease_until: u64) -> Shard<'_> {
         let lease = Lease(Some(at(lease_until)));
         let node_timeout = Span::secs(15);
-        Shard { acknowledged, disconnected: 0, is_primary: true, lease, node_timeout }
+        Shard { acknowledged, expected: acknowledged.len(), is_primary: true, lease, node_timeout }
     }
 
     fn started(commits: &mut Commits, offset: u64, seconds: u64) -> u64 {
@@ -158,30 +166,41 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_replica_delays_one_commit_until_the_lease_is_renewed() {
+    fn a_silent_replica_delays_one_commit_for_node_timeout() {
         let mut commits = Commits::default();
         let first = started(&mut commits, 100, 0);
-        assert_eq!(commits.next_outcome(&shard(&[100, 50], 14), at(3)), None);
-        assert_eq!(commits.next_outcome(&shard(&[100, 50], 18), at(4)), Some((first, REPLICATED)));
-        let second = started(&mut commits, 200, 4);
-        assert_eq!(commits.next_outcome(&shard(&[200, 50], 18), at(4)), Some((second, REPLICATED)));
-        started(&mut commits, 300, 5);
-        assert_eq!(commits.next_outcome(&shard(&[300, 200], 18), at(5)), None, "it has caught up");
+        assert_eq!(commits.next_outcome(&shard(&[100, 50], 25), at(14)), None);
+        assert_eq!(commits.next_outcome(&shard(&[100, 50], 25), at(15)), Some((first, REPLICATED)));
+        let second = started(&mut commits, 200, 15);
+        let outcome = commits.next_outcome(&shard(&[200, 50], 25), at(15));
+        assert_eq!(outcome, Some((second, REPLICATED)));
+        started(&mut commits, 300, 16);
+        assert_eq!(commits.next_outcome(&shard(&[300, 200], 35), at(25)), None, "it has caught up");
+    }
+
+    #[test]
+    fn a_replica_that_is_marked_as_failed_delays_a_commit_until_the_lease_is_renewed() {
+        let mut commits = Commits::default();
+        let failed = |lease_until| Shard { expected: 1, ..shard(&[100, 50], lease_until) };
+        let number = started(&mut commits, 100, 0);
+        assert_eq!(commits.next_outcome(&failed(14), at(3)), None);
+        assert_eq!(commits.next_outcome(&failed(18), at(4)), Some((number, REPLICATED)));
     }
 
     #[test]
     fn a_disconnected_replica_delays_one_commit_each_time_it_disconnects() {
         let mut commits = Commits::default();
-        let without = |acknowledged| Shard { disconnected: 1, ..shard(acknowledged, 60) };
+        let without = |acknowledged| Shard { expected: 2, ..shard(acknowledged, 60) };
         let first = started(&mut commits, 100, 0);
-        assert_eq!(commits.next_outcome(&without(&[100]), at(1)), None);
-        assert_eq!(commits.next_outcome(&without(&[100]), at(2)), Some((first, REPLICATED)));
-        let second = started(&mut commits, 200, 2);
-        assert_eq!(commits.next_outcome(&without(&[200]), at(2)), Some((second, REPLICATED)));
-        let third = started(&mut commits, 300, 3);
-        assert_eq!(commits.next_outcome(&shard(&[300, 300], 60), at(3)), Some((third, REPLICATED)));
-        started(&mut commits, 400, 4);
-        assert_eq!(commits.next_outcome(&without(&[400]), at(5)), None);
+        assert_eq!(commits.next_outcome(&without(&[100]), at(14)), None);
+        assert_eq!(commits.next_outcome(&without(&[100]), at(15)), Some((first, REPLICATED)));
+        let second = started(&mut commits, 200, 15);
+        assert_eq!(commits.next_outcome(&without(&[200]), at(15)), Some((second, REPLICATED)));
+        let third = started(&mut commits, 300, 16);
+        let outcome = commits.next_outcome(&shard(&[300, 300], 60), at(16));
+        assert_eq!(outcome, Some((third, REPLICATED)));
+        started(&mut commits, 400, 17);
+        assert_eq!(commits.next_outcome(&without(&[400]), at(25)), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::serving::Serving;
 use crate::stream::Stream;
 use cluster::mail::ToCluster;
 use front::Sessions;
-use machine::{Instant, Out, Span};
+use machine::{Instant, Level, Out, Span};
 use replication::Stage;
 use wire::request::encode;
 
@@ -81,23 +81,35 @@ impl Clustering {
             replicas.filter(|replica| replica.stage == Stage::Online)
         };
         let acknowledged: Vec<u64> = online().filter(|it| it.holdfast).map(|it| it.acked).collect();
+        let others = online().count() - acknowledged.len();
         let shard = Shard {
             acknowledged: &acknowledged,
-            disconnected: self.live_replicas().saturating_sub(online().count()),
+            expected: self.live_replicas().saturating_sub(others),
             is_primary: !to.replica,
             lease: self.lease,
             node_timeout: to.node_timeout,
         };
+        let left_behind = self.commits.left_behind();
         while let Some((commit, outcome)) = self.commits.next_outcome(&shard, now) {
             self.end_commit(commit, outcome, sessions, out);
         }
+        if self.commits.left_behind() > left_behind {
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Slot migration continues without {} of {} replicas, which acknowledged \
+                     nothing for cluster-node-timeout. Check their replication links.",
+                    self.commits.left_behind(),
+                    shard.expected
+                ),
+            );
+        }
     }
 
-    /// How many replicas of this node answer on the bus.
-    fn live_replicas(&self) -> usize {
+    /// How many replicas of this node are not marked as failed.
+    pub(crate) fn live_replicas(&self) -> usize {
         let Some(topology) = &self.topology else { return 0 };
-        let replicas = topology.replicas(topology.me().id);
-        replicas.filter(|replica| replica.linked && !replica.pfail && !replica.fail).count()
+        topology.replicas(topology.me().id).filter(|replica| !replica.fail).count()
     }
 
     fn put_notes(&mut self, to: &mut Carrier<'_>) {

@@ -109,7 +109,8 @@ impl Node {
         Held {
             nothing: self.data.keyspace.is_empty(),
             in_slot: slot.map_or(0, |slot| self.keys_in(slot) as u64),
-            alone: self.serving.replicas().is_empty(),
+            alone: self.serving.replicas().is_empty()
+                && self.clustering.as_ref().is_none_or(|it| it.live_replicas() == 0),
         }
     }
 

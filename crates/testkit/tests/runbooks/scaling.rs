@@ -1,6 +1,6 @@
 //! A cluster gets a fourth shard and gives it up again.
 
-use crate::harness::{Deployment, Tool, Topology};
+use crate::harness::{Deployment, PASSWORD, Tool, Topology};
 
 fn scale_out_and_in(tool: Tool) {
     let mut cluster = Deployment::start(Topology::Cluster);
@@ -34,4 +34,20 @@ fn with_holdfast_cluster() {
 #[test]
 fn with_redis_cli() {
     scale_out_and_in(Tool::RedisCli);
+}
+
+#[test]
+fn a_shard_with_a_broken_replica_gives_slots_away() {
+    let cluster = Deployment::start(Topology::Cluster);
+    let shards = cluster.settle();
+    let replica = &cluster.servers[shards[0].replicas[0]];
+    replica.run("CONFIG SET masterauth wrong");
+    replica.run("CLIENT KILL TYPE master");
+    let [from, to] = [0, 1].map(|shard| cluster.node_id(shards[shard].primary));
+    let slots = format!("--cluster-from {from} --cluster-to {to} --cluster-slots 10");
+    Tool::native().run(&format!("reshard {} {slots} --cluster-yes", cluster.entry_point()));
+    replica.run(&format!("CONFIG SET masterauth {PASSWORD}"));
+    let target = cluster.settle().into_iter().find(|shard| shard.primary == shards[1].primary);
+    assert_eq!(target.expect("the target").slots.len(), shards[1].slots.len() + 10);
+    cluster.verify();
 }

@@ -3,6 +3,7 @@
 use crate::deployment::Deployment;
 use crate::scenario::deployment;
 use crate::server::{PORT, ip};
+use cluster::NodeId;
 use machine::Span;
 use sim::desk::{Clerk, Desk, request, show};
 use std::cell::RefCell;
@@ -12,12 +13,21 @@ use std::rc::Rc;
 /// The key `bar` is in this slot, which server 0 owns.
 const SLOT: u16 = 5061;
 
-/// The slot is open from server 0 to server 1, whose replicas are 3 and 4.
-fn opened() -> Deployment {
+/// The replicas of servers 0 and 1 are 3 and 4.
+fn formed() -> Deployment {
     let (seed, shape) = deployment("deployment seed=1").expect("it is valid");
     let mut d = Deployment::new(seed, shape);
     d.form().expect("it forms");
-    let id = |d: &Deployment, server: usize| d.servers[server].view.borrow().id().expect("an ID");
+    d
+}
+
+fn id(d: &Deployment, server: usize) -> NodeId {
+    d.servers[server].view.borrow().id().expect("an ID")
+}
+
+/// The slot is open from server 0 to server 1.
+fn opened() -> Deployment {
+    let mut d = formed();
     let (source, target) = (id(&d, 0), id(&d, 1));
     d.order(0, "SET bar 1").expect("it is served");
     d.order(1, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
@@ -108,4 +118,46 @@ fn a_replica_that_cannot_reconnect_does_not_stop_a_migration() {
     let mut d = opened();
     disconnect_replica(&mut d);
     assert_eq!(reply(&mut d, 0, &migrate()).as_deref(), Some("OK"));
+}
+
+#[test]
+fn the_source_keeps_a_key_until_the_replica_of_the_target_is_marked_as_failed() {
+    let mut d = opened();
+    d.cut(&[d.servers[4].host]);
+    let _tool = client(&mut d, 0, &migrate());
+    d.run(Span::millis(1400)).expect("the invariants hold");
+    d.crash(1);
+    d.world.heal_all();
+    d.run(Span::secs(8)).expect("the invariants hold");
+    assert_eq!(reply(&mut d, 0, "GET bar").as_deref(), Some("1"));
+}
+
+/// Migrates an empty slot from server 0 to server 1.
+fn migrate_slot(d: &mut Deployment, slot: u16) {
+    let (source, target) = (id(d, 0), id(d, 1));
+    let steps = [(1, "IMPORTING", source), (0, "MIGRATING", target), (1, "NODE", target)];
+    for (server, step, node) in steps {
+        d.order(server, &format!("CLUSTER SETSLOT {slot} {step} {node}")).expect("it is accepted");
+    }
+}
+
+/// The target raises its config epoch for the first slot only.
+#[test]
+fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
+    for (earlier_slots, restarts) in [(0, false), (0, true), (1, false), (1, true)] {
+        let mut d = formed();
+        (0..earlier_slots).for_each(|slot| migrate_slot(&mut d, slot));
+        d.run(Span::millis(500)).expect("the invariants hold");
+        d.cut(&[d.servers[4].host]);
+        d.run(Span::secs(4)).expect("the invariants hold");
+        migrate_slot(&mut d, SLOT);
+        d.run(Span::millis(500)).expect("the invariants hold");
+        d.crash(1);
+        d.world.heal_all();
+        if restarts {
+            d.power_on(1);
+        }
+        d.run(Span::secs(10)).expect("the invariants hold");
+        assert_eq!(d.writer(SLOT), Some(4), "{earlier_slots} earlier, restarts: {restarts}");
+    }
 }

@@ -1,0 +1,146 @@
+//! How a primary votes for a replica that wants to replace its own primary.
+
+use crate::cluster::Cluster;
+use crate::members::{Key, Member};
+use crate::voice::Then;
+use machine::{Instant, Level, Now, Out, Span};
+use wire::bus::{Body, Header, flag, own_flag, packet_flag};
+
+/// How long a request for a vote waits for our own evidence.
+const PARKED: Span = Span::millis(1000);
+/// How long a vote keeps another candidate of the same shard out: time for the winner to be heard
+/// of. Redis keeps all out for twice node-timeout; with candidates that try again every second the
+/// votes of two voters could then stay out of step for ever.
+const VOTE_STANDS: Span = Span::millis(500);
+
+/// Why a vote waits for evidence.
+const NO_EVIDENCE: &str = "its master is not known to be gone";
+
+impl Cluster {
+    /// Someone asks for our vote.
+    pub(crate) fn consider_vote(&mut self, now: Now, from: Key, header: &Header, out: &mut Out) {
+        if !self.members.me().is_voter() || !self.voice.said.primary || self.health.leaving {
+            return;
+        }
+        let epoch = self.store.epochs.current;
+        if let Err(why) = self.may_vote(now, from, header) {
+            if why == NO_EVIDENCE {
+                self.election.parked = Some((now.mono, from, header.clone()));
+            }
+            let id = crate::NodeId(header.sender);
+            out.log(Level::Warning, format_args!("Failover auth denied to {id}: {why}"));
+            return;
+        }
+        self.send_missed_slots(from, header, out);
+        self.store.epochs.last_vote = epoch;
+        let primary = self.members.get(from).and_then(|member| member.primary());
+        if let Some(member) =
+            primary.and_then(|id| self.members.key(id)).and_then(|key| self.members.get_mut(key))
+        {
+            member.trust.voted = Some((now.mono, from));
+        }
+        if let Some(candidate) = self.members.get_mut(from) {
+            candidate.trust.has_our_vote = Some(epoch);
+        }
+        self.after_save(Then::Vote(from, epoch));
+    }
+
+    /// A replica counts no votes up to this epoch. Once that holds for every sibling that we have
+    /// voted for, our votes cannot replace their primary any more.
+    pub(crate) fn candidate_withdrew(&mut self, candidate: Key, epoch: u64) {
+        let Some(member) = self.members.get_mut(candidate) else { return };
+        if member.trust.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {
+            return;
+        }
+        let Some(primary) = member.primary() else { return };
+        let stands = |it: &Member| it.primary() == Some(primary) && it.trust.has_our_vote.is_some();
+        if self.members.iter().any(|(_, member)| stands(member)) {
+            return;
+        }
+        let Some(key) = self.members.key(primary) else { return };
+        // The vote may have been inherited from a predecessor, and concern another shard's replica.
+        let voted_for = self.members.get(key).and_then(|it| self.members.get(it.trust.voted?.1));
+        if voted_for.is_some_and(|it| it.primary() == Some(primary))
+            && let Some(member) = self.members.get_mut(key)
+        {
+            member.trust.voted = None;
+            self.grants.moved = true;
+        }
+    }
+
+    /// We hold evidence now that this node is gone: perhaps a vote waits for that.
+    pub(crate) fn reconsider_vote(&mut self, now: Now, about: Key, out: &mut Out) {
+        let id = self.members.get(about).map(Member::id);
+        let fits = |(at, from, _): &mut (Instant, Key, Header)| {
+            let primary = self.members.get(*from).and_then(|member| member.primary());
+            primary == id && now.mono.since(*at) <= PARKED
+        };
+        if let Some((_, from, header)) = self.election.parked.take_if(fits) {
+            self.consider_vote(now, from, &header, out);
+        }
+    }
+
+    fn may_vote(&self, now: Now, from: Key, header: &Header) -> Result<(), alloc::string::String> {
+        let epoch = self.store.epochs.current;
+        let timeout = self.config.timeout();
+        if header.current_epoch < epoch {
+            let asked = header.current_epoch;
+            return Err(alloc::format!("reqEpoch ({asked}) < curEpoch({epoch})"));
+        }
+        if self.store.epochs.last_vote >= epoch {
+            return Err(alloc::format!("already voted for epoch {epoch}"));
+        }
+        let candidate = self.members.get(from).filter(|member| !member.is_primary());
+        let Some(candidate) = candidate else { return Err("it is a master node".into()) };
+        let primary = candidate.primary().and_then(|id| self.members.by_id(id));
+        let Some(primary) = primary else { return Err("I don't know its master".into()) };
+        let forced = header.packet_flags[0] & packet_flag::FORCE_ACK != 0;
+        let gone = header.own.is_some_and(|own| own.flags & own_flag::GONE != 0);
+        // Ourselves, recovering, we hold no lease that anybody would have to wait for.
+        let myself = primary.is(flag::MYSELF) && self.is_recovering();
+        let proven = primary.gone.is_held() || myself;
+        if !primary.is(flag::FAIL) && gone && !proven {
+            return Err(NO_EVIDENCE.into());
+        }
+        if !primary.is(flag::FAIL) && !forced {
+            return Err("its master is up".into());
+        }
+        // A lease that rests on our PONG must have run out. What we heard before this process
+        // began we do not know.
+        let heard = primary.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
+        let manual = forced && !gone;
+        if now.mono.since(heard) < timeout && !manual && !proven {
+            return Err("its master was heard from too recently".into());
+        }
+        if let Some((at, for_whom)) = primary.trust.voted
+            && for_whom != from
+        {
+            let left = VOTE_STANDS.0.saturating_sub(now.mono.since(at).0);
+            if left > 0 {
+                let left = Span(left).as_millis();
+                return Err(alloc::format!(
+                    "can't vote about this master before {left} milliseconds"
+                ));
+            }
+        }
+        for slot in header.slots.iter() {
+            let owner = self.slots.claimant(slot).and_then(|key| self.members.get(key));
+            if let Some(newer) = owner.filter(|owner| owner.config_epoch() > header.config_epoch) {
+                let (ours, asked) = (newer.config_epoch(), header.config_epoch);
+                return Err(alloc::format!("slot {slot} epoch ({ours}) > reqEpoch ({asked})"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The vote is saved: it may leave.
+    pub(crate) fn send_vote(&mut self, candidate: Key, epoch: u64, out: &mut Out) {
+        let Some(member) = self.members.get(candidate) else { return };
+        let (id, Some(conn)) = (member.id(), member.conn()) else { return };
+        let mut packet = self.packet(Body::AuthAck);
+        // We may know of a newer epoch by now, but it is this one that we voted in.
+        packet.header.current_epoch = epoch;
+        out.log(Level::Warning, format_args!("Failover auth granted to {id} for epoch {epoch}"));
+        self.send(conn, &packet, out);
+    }
+}
