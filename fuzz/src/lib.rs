@@ -1,5 +1,5 @@
-//! A driver for one node: no clock but the one it is given, no network but bytes, and files that
-//! take whatever is written.
+//! A driver for one node or proxy: no clock but the one it is given, no network but bytes, and
+//! files that take whatever is written.
 
 use machine::{
     Action, Address, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant, Machine,
@@ -10,9 +10,10 @@ use node::{Node, Setup, Stages};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A node whose files are kept in memory, and the connections it has.
+/// A node or a proxy, and its connections.
 pub struct Bench {
-    node: Node,
+    node: Box<dyn Machine>,
+    listener: Token,
     out: Out,
     now: Now,
     /// Received and not consumed, and how long a body it asked for is.
@@ -27,15 +28,21 @@ const PEER: &str = "127.0.0.1:7000";
 impl Bench {
     /// A node with these settings, started.
     pub fn new(config: Config) -> Self {
-        let node = Node::new(Setup {
+        Self::of(Box::new(Node::new(Setup {
             config,
             secret: [7; 16],
             run_id: "0123456789".repeat(4),
             control: Address(1),
+            proxy: None,
             stages: Stages::ALL,
-        });
+        })))
+    }
+
+    /// Any machine, started.
+    pub fn of(node: Box<dyn Machine>) -> Self {
         let mut bench = Bench {
             node,
+            listener: Token(0),
             out: Out::new(Stopwatch::Virtual(0)),
             now: Now { mono: Instant(1_000_000_000), wall: UnixMicros(1_700_000_000_000_000) },
             conns: BTreeMap::new(),
@@ -50,7 +57,17 @@ impl Bench {
     /// A client comes.
     pub fn connect(&mut self, conn: ConnId) {
         self.conns.insert(conn, (Vec::new(), None));
-        self.call(Event::Accepted { conn, listener: Token(0), peer: &peer() });
+        self.call(Event::Accepted { conn, listener: self.listener, peer: &peer() });
+    }
+
+    /// Whether a connection is open.
+    pub fn is_open(&self, conn: ConnId) -> bool {
+        self.conns.contains_key(&conn)
+    }
+
+    /// The other end closes a connection, which is noticed in the next turn.
+    pub fn close(&mut self, conn: ConnId) {
+        self.closed.push(conn);
     }
 
     /// The node has called somebody: they answer as this connection. Whether it had.
@@ -129,6 +146,7 @@ impl Bench {
         self.out.take_actions(&mut actions);
         for action in actions {
             match action {
+                Action::Listen { token, .. } => self.listener = token,
                 Action::Connect { token, .. } => self.calls.push(token),
                 Action::Close { conn, .. } => self.closed.push(conn),
                 Action::File { ticket, op } => self.file(ticket, &op),

@@ -16,5 +16,5 @@ mod route;
 mod speech;
 
 pub use reach::{Reach, Target};
-pub use route::Route;
+pub use route::{Route, SlotMap};
 pub use speech::{Credentials, Endless, line};

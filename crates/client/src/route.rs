@@ -2,6 +2,7 @@
 
 use crate::Target;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 /// Where connections to a port are to be passed on: a message to whoever does that.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -12,6 +13,8 @@ pub struct Route {
     pub port: u16,
     /// The server.
     pub target: Target,
-    /// It asks for a password.
-    pub guarded: bool,
 }
+
+/// A node's slot map as its reply to CLUSTER SLOTS: a message to the proxy in the same process.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SlotMap(pub Vec<u8>);

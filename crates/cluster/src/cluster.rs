@@ -167,6 +167,7 @@ impl Cluster {
         self.run_pending(now, out);
         self.announce_released(now, out);
         self.renew_lease(now, out);
+        self.report_forwarded(now.mono, out);
     }
 
     fn mail(&mut self, now: Now, letter: ToCluster, out: &mut Out) {
@@ -202,6 +203,7 @@ impl Cluster {
             }
             ToCluster::Note { text } => self.heed(&text),
             ToCluster::Messages(messages) => self.spread(messages, out),
+            ToCluster::Delivered { bytes } => self.delivered(bytes),
             ToCluster::Unlink { id, to, from } => self.cut(now, id, (to, from), out),
             ToCluster::Filter(filter) => self.links.filter = filter,
             ToCluster::Fence { number } => {

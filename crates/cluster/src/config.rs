@@ -39,8 +39,7 @@ pub struct Config {
     /// `cluster-migration-barrier`: how many working replicas a primary keeps at the least when one
     /// of them moves to a primary without any. None: `cluster-allow-replica-migration` forbids it.
     pub migration_barrier: Option<u64>,
-    /// `cluster-link-sendbuf-limit`: how many bytes may wait on a link before it is given up. Zero:
-    /// any number.
+    /// `cluster-link-sendbuf-limit`, in bytes; 0 if it is not set.
     pub link_limit: u64,
 }
 
@@ -82,6 +81,12 @@ impl Default for Config {
 }
 
 impl Config {
+    /// How many bytes may be queued on a link before it is closed. The default holds a Pub/Sub
+    /// message of the largest size.
+    pub(crate) fn send_buffer_limit(&self) -> u64 {
+        if self.link_limit == 0 { 1 << 30 } else { self.link_limit }
+    }
+
     /// Where peers are told that we are. The address may be empty.
     pub(crate) fn place(&self) -> Place {
         let or = |announced: u16, own: u16| if announced == 0 { own } else { announced };

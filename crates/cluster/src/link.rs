@@ -66,6 +66,7 @@ pub(crate) struct Links {
     calls: BTreeMap<Token, Call>,
     count: u64,
     pub(crate) traffic: Traffic,
+    pub(crate) flow: crate::messages::Flow,
     /// What DEBUG wants to be dropped.
     pub(crate) filter: Filter,
 }
@@ -387,8 +388,8 @@ impl Cluster {
             return;
         }
         let waiting = out.queued(conn) as u64;
-        if self.config.link_limit > 0 && waiting > self.config.link_limit {
-            let limit = self.config.link_limit;
+        let limit = self.config.send_buffer_limit();
+        if waiting > limit {
             out.log(
                 Level::Warning,
                 format_args!(

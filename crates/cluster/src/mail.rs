@@ -64,6 +64,13 @@ pub enum ToNode {
     },
     /// Clients of another node have published this.
     Message(Message),
+    /// Progress with [`ToCluster::Messages`], reported in steps of [`REPORT_STEP`].
+    Forwarded {
+        /// The size of the messages that were put on the links since the last report.
+        bytes: u64,
+        /// The bytes that are queued on all links.
+        queued: u64,
+    },
     /// The answer to [`ToCluster::Command`], RESP-encoded (protocol 2 and 3 agree on it, but for
     /// LINKS, whose second word is the version of the protocol).
     Reply {
@@ -144,6 +151,11 @@ pub enum ToCluster {
     },
     /// Our clients have published these.
     Messages(Vec<Message>),
+    /// Progress with [`ToNode::Message`], reported in steps of [`REPORT_STEP`].
+    Delivered {
+        /// The size of the messages that were delivered since the last report.
+        bytes: u64,
+    },
     /// The links to a node, from it or both are to end.
     Unlink {
         /// The node.
@@ -195,6 +207,16 @@ pub struct Message {
     /// What was said on it.
     pub message: Vec<u8>,
 }
+
+impl Message {
+    /// The memory that it takes, in bytes.
+    pub fn size(&self) -> u64 {
+        (size_of::<Self>() + self.channel.len() + self.message.len()) as u64
+    }
+}
+
+/// Progress with messages is reported after so many bytes.
+pub const REPORT_STEP: u64 = 256 << 10;
 
 /// Which packets are dropped as they come, so that tests can see what becomes of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

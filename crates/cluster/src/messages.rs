@@ -4,14 +4,38 @@
 //! came: who is not linked with us misses them, as a subscriber does who is not connected.
 
 use crate::cluster::Cluster;
-use crate::mail::{Message, ToNode};
+use crate::mail::{Message, REPORT_STEP, ToNode};
 use alloc::vec::Vec;
-use machine::{ConnId, Out};
+use machine::{ConnId, Instant, Level, Out, Span};
 use wire::bus::{Body, encode, encode_light, flag};
+
+/// Flow control between the control plane and the data plane, in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Flow {
+    /// Put on the links since the last report.
+    forwarded: u64,
+    /// Queued on the links, according to that report.
+    queued: u64,
+    /// The most that was queued in the previous period and in this one, and when this one began.
+    peaks: [u64; 2],
+    since: Instant,
+    /// Received from other nodes, and not reported as delivered.
+    undelivered: u64,
+    /// Messages are being dropped, which has been logged.
+    is_dropping: bool,
+}
+
+/// Beyond this, messages from other nodes are dropped. Their links cannot be paused, because they
+/// carry heartbeats too.
+const MAX_UNDELIVERED: u64 = 1 << 30;
+
+/// A decrease is reported at least a period later: a closed link's buffer is not freed at once.
+const PERIOD: Span = Span::millis(200);
 
 impl Cluster {
     /// What clients of our node have published.
     pub(crate) fn spread(&mut self, messages: Vec<Message>, out: &mut Out) {
+        self.links.flow.forwarded += messages.iter().map(Message::size).sum::<u64>();
         let all = self.listeners(false);
         let shard = self.listeners(true);
         for Message { sharded, channel, message } in messages {
@@ -41,6 +65,39 @@ impl Cluster {
 
     /// What clients of another node have published.
     pub(crate) fn heard_message(&mut self, message: Message, out: &mut Out) {
-        self.tell(ToNode::Message(message), out);
+        let flow = &mut self.links.flow;
+        if flow.undelivered <= MAX_UNDELIVERED {
+            flow.undelivered += message.size();
+            self.tell(ToNode::Message(message), out);
+        } else if !core::mem::replace(&mut flow.is_dropping, true) {
+            let text = "Dropping Pub/Sub messages from other nodes: 1 GB awaits delivery here";
+            out.log(Level::Warning, format_args!("{text}"));
+        }
+    }
+
+    /// The data plane has delivered messages of this size.
+    pub(crate) fn delivered(&mut self, bytes: u64) {
+        let flow = &mut self.links.flow;
+        flow.undelivered = flow.undelivered.saturating_sub(bytes);
+        flow.is_dropping &= flow.undelivered > MAX_UNDELIVERED / 2;
+    }
+
+    /// Reports the progress with published messages, and the memory that they take on the links.
+    pub(crate) fn report_forwarded(&mut self, now: Instant, out: &mut Out) {
+        let Flow { forwarded: bytes, queued: reported, .. } = self.links.flow;
+        if bytes < REPORT_STEP && reported == 0 {
+            return;
+        }
+        let current: u64 = self.links.iter().map(|(conn, _)| out.queued(conn) as u64).sum();
+        let flow = &mut self.links.flow;
+        if now.since(flow.since) >= PERIOD {
+            (flow.peaks, flow.since) = ([flow.peaks[1], 0], now);
+        }
+        flow.peaks[1] = flow.peaks[1].max(current);
+        let queued = flow.peaks[0].max(flow.peaks[1]);
+        if bytes >= REPORT_STEP || queued.abs_diff(reported) >= REPORT_STEP.min(reported) {
+            (flow.forwarded, flow.queued) = (0, queued);
+            self.tell(ToNode::Forwarded { bytes, queued }, out);
+        }
     }
 }

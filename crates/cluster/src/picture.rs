@@ -54,6 +54,7 @@ impl Cluster {
         self.picture.as_of = self.version();
         self.picture.moves = self.slots.open.version();
         self.picture.generation += 1;
+        self.links.traffic.connections = self.links.iter().count() as u64;
         let topology = Arc::new(self.topology());
         self.tell(ToNode::Topology(topology), out);
     }

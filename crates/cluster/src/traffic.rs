@@ -27,6 +27,8 @@ pub struct Traffic {
     received: [u64; NAMES.len()],
     /// Links that were given up because too much waited for them.
     overfull: u64,
+    /// Connections of the bus that are open.
+    pub connections: u64,
 }
 
 impl Traffic {

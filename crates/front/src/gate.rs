@@ -48,6 +48,15 @@ pub fn subscribed(row: &Command) -> String {
     format!("ERR Can't execute '{}': {SUBSCRIBED}", row.full_name())
 }
 
+/// Whether a command subscribes or unsubscribes.
+pub fn is_subscription(row: &Command) -> bool {
+    use CommandId::{Psubscribe, Punsubscribe, Ssubscribe, Subscribe, Sunsubscribe, Unsubscribe};
+    matches!(
+        row.id,
+        Subscribe | Unsubscribe | Psubscribe | Punsubscribe | Ssubscribe | Sunsubscribe
+    )
+}
+
 /// What a command demands.
 pub fn demands(row: &Command) -> u32 {
     let has = |bit: u32| row.flags.has(bit);
@@ -60,7 +69,7 @@ pub fn demands(row: &Command) -> u32 {
         (has(flag::NO_ASYNC_LOADING), SETTLED),
         (!has(flag::ALLOW_BUSY), IDLE),
         (!matches!(row.id, Exec | Discard | Multi | Watch | Quit | Reset), QUEUED),
-        (!matches!(row.id, Ping | Quit | Reset) && !has(flag::PUBSUB), UNSUBSCRIBED),
+        (!matches!(row.id, Ping | Quit | Reset) && !is_subscription(row), UNSUBSCRIBED),
         (!row.keys.is_empty(), KEYS),
         (has(flag::NO_MULTI), SINGLE),
         (has(flag::WRITE) || has(flag::READONLY) || has(flag::MAY_REPLICATE), KEYSPACE),
@@ -87,6 +96,7 @@ mod tests {
         assert_eq!(of(CommandId::Del) & MEMORY, 0);
         assert_eq!(of(CommandId::Exec) & QUEUED, 0);
         assert_eq!(of(CommandId::Ping) & UNSUBSCRIBED, 0);
+        assert_ne!(of(CommandId::Publish) & of(CommandId::PubsubNumpat) & UNSUBSCRIBED, 0);
         assert!(wire::command::all().iter().all(|row| demands(row) & ALL != 0));
     }
 }

@@ -4,12 +4,14 @@
 //! may do. Knows nothing of data, replication or sockets.
 #![forbid(unsafe_code)]
 
+pub mod admission;
 mod client;
 pub mod gate;
 mod introspect;
 mod late;
 mod lengths;
 mod patterns;
+mod renames;
 mod session;
 mod speak;
 mod subscriptions;
@@ -17,8 +19,10 @@ mod tracking;
 mod transaction;
 mod wishes;
 
+pub use admission::{Admission, Allowed};
 pub use client::{Figures, Filter, Kind, describe};
 pub use introspect::{command, exists};
+pub use renames::Renames;
 pub use session::{
     Awaited, Hearing, Label, Modes, Replies, Session, Sessions, Side, Times, Waiting, Written,
     is_local,

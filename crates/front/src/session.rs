@@ -68,6 +68,10 @@ pub enum Awaited {
     Cluster,
     /// A snapshot holds less of what was overwritten beside it.
     Memory,
+    /// The disk has caught up with the AOF.
+    Disk,
+    /// The control plane has caught up with the messages that clients have published.
+    Bus,
     /// All clients are listed: CLIENT LIST.
     Listing,
     /// The system knows how soon to end us: CONFIG SET of `oom-score-adj`.

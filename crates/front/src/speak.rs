@@ -1,5 +1,6 @@
 //! The commands about a session: HELLO, AUTH, PING, SELECT, CLIENT and the like.
 
+use crate::admission::Admission;
 use crate::client::{BAD_NAME, client, is_printable};
 use crate::introspect;
 use crate::session::Session;
@@ -10,8 +11,8 @@ use wire::reply::{Protocol, Reply};
 /// What a session's commands need to know of the server.
 #[derive(Clone, Copy)]
 pub struct Login<'a> {
-    /// `requirepass`; empty: none.
-    pub password: &'a [u8],
+    /// The password and the names of commands.
+    pub admission: &'a Admission,
     /// How many databases there are.
     pub databases: u32,
     /// What kind of server it is.
@@ -76,7 +77,7 @@ pub fn speak(
             reply.error("ERR can only reset normal client connections");
         }
         CommandId::Reset => {
-            session.reset(login.password.is_empty());
+            session.reset(login.admission.password.is_empty());
             reply.set_protocol(Protocol::Resp2);
             reply.simple("RESET");
         }
@@ -98,10 +99,23 @@ pub fn speak(
         }
         // Only a node in cluster mode tells about it.
         CommandId::ClusterHelp => return Spoken::Foreign,
+        CommandId::CommandInfo | CommandId::CommandDocs => {
+            return introspect::command(id, &usual_names(args, login), login.mode, reply);
+        }
         _ if client(id, args, session, reply) == Spoken::Done => {}
         _ => return introspect::command(id, args, login.mode, reply),
     }
     Spoken::Done
+}
+
+/// The words of COMMAND INFO or DOCS, with the usual name for each renamed command.
+fn usual_names<'a>(args: &[&'a [u8]], login: Login<'_>) -> Vec<&'a [u8]> {
+    let usual = |name: &&'a [u8]| match login.admission.renames.find(name) {
+        Some(row) => row.name.as_bytes(),
+        None if wire::command::lookup(name).is_some() => b"",
+        None => *name,
+    };
+    args[..2].iter().copied().chain(args[2..].iter().map(usual)).collect()
 }
 
 fn ping(args: &[&[u8]], session: &Session, reply: &mut Reply<'_>) {
@@ -144,7 +158,8 @@ const WRONGPASS: &str = "WRONGPASS invalid username-password pair or user is dis
 fn verify(name: &[u8], password: &[u8], login: Login<'_>) -> bool {
     // Without a password the default user takes any.
     name == b"default"
-        && (login.password.is_empty() || equal_in_constant_time(password, login.password))
+        && (login.admission.password.is_empty()
+            || equal_in_constant_time(password, &login.admission.password))
 }
 
 /// Compares without telling by its time where the first difference is.
@@ -158,7 +173,7 @@ fn equal_in_constant_time(given: &[u8], want: &[u8]) -> bool {
 fn auth(args: &[&[u8]], session: &mut Session, login: Login<'_>, reply: &mut Reply<'_>) {
     let (name, password) = match args {
         [_, password] => {
-            if login.password.is_empty() {
+            if login.admission.password.is_empty() {
                 return reply.error(
                     "ERR AUTH <password> called without any password configured for the default \
                      user. Are you sure your configuration is correct?",

@@ -106,7 +106,7 @@ impl Settings {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             other => other.map_err(|error| format!("{}: {error}", path.display()))?,
         };
-        for (index, line) in text.lines().enumerate() {
+        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
             let wrong = |why: &str| format!("{}, line {}: {why}", path.display(), index + 1);
             settings.take(line).map_err(|why| wrong(&why))?;
         }

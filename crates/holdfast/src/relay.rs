@@ -1,19 +1,19 @@
 //! `holdfast proxy`: one address for clients that know only one.
 
 mod announced;
+pub(crate) mod embedded;
 
-use crate::control::{self, look_up};
+use crate::control::look_up;
 use crate::forwarding::{self, FORWARDER, SENTINEL};
 use announced::Announced;
 use client::{Credentials, Target};
 use machine::{Address, Level, ListenOn, Machine};
-use node::config::Config;
 use proxy::pools::{Place, Pool, Settings};
-use proxy::{Front, Quest, Relay, RelaySetup, Scout, Seeds, Servers};
+use proxy::{Front, Quest, RelaySetup, Scout, Seeds, Servers};
 use shell::{Driver, LogSink, Post, SPARE_FILES};
 use std::fmt::Display;
 use std::io::{Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -39,10 +39,10 @@ pub(crate) struct Options {
     /// What the Sentinels call the primary
     #[arg(long, value_name = "NAME", default_value = "mymaster")]
     master: String,
-    /// The port at which clients come in
+    /// The port to listen on
     #[arg(short, long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// The addresses at which they do. Others than this host's own let strangers in
+    /// Addresses to listen on. A non-loopback address accepts remote clients
     #[arg(short, long, default_values = ["127.0.0.1", "-::1"])]
     bind: Vec<String>,
     /// The most clients at a time
@@ -89,10 +89,11 @@ pub(crate) fn serve(
 ) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     // Connections to servers take files too, and nobody knows how many there will be.
-    shell::raise_open_files(shell::most_open_files()).map_err(|error| error.to_string())?;
+    let files = shell::raise_open_files(shell::most_open_files());
+    let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
     let relay = Announced::new(RelaySetup {
-        fronts: serving.fronts,
-        clients: room(clients, 1)?,
+        fronts: limited(serving.fronts, clients),
+        files: files as usize,
         version: node::REDIS_VERSION,
         statistics: serving.statistics,
         host,
@@ -108,17 +109,23 @@ pub(crate) fn serve(
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     if let Some((file, log)) = serving.file {
-        read_again(file, log, post).map_err(|error| error.to_string())?;
+        read_again(file, clients, log, post).map_err(|error| error.to_string())?;
     }
     Ok(driver.run().map_err(|error| error.to_string())? == 0)
 }
 
+/// Sets the limit on the number of clients of all fronts together.
+fn limited(mut fronts: Vec<Front>, clients: u32) -> Vec<Front> {
+    fronts.iter_mut().for_each(|front| front.admission.max_clients = clients);
+    fronts
+}
+
 /// Reads the settings again whenever SIGHUP comes. A wrong file changes nothing.
-fn read_again(file: PathBuf, mut log: LogSink, post: Post) -> std::io::Result<()> {
+fn read_again(file: PathBuf, clients: u32, mut log: LogSink, post: Post) -> std::io::Result<()> {
     at_signal(signal_hook::consts::SIGHUP, move || {
         let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
         // The relay says what has become of it.
-        post.send(SIGNALS, RELAY, Box::new(fronts));
+        post.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
     })
 }
 
@@ -138,65 +145,10 @@ pub(crate) fn at_signal(
     thread::Builder::new().name("signal".into()).spawn(wait).map(drop)
 }
 
-/// The proxy of a node of a cluster, where its settings ask for one: on a thread of its own.
-pub(crate) fn beside(config: &Config, log: LogSink) -> Result<(), String> {
-    let port = config.cluster.ports.proxy;
-    if !config.cluster.enabled || port == 0 {
-        return Ok(());
-    }
-    let listen: Vec<(ListenOn, bool)> = control::bound(config)
-        .into_iter()
-        .map(|(ip, must)| (ListenOn::Tcp(SocketAddr::new(ip, port)), must))
-        .collect();
-    for (on, must) in &listen {
-        if let (ListenOn::Tcp(address), true) = (on, must)
-            && let Err(error) = TcpListener::bind(address)
-        {
-            let why = error.to_string();
-            let why = why.split(" (os error").next().unwrap_or_default();
-            return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
-        }
-    }
-    let own = listen.iter().find_map(|(on, _)| match on {
-        ListenOn::Tcp(address) if !address.ip().is_unspecified() => Some(address.ip().to_string()),
-        _ => None,
-    });
-    let node = Target { host: own.unwrap_or_else(|| "127.0.0.1".into()), port: config.port };
-    let password = Some(config.requirepass.clone()).filter(|password| !password.is_empty());
-    let credentials = password.map(|password| Credentials { user: None, password });
-    let front = Front {
-        listen,
-        backlog: config.process.tcp_backlog,
-        strangers: !config.process.protected_mode || credentials.is_some(),
-        servers: Servers::Cluster(Seeds { nodes: vec![node], credentials }),
-    };
-    let relay = Relay::new(RelaySetup {
-        fronts: vec![front],
-        clients: config.clients.most as usize,
-        version: node::REDIS_VERSION,
-        statistics: None,
-        host: String::new(),
-    });
-    let options = shell::Options { log, ..shell::Options::default() };
-    let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
-    let run = move || {
-        shell::allocator::counted(|| {
-            let status = driver.run().unwrap_or_else(|error| {
-                eprintln!("holdfast: the proxy failed: {error}");
-                1
-            });
-            std::process::exit(status);
-        });
-    };
-    let thread = thread::Builder::new().name("proxy".into()).spawn(run);
-    thread.map(drop).map_err(|error| error.to_string())
-}
-
 /// Passes clients on to the primary that Sentinels name.
 fn follow(options: &Options) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
-    let setup =
-        proxy::Setup { bind, backlog: 511, source: None, clients: room(options.clients, 2)? };
+    let setup = proxy::Setup { bind, backlog: 511, source: None, clients: room(options.clients)? };
     let post = Post::new();
     forwarding::start(setup, post.clone(), log()).map_err(|error| error.to_string())?;
     let scout = Scout::new(Quest {
@@ -224,12 +176,11 @@ fn log() -> LogSink {
     })
 }
 
-/// How many clients there can be, each of which takes so many files.
-fn room(clients: u32, files: u64) -> Result<usize, String> {
-    let wanted = u64::from(clients) * files + 2 * SPARE_FILES;
+/// How many forwarded clients there can be. Each takes two file descriptors.
+fn room(clients: u32) -> Result<usize, String> {
+    let wanted = 2 * (u64::from(clients) + SPARE_FILES);
     let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
-    let room = limit.saturating_sub(2 * SPARE_FILES) / files;
-    Ok(room.min(u64::from(clients)) as usize)
+    Ok((limit.min(wanted).saturating_sub(2 * SPARE_FILES) / 2) as usize)
 }
 
 /// Where clients reach all of a cluster.
@@ -239,12 +190,8 @@ fn cluster(options: &Options) -> Result<Front, String> {
         Ok((ListenOn::Tcp(SocketAddr::new(ip, options.port)), must))
     };
     let seeds = Seeds { nodes: targets(&options.cluster)?, credentials: credentials(options) };
-    Ok(Front {
-        listen: options.bind.iter().map(place).collect::<Result<_, String>>()?,
-        backlog: 511,
-        strangers: true,
-        servers: Servers::Cluster(seeds),
-    })
+    let listen = options.bind.iter().map(place).collect::<Result<_, String>>()?;
+    Ok(Front::new(listen, 511, Servers::Cluster(seeds)))
 }
 
 /// The pools of a file.
@@ -271,12 +218,7 @@ fn front(pool: Pool) -> Result<Front, String> {
             ListenOn::Tcp(SocketAddr::new(look_up(host).ok_or_else(why)?, *port))
         }
     };
-    Ok(Front {
-        listen: vec![(listen, true)],
-        backlog: pool.listen.backlog,
-        strangers: true,
-        servers: Servers::Pool(pool),
-    })
+    Ok(Front::new(vec![(listen, true)], pool.listen.backlog, Servers::Pool(pool)))
 }
 
 fn credentials(options: &Options) -> Option<Credentials> {

@@ -31,7 +31,7 @@ pub(crate) fn run(
     }
     let _pid_file = PidFile::write(&config);
     allow_clients(&mut config, &mut log)?;
-    let clients_with_proxy = forwarding::client_limit(config.clients.most)?;
+    let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
     let mut seed = [0; 8];
     let mut run_id = [0; 20];
     getrandom::fill(&mut seed)?;
@@ -41,8 +41,7 @@ pub(crate) fn run(
         backlog: config.process.tcp_backlog,
         port: config.port,
         source: config.repl.source.parse().ok(),
-        password: config.requirepass.clone(),
-        clients: config.clients.most,
+        admission: config.admission.clone(),
         clients_with_proxy: Some(clients_with_proxy),
         run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
         version: node::REDIS_VERSION,

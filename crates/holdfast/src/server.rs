@@ -138,7 +138,7 @@ impl Logs {
 /// Has the system allow as many files as there may be clients, or lowers `maxclients` to what it
 /// does allow: later, nothing could be saved. How many files there may be.
 pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u64, String> {
-    let clients = config.clients.most;
+    let clients = config.admission.max_clients;
     config.clients.possible = shell::most_open_files().saturating_sub(SPARE_FILES);
     let least = u64::from(clients) + SPARE_FILES;
     // Listeners, files and a cluster's links take some more.
@@ -155,7 +155,7 @@ pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u6
         log(Level::Warning, &why);
         return Err(why);
     }
-    config.clients.most = (limit - SPARE_FILES) as u32;
+    config.admission.max_clients = (limit - SPARE_FILES) as u32;
     let lines = [
         format!(
             "You requested maxclients of {clients} requiring at least {least} max file descriptors."
@@ -167,7 +167,7 @@ pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u6
         format!(
             "Current maximum open files is {limit}. maxclients has been reduced to {} to \
              compensate for low ulimit. If you need higher maxclients increase 'ulimit -n'.",
-            config.clients.most
+            config.admission.max_clients
         ),
     ];
     lines.iter().for_each(|line| log(Level::Warning, line));
@@ -190,12 +190,13 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let log = || logs.sink(logs.least());
     shell::crash::log_at(logs.file())?;
     shell::crash::report(config.process.crash_log)?;
-    let mut data = Data::hold(&mut config, &mut log()?)
-        .inspect_err(|why| log().into_iter().for_each(|mut log| log(Level::Warning, why)))?;
+    let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
+    let mut data = Data::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config);
     let files = allow_clients(&mut config, &mut log()?)?;
+    let proxy_files = relay::embedded::reserve_files(&mut config, &mut log()?)?;
     // Without it, the system makes clients wait for the room at some time.
-    let _ = shell::make_room_for_files(files);
+    let _ = shell::make_room_for_files(files + proxy_files.unwrap_or(0));
     let mut secret = [0; 16];
     let mut id = [0; 20];
     let mut seed = [0; 8];
@@ -219,13 +220,18 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         return Ok(1);
     }
     let keepalive = config.clients.keepalive;
-    relay::beside(&config, log()?)
-        .inspect_err(|why| log().into_iter().for_each(|mut log| log(Level::Warning, why)))?;
-    let node = Node::new(Setup { config, secret, run_id, control: control::CONTROL, stages });
+    let proxy = match proxy_files {
+        Some(files) => relay::embedded::start(&config, files, post.clone(), log()?).map(Some),
+        None => Ok(None),
+    };
+    let proxy = proxy.inspect_err(warn)?;
+    let node =
+        Node::new(Setup { config, secret, run_id, control: control::CONTROL, proxy, stages });
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node leaves out what is not grave enough: that may change while it runs.
         log: logs.sink(Level::Debug)?,
+        role: Some(logs.role.clone()),
         ready: supervisor::teller(&logs.process.face.supervised),
         post: post.clone(),
         address: control::NODE,

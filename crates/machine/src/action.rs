@@ -199,6 +199,18 @@ pub enum FileOp {
         /// Path.
         path: String,
     },
+    /// Makes a folder the one that later paths are relative to, for the whole process.
+    EnterFolder {
+        /// Path.
+        path: String,
+    },
+    /// Makes an independent copy of a file; replaces what stood at `to`. Durable.
+    Copy {
+        /// Its path.
+        from: String,
+        /// That of the copy.
+        to: String,
+    },
     /// Gives a file a second name, or makes a copy of it where that cannot be; replaces what stood
     /// at `to`. Durable.
     Link {
@@ -326,6 +338,11 @@ pub enum Action {
         /// Which.
         ticket: Ticket,
     },
+    /// From now on log lines have this letter for the role: `M` a primary, `S` a replica.
+    LogAs {
+        /// The letter.
+        role: char,
+    },
     /// A message to another machine.
     Mail {
         /// Addressee.
@@ -383,6 +400,8 @@ impl fmt::Debug for FileOp {
             FileOp::Remove { path } => write!(f, "remove {path:?}"),
             FileOp::MakeFolder { path } => write!(f, "make folder {path:?}"),
             FileOp::Stat { path } => write!(f, "stat {path:?}"),
+            FileOp::EnterFolder { path } => write!(f, "enter folder {path:?}"),
+            FileOp::Copy { from, to } => write!(f, "copy {from:?} to {to:?}"),
             FileOp::Link { from, to } => write!(f, "link {from:?} to {to:?}"),
         }
     }

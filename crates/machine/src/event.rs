@@ -131,6 +131,22 @@ pub struct FileError {
     pub text: String,
 }
 
+/// The memory that a process can get, in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Capacity {
+    /// Physical memory of the host.
+    pub host: u64,
+    /// The limit of the process's cgroup, if it has one.
+    pub cgroup: Option<u64>,
+}
+
+impl Capacity {
+    /// The lower of the two.
+    pub fn usable(self) -> u64 {
+        self.cgroup.map_or(self.host, |limit| limit.min(self.host))
+    }
+}
+
 /// Facts about the process and its host, sent at the start and ten times a second.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Vitals {
@@ -142,8 +158,8 @@ pub struct Vitals {
     pub memory_kept: u64,
     /// Bytes of the process in physical memory.
     pub memory_resident: u64,
-    /// Physical memory of the host, in bytes.
-    pub memory_total: u64,
+    /// How much memory there is.
+    pub capacity: Capacity,
     /// Processor time in system mode, in microseconds.
     pub cpu_system_us: u64,
     /// Processor time in user mode, in microseconds.

@@ -55,8 +55,8 @@ pub use action::{
 };
 pub use chance::Chance;
 pub use event::{
-    CloseReason, ConnId, Course, Event, FileError, FileErrorKind, FileOutput, NetError, Peer,
-    Signal, Vitals,
+    Capacity, CloseReason, ConnId, Course, Event, FileError, FileErrorKind, FileOutput, NetError,
+    Peer, Signal, Vitals,
 };
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{Gate, Opened, Output};

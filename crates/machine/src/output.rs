@@ -72,6 +72,11 @@ impl Output {
     }
 
     pub(crate) fn take_tail(&mut self) -> Vec<u8> {
+        if self.tail.len() >= PIECE - PIECE / 8 {
+            self.tail.shrink_to_fit();
+            self.close_tail();
+            self.tail.reserve_exact(PIECE);
+        }
         core::mem::take(&mut self.tail)
     }
 
@@ -201,6 +206,10 @@ impl Output {
     }
 }
 
+/// A slow reader's output is kept in pieces of about this size. One growing buffer would take up to
+/// three times its content while it is reallocated.
+const PIECE: usize = 1 << 20;
+
 /// From how many written bytes on it pays to move the unwritten ones to the front.
 const COMPACT: usize = 64 * 1024;
 
@@ -267,6 +276,16 @@ mod tests {
         output.put_tail(vec![0; 150_000], 150_000);
         output.clear(&mut pool);
         assert_eq!(pool.len(), kept, "nobody has taken it");
+    }
+
+    #[test]
+    fn a_long_queue_takes_little_more_memory_than_its_bytes() {
+        let (mut output, mut pool) = (Output::default(), vec![]);
+        own(&mut output, b"sent");
+        output.advance(3, &mut pool);
+        (0..17_000).for_each(|_| own(&mut output, &[7; 1000]));
+        assert!(output.exclusive() < 19_000_000, "{}", output.exclusive());
+        assert_eq!(text(&output), [&b"t"[..], &vec![7; 17_000_000]].concat());
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub(crate) struct Store {
     pub(crate) changes: u64,
     /// Encoded effects of the command at hand.
     pub(crate) encoded: Vec<u8>,
+    /// The reply to a command of the replication stream or the AOF, which no client gets.
+    pub(crate) reply: Vec<u8>,
     /// What happened to keys, while it is told.
     pub(crate) happenings: Happenings,
     /// What clients' commands do about expired keys.

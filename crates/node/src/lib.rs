@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod asides;
+mod backpressure;
 mod changes;
 mod clients;
 mod clustering;

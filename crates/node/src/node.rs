@@ -46,6 +46,8 @@ pub struct Setup {
     pub run_id: String,
     /// The control plane's address, in cluster mode.
     pub control: Address,
+    /// The address of the proxy at `cluster-proxy-port`, if there is one.
+    pub proxy: Option<Address>,
     /// Stages to leave out, for measuring.
     pub stages: Stages,
 }
@@ -165,6 +167,7 @@ impl Node {
                 block: None,
                 changes: 0,
                 encoded: Vec::new(),
+                reply: Vec::new(),
                 happenings: Happenings::default(),
                 expired: Expired::Delete,
                 own_keys: OwnKeys::default(),
@@ -182,7 +185,7 @@ impl Node {
             recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
             rescue: Rescue::default(),
             migrations: Migrations::default(),
-            clustering: clustered.then(|| Clustering::new(setup.control)),
+            clustering: clustered.then(|| Clustering::new(setup.control, setup.proxy)),
         }
     }
 
@@ -198,7 +201,7 @@ impl Node {
         self.warn_of_periods(out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
-        if let Some((host, port)) = self.config.replicaof.clone().split_once(' ') {
+        if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
             let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
             self.recovery.start_as_replica();
             self.follow(target, now, out);
@@ -323,6 +326,7 @@ impl Node {
         // Whoever gets the connection's number next must not get its answers.
         let mut session = self.sessions.close(conn);
         if let Some(session) = &mut session {
+            self.serving.log_loss(session, out);
             self.end_transaction(session);
             self.subscriptions.leave(session);
             self.tracking.end(session);
@@ -368,7 +372,7 @@ impl Node {
         let paused = self.pause.is_on();
         let special = paused || self.migrations.holds_back() || !self.monitors.is_empty();
         let special = if special { gate::ALL } else { 0 };
-        let open = self.config.process.debug_command == Allowed::Yes;
+        let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
         self.closed = protected
             | self.loading_gates()
@@ -376,6 +380,10 @@ impl Node {
             | self.role_gates()
             | self.memory_gate()
             | special;
+        if replica {
+            // Only for the AOF: a replica's own writes are not in the replication stream.
+            self.data.effects.record(!self.config.replica_read_only && self.config.aof.on);
+        }
         let hides = self.pause.stops_stream() || replica;
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
         self.derive_listening();

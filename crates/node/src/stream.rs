@@ -10,10 +10,13 @@ use replication::{Backlog, Identity, Replicas, ReplicationId};
 use std::ops::Range;
 use store::effects::Taken;
 use store::random::Random;
+use wire::command::{self, CommandId};
 use wire::request::encode;
 
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
+/// Begins the argument of a PING that names the next command: `renamed USUAL NEW`.
+const RENAMED: &[u8] = b"renamed ";
 
 /// The name of a history that begins.
 pub(crate) fn new_id(random: &mut Random) -> ReplicationId {
@@ -29,8 +32,8 @@ pub(crate) struct Stream {
     backlog: Option<Backlog>,
     /// The database that it has selected; `None` before the next change selects one.
     selected: Option<u32>,
-    /// The database that our primary's has selected. It outlives the link.
-    followed: u32,
+    /// What earlier commands of the primary or the AOF mean for the next one. It outlives the link.
+    followed: Followed,
     /// Our data is what its history makes it: a partial resync may be asked for.
     placed: bool,
     /// It had a place once: what was saved then says so.
@@ -53,6 +56,14 @@ pub(crate) struct Stream {
     changing: bool,
     /// Since when nobody has wanted it.
     unwanted: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Followed {
+    /// The selected database.
+    db: u32,
+    /// What the last note has said about the name of the next command.
+    rename: Option<(Vec<u8>, CommandId)>,
 }
 
 #[derive(Default)]
@@ -86,7 +97,7 @@ impl Stream {
             position: 0,
             backlog: None,
             selected: None,
-            followed: 0,
+            followed: Followed::default(),
             placed: false,
             was_placed: false,
             restored: None,
@@ -155,12 +166,12 @@ impl Stream {
 
     /// The database that our primary's has selected.
     pub(crate) fn followed_db(&self) -> u32 {
-        self.followed
+        self.followed.db
     }
 
     /// Our primary's selects a database.
     pub(crate) fn follow_db(&mut self, db: u32) {
-        self.followed = db;
+        self.followed.db = db;
     }
 
     /// The next change names its database: a reader begins who knows none.
@@ -203,6 +214,32 @@ impl Stream {
         if bracket {
             backlog.push(EXEC);
         }
+    }
+
+    /// Takes a renamed command. It is written under its new name, which a Redis replica with the
+    /// same settings needs, after a note that lets Holdfast apply it without those settings.
+    #[cold]
+    pub(crate) fn write_renamed(&mut self, change: &Change<'_>, name: &[u8]) {
+        let mut effects = change.effects.to_vec();
+        encode::<[u8]>(&[b"PING", &[RENAMED, change.args[0], b" ", name].concat()], &mut effects);
+        let args = [&[name], &change.args[1..]].concat();
+        let taken = Taken { commands: change.taken.commands + 1, apart: false, ..change.taken };
+        self.write(&Change { db: change.db, taken, effects: &effects, args: &args, raw: &[] });
+    }
+
+    /// Reads a PING of the primary or the AOF, which may be such a note.
+    pub(crate) fn note_rename(&mut self, ping: &[&[u8]]) {
+        let note = ping.get(1).and_then(|word| word.strip_prefix(RENAMED));
+        self.followed.rename = note.and_then(|note| {
+            let (usual, new) = note.split_at(note.iter().position(|byte| *byte == b' ')?);
+            Some((new[1..].to_vec(), command::lookup(usual)?.id))
+        });
+    }
+
+    /// The command that the last note has given this name.
+    #[inline]
+    pub(crate) fn take_rename(&mut self, name: &[u8]) -> Option<CommandId> {
+        self.followed.rename.take_if(|(new, _)| new == name).map(|(_, id)| id)
     }
 
     /// Whether what changes from here on is left out of the transaction: a script has asked for it.
@@ -377,7 +414,7 @@ impl Stream {
     /// Is that of a snapshot, which was taken at `position` with `db` selected.
     pub(crate) fn adopt(&mut self, id: ReplicationId, position: u64, db: u32, limit: u64) {
         self.identity = Identity::new(id);
-        self.followed = db;
+        self.followed.db = db;
         self.settled = position;
         self.level = None;
         self.placed = true;
@@ -436,7 +473,7 @@ impl Stream {
         self.restored = Some(saved);
         self.settled = position;
         self.placed = true;
-        self.followed = db;
+        self.followed.db = db;
         self.selected = None;
         self.identity = Identity::new(saved);
         if let Some(new) = new {

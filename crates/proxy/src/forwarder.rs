@@ -2,8 +2,9 @@
 
 use crate::pairs::Pairs;
 use crate::ports::Ports;
-use client::{Reach, Route};
+use client::{Reach, Route, Target};
 use core::net::IpAddr;
+use front::admission::TOO_MANY_CLIENTS;
 use machine::{Action, ConnId, Event, Instant, Level, Machine, Now, Out, Peer, Span, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +26,10 @@ struct Waiting {
     since: Instant,
     next: Instant,
     reach: Option<Reach>,
+    /// For a remote client: the address of this host that it connected to.
+    entry: Option<IpAddr>,
+    /// The server's name has turned out to be a loopback address.
+    over_loopback: bool,
 }
 
 /// See the crate's documentation.
@@ -48,15 +53,23 @@ const PAUSE: Span = Span::millis(50);
 /// With more than this on its way to one end, in bytes, the other is not read from.
 const MOST_QUEUED: usize = 1 << 20;
 
-/// As Redis refuses whom its protected mode keeps out.
-const STRANGER: &[u8] = b"-DENIED The primary has no password, and serves clients of its own host \
-    only. Set one there, and 'sentinel auth-pass' here, to be passed on from other hosts.\r\n";
+/// For a remote client that the server would take for a local one.
+const APPEARS_LOCAL: &[u8] =
+    b"-DENIED The primary is reachable only over loopback, where it would \
+    treat this remote client as local. Connect with the IP version of the primary's address, or \
+    monitor the primary by an address that is not a loopback address.\r\n";
 
-/// Whether a server would not have let this client in: for the server it comes from here.
-fn is_strange(peer: &Peer, route: &Route) -> bool {
-    let is_here = |ip: IpAddr| ip.to_canonical().is_loopback();
-    let to_here = route.target.host.parse().is_ok_and(is_here);
-    to_here && !route.guarded && matches!(peer, Peer::Tcp { remote, .. } if !is_here(remote.ip()))
+fn is_loopback(ip: IpAddr) -> bool {
+    ip.to_canonical().is_loopback()
+}
+
+impl Waiting {
+    /// The address to connect from. A server applies protected mode and its `local` restrictions by
+    /// the source address, so a remote client must not reach it from a loopback address.
+    fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
+        let over_loopback = self.over_loopback || target.host.parse().is_ok_and(is_loopback);
+        self.entry.filter(|_| over_loopback).or(configured)
+    }
 }
 
 impl Forwarder {
@@ -101,15 +114,17 @@ impl Forwarder {
         let Some(route) = self.ports.name(listener).map(String::from) else {
             return out.close(conn);
         };
-        if self.ports.route(&route).is_some_and(|route| is_strange(peer, route)) {
-            out.queue(conn, STRANGER);
-            return out.close_after_flush(conn);
-        }
         if self.pairs.count() + self.waiting.len() >= self.most {
-            out.queue(conn, b"-ERR max number of clients reached\r\n");
+            out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
             return out.close_after_flush(conn);
         }
-        self.waiting.insert(conn, Waiting { route, since: now, next: now, reach: None });
+        let entry = match peer {
+            Peer::Tcp { local, .. } if !front::is_local(peer) => Some(local.ip().to_canonical()),
+            _ => None,
+        };
+        let (since, next) = (now, now);
+        let waiting = Waiting { route, since, next, reach: None, entry, over_loopback: false };
+        self.waiting.insert(conn, waiting);
         self.connect(conn, now, out);
     }
 
@@ -146,7 +161,7 @@ impl Forwarder {
         self.count += 1;
         let token = Token(self.count);
         self.attempts.insert(token, conn);
-        waiting.reach = Some(Reach::begin(target, self.source, token, out));
+        waiting.reach = Some(Reach::begin(target, waiting.source(target, self.source), token, out));
         self.plan(conn, late);
     }
 
@@ -162,6 +177,18 @@ impl Forwarder {
         let client = self.attempts.remove(&token);
         let waiting = client.and_then(|client| Some((client, self.forget(client)?)));
         let Some((client, waiting)) = waiting else { return out.close(server) };
+        if waiting.entry.is_some()
+            && matches!(peer, Peer::Tcp { local, .. } if is_loopback(local.ip()))
+        {
+            out.close(server);
+            if waiting.over_loopback {
+                out.queue(client, APPEARS_LOCAL);
+                return out.close_after_flush(client);
+            }
+            let since = waiting.since;
+            self.waiting.insert(client, Waiting { over_loopback: true, reach: None, ..waiting });
+            return self.plan(client, since);
+        }
         let port = self.ports.route(&waiting.route).map(|route| route.port);
         if let Peer::Tcp { local, remote } = peer
             && local.ip() == remote.ip()

@@ -11,6 +11,7 @@
 mod forwarder;
 mod marks;
 mod pairs;
+mod poller;
 pub mod pools;
 mod ports;
 mod relay;

@@ -7,20 +7,25 @@ mod defer;
 mod dispatch;
 mod elsewhere;
 mod everywhere;
+mod foreign;
 mod fronts;
 mod greet;
 mod intake;
 mod join;
 mod kept;
+mod large;
 mod line;
 mod link;
 mod links;
 mod login;
 mod moving;
 mod own;
+mod parse;
 mod pen;
+mod probe;
 mod queue;
 mod replies;
+mod retry;
 mod silence;
 mod split;
 mod statistics;
@@ -28,17 +33,18 @@ mod streams;
 
 use crate::pools::Pool;
 use behind::Behind;
-use client::Target;
+use client::{SlotMap, Target};
 use defer::Deferred;
-use elsewhere::Parked;
-use front::{Session, Sessions};
+use foreign::Foreign;
+use front::{Admission, Allowed, Renames, Session, Sessions};
 use fronts::Listener;
 use line::Line;
 use links::{LinkId, Links};
 use login::{LoginId, Logins};
-use machine::{CloseReason, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Token};
+use machine::{CloseReason, ConnId, Event, Instant, Letter, ListenOn, Machine, Now, Out, Token};
 use moving::Move;
 use pen::Pen;
+use retry::Retries;
 use statistics::Counted;
 use std::collections::BTreeMap;
 
@@ -48,8 +54,8 @@ pub use cluster::Seeds;
 pub struct Setup {
     /// Where clients come in.
     pub fronts: Vec<Front>,
-    /// The most clients at a time.
-    pub clients: usize,
+    /// How many connections there may be, of clients and to servers together.
+    pub files: usize,
     /// The version that clients are told.
     pub version: &'static str,
     /// Where whoever connects is told what was counted, as nutcracker does it.
@@ -65,10 +71,33 @@ pub struct Front {
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
     pub backlog: u32,
-    /// Whether clients of other hosts may come in.
-    pub strangers: bool,
+    /// Which clients and requests are accepted. Without a password here, a cluster's nodes decide.
+    pub admission: Admission,
+    /// Whether commands are rejected that nutcracker rejects.
+    pub filters_commands: bool,
     /// What is behind it.
     pub servers: Servers,
+}
+
+impl Front {
+    /// A port of a proxy that is not part of a node, and does not know the servers' settings.
+    pub fn new(listen: Vec<(ListenOn, bool)>, backlog: u32, servers: Servers) -> Self {
+        let password = match &servers {
+            Servers::Pool(pool) => pool.redis_auth.clone().unwrap_or_default(),
+            Servers::Cluster(_) => Vec::new(),
+        };
+        let admission = Admission {
+            password,
+            protected_mode: false,
+            // The servers may take every client of a proxy on their host for a local one.
+            debug_command: Allowed::Local,
+            protected_configs: Allowed::Local,
+            ..Admission::default()
+        };
+        let filters_commands =
+            matches!(&servers, Servers::Pool(pool) if pool.listen.filter_commands);
+        Front { listen, backlog, admission, filters_commands, servers }
+    }
 }
 
 /// What clients reach.
@@ -83,7 +112,8 @@ pub enum Servers {
 /// See the module's documentation. Replies come back in the order of their requests.
 ///
 /// A letter with other [`Front`]s (`Result<Vec<Front>, String>`) has it serve these from then on;
-/// no client loses its connection. One that says why there are none is logged.
+/// no client loses its connection. One that says why there are none is logged. The node that a
+/// relay is part of sends it its [`Admission`] and its [`SlotMap`] whenever they change.
 pub struct Relay {
     setup: Setup,
     /// By the number of a front: what is behind it.
@@ -97,10 +127,10 @@ pub struct Relay {
     servers: Vec<(Target, u16)>,
     links: Links,
     logins: Logins,
-    parked: Parked,
+    retries: Retries,
+    /// By front and name: what the servers have said about commands that are not in the table.
+    foreign: BTreeMap<(u16, Vec<u8>), Foreign>,
     deferred: Deferred,
-    /// When connections without use are closed.
-    sweep: Option<Instant>,
     /// When we last looked for servers that do not answer.
     looked: Instant,
     pen: Pen,
@@ -112,14 +142,14 @@ struct Client {
     line: Line,
     front: u16,
     login: LoginId,
-    /// What was known of the cluster when the oldest request in its line was sent.
-    version: u32,
     /// Its next requests wait until its line is empty.
     waits: bool,
     /// It does not take what was sent to it.
     full: bool,
     /// Its pool is about to be switched.
     paused: bool,
+    /// The cluster's nodes have been asked whether it needs a password.
+    probed: bool,
     /// It has sent what is no request.
     garbled: bool,
     /// How many requests may be without an answer.
@@ -194,14 +224,51 @@ impl Relay {
             servers: Vec::new(),
             links: Links::default(),
             logins: Logins::default(),
-            parked: Parked::default(),
+            retries: Retries::default(),
+            foreign: BTreeMap::new(),
             deferred: Deferred::default(),
-            sweep: None,
             looked: Instant(0),
             pen: Pen::default(),
             counted: Counted::default(),
             setup,
         }
+    }
+
+    fn admission(&self, front: u16) -> &Admission {
+        &self.setup.fronts[usize::from(front)].admission
+    }
+
+    /// The names of commands at a server.
+    fn renames_at(&self, server: u32) -> &Renames {
+        &self.admission(self.servers[server as usize].1).renames
+    }
+
+    /// Whether there is a file descriptor for one more connection.
+    fn has_files(&self) -> bool {
+        self.sessions.len() + self.links.len() < self.setup.files
+    }
+
+    fn mail(&mut self, from: machine::Address, letter: Letter, now: Instant, out: &mut Out) {
+        if let Some(admission) = letter.downcast_ref::<Admission>() {
+            self.setup.fronts[0].admission = admission.clone();
+        } else if let Some(SlotMap(map)) = letter.downcast_ref() {
+            if let Behind::Cluster(cluster) = &mut self.behind[0] {
+                cluster.own_map = Some(map.clone());
+            }
+            self.question(0, now, out);
+        } else {
+            if let Ok(settings) = letter.downcast::<Result<Vec<Front>, String>>() {
+                self.change(*settings, out);
+            }
+            return;
+        }
+        // The node frees what it has allocated, because `used_memory` is counted by thread.
+        out.mail(from, letter);
+    }
+
+    /// The client, if its connection's number has not been given to another.
+    fn client_of(&mut self, conn: ConnId, birth: u32) -> Option<&mut Client> {
+        self.client_mut(conn).filter(|client| client.line.birth == birth)
     }
 
     fn client_mut(&mut self, conn: ConnId) -> Option<&mut Client> {
@@ -220,6 +287,8 @@ impl Machine for Relay {
             Event::Body { conn, body } => {
                 if let Some(session) = self.sessions.get_mut(conn) {
                     session.decoder.body(body);
+                } else if let Some(link) = self.links.at(conn) {
+                    self.large_reply(link, body, now, out);
                 }
             }
             Event::Started => {
@@ -246,11 +315,7 @@ impl Machine for Relay {
             Event::Finished { conn } => self.finished(conn, out),
             Event::Drained { conn } => self.drained(conn, out),
             Event::ListenFailed { token, why } => self.not_listening(token, why, out),
-            Event::Mail { letter, .. } => {
-                if let Ok(settings) = letter.downcast::<Result<Vec<Front>, String>>() {
-                    self.change(*settings, out);
-                }
-            }
+            Event::Mail { from, letter } => self.mail(from, letter, mono, out),
             Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
@@ -263,10 +328,10 @@ impl Machine for Relay {
 
     fn deadline(&self) -> Option<Instant> {
         let questions = self.behind.iter().filter_map(|behind| match behind {
-            Behind::Cluster(cluster) => Some(cluster.question.due),
+            Behind::Cluster(cluster) => Some(cluster.deadline()),
             Behind::Pool(members) => members.again,
         });
-        let own = [self.parked.next(), self.deferred.next(), self.sweep, self.next_look()];
+        let own = [self.retries.next(), self.deferred.next(), self.links.sweep, self.next_look()];
         questions
             .chain(self.moves.values().filter_map(Move::deadline))
             .chain(own.into_iter().flatten())

@@ -1,12 +1,13 @@
-//! Finds out from Sentinels which server is the primary, and tells whoever passes clients on.
+//! Finds the primary through Sentinels, and sends its address to the forwarder.
+//!
+//! All Sentinels are polled, because one that was partitioned or has just started may name a former
+//! primary. Whenever one names another server than the current one, all named servers are asked for
+//! their ROLE. Of those that are not dead or replicas, the one that most Sentinels name is chosen.
 
-use client::{Credentials, Reach, Route, Target, line};
-use core::net::IpAddr;
-use machine::{
-    Action, Address, ConnId, Event, Instant, Level, Machine, Now, Out, Signal, Span, Token,
-};
-use wire::request::encode;
-use wire::value::{Value, decode};
+use crate::poller::Poller;
+use client::{Credentials, Route, Target};
+use machine::{Action, Address, Event, Instant, Level, Machine, Now, Out, Signal};
+use wire::value::Value;
 
 /// What a scout is made from.
 pub struct Quest {
@@ -22,177 +23,138 @@ pub struct Quest {
     pub forwarder: Address,
 }
 
-/// See the module's documentation. One Sentinel is asked all the time; when it does not answer, the
-/// next one is.
+/// See the module's documentation.
 pub struct Scout {
     quest: Quest,
-    /// Which of them is asked.
-    at: usize,
-    link: Link,
-    /// When something is to be done: to ask, or to give up waiting.
-    next: Instant,
-    /// What was told last.
-    target: Option<Target>,
-    /// What was last said of a Sentinel that is of no use.
-    complaint: String,
-    count: u64,
+    sentinels: Vec<Sentinel>,
+    /// The servers that Sentinels name, in the order in which they were first named. Empty while
+    /// all name the current one.
+    candidates: Vec<Poller>,
+    current: Option<Target>,
+    tokens: u64,
 }
 
-enum Link {
-    None,
-    Reaching(Reach),
-    /// So many replies are missing.
-    Open(ConnId, u32),
+struct Sentinel {
+    poller: Poller,
+    /// The failure that was logged last.
+    logged: String,
 }
 
-/// How often the question is asked.
-const EVERY: Span = Span::millis(100);
-/// How long an answer may take.
-const PATIENCE: Span = Span::secs(1);
-/// The longest first line of an answer.
-const LONGEST: usize = 16 << 10;
+impl Sentinel {
+    /// The server that it names, or why it names none; `None` before its first reply.
+    fn primary(&self, name: &str) -> Option<Result<Target, String>> {
+        let text = |value: &Value| String::from_utf8(value.as_bytes()?.to_vec()).ok();
+        let address = |parts: &[Value]| match parts {
+            [host, port] => Some(Target { host: text(host)?, port: text(port)?.parse().ok()? }),
+            _ => None,
+        };
+        let unknown = || format!("does not monitor '{name}'");
+        Some(match self.poller.outcome.as_ref()? {
+            Ok(Value::Array(parts)) => address(parts).ok_or_else(unknown),
+            Ok(Value::Error(why)) => Err(format!("answers: {}", String::from_utf8_lossy(why))),
+            Ok(_) => Err(unknown()),
+            Err(why) => Err(why.clone()),
+        })
+    }
+}
+
+/// Whether a server can be the primary; `None` before its first reply. One that rejects ROLE, for
+/// want of a password for example, is alive, and the Sentinels are believed.
+fn may_be_primary(server: &Poller) -> Option<bool> {
+    Some(match server.outcome.as_ref()? {
+        Ok(Value::Array(role)) => role.first().and_then(Value::as_bytes) == Some(b"master"),
+        Ok(_) => true,
+        Err(_) => false,
+    })
+}
 
 impl Scout {
-    /// One that has asked nobody yet.
+    /// One that has not connected yet.
     pub fn new(quest: Quest) -> Self {
-        let (link, next, complaint) = (Link::None, Instant(0), String::new());
-        Scout { quest, at: 0, link, next, target: None, complaint, count: 0 }
+        let words = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", &quest.master];
+        let poll = |target: &Target| Sentinel {
+            poller: Poller::new(target.clone(), quest.credentials.as_ref(), &words),
+            logged: String::new(),
+        };
+        let sentinels = quest.sentinels.iter().map(poll).collect();
+        Scout { quest, sentinels, candidates: Vec::new(), current: None, tokens: 0 }
     }
 
-    fn is_own(&self, conn: ConnId) -> bool {
-        matches!(self.link, Link::Open(own, _) if own == conn)
+    fn pollers(&mut self) -> impl Iterator<Item = &mut Poller> {
+        self.sentinels.iter_mut().map(|it| &mut it.poller).chain(&mut self.candidates)
     }
 
-    fn wake(&mut self, now: Instant, out: &mut Out) {
-        match self.link {
-            Link::None => {
-                self.count += 1;
-                let sentinel = &self.quest.sentinels[self.at % self.quest.sentinels.len()];
-                self.link = Link::Reaching(Reach::begin(sentinel, None, Token(self.count), out));
-                self.next = now + PATIENCE;
-            }
-            Link::Open(conn, 0) => self.ask(conn, 0, now, out),
-            Link::Reaching(_) | Link::Open(..) => self.give_up("does not answer", now, out),
-        }
-    }
-
-    fn ask(&mut self, conn: ConnId, missing: u32, now: Instant, out: &mut Out) {
-        let mut question = Vec::new();
-        encode(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", &self.quest.master], &mut question);
-        out.queue(conn, &question);
-        self.link = Link::Open(conn, missing + 1);
-        self.next = now + PATIENCE;
-    }
-
-    /// This Sentinel is of no use: the next one is asked.
-    fn give_up(&mut self, why: &str, now: Instant, out: &mut Out) {
-        let Target { host, port } = &self.quest.sentinels[self.at % self.quest.sentinels.len()];
-        let complaint = format!("Sentinel {host}:{port} {why}");
-        if self.complaint != complaint {
-            out.log(Level::Warning, format_args!("{complaint}"));
-            self.complaint = complaint;
-        }
-        if let Link::Open(conn, _) = std::mem::replace(&mut self.link, Link::None) {
-            out.close(conn);
-        }
-        self.at += 1;
-        self.next = now + EVERY;
-    }
-
-    fn connected(&mut self, conn: ConnId, token: Token, now: Instant, out: &mut Out) {
-        if !matches!(&self.link, Link::Reaching(reach) if reach.token() == token) {
-            return out.close(conn);
-        }
-        let mut greeting = Vec::new();
-        if let Some(credentials) = &self.quest.credentials {
-            credentials.encode(&mut greeting);
-            out.queue(conn, &greeting);
-        }
-        self.ask(conn, u32::from(!greeting.is_empty()), now, out);
-    }
-
-    /// Takes in answers; how many bytes they were.
-    fn answers(&mut self, mut bytes: &[u8], now: Instant, out: &mut Out) -> usize {
-        let all = bytes.len();
-        while let Link::Open(conn, missing @ 1..) = self.link {
-            match decode(bytes) {
-                Ok(Some((value, len))) => {
-                    bytes = &bytes[len..];
-                    self.link = Link::Open(conn, missing - 1);
-                    self.next = now + EVERY;
-                    self.answer(&value, missing > 1, now, out);
+    /// The server that each working Sentinel names. Logs the failures of the others.
+    fn named(&mut self, out: &mut Out) -> Vec<Target> {
+        let mut named = Vec::new();
+        for sentinel in &mut self.sentinels {
+            match sentinel.primary(&self.quest.master) {
+                Some(Ok(target)) => {
+                    sentinel.logged.clear();
+                    named.push(target);
                 }
-                Ok(None) if line(bytes, LONGEST).is_ok() => break,
-                _ => self.give_up("is no Sentinel", now, out),
-            }
-        }
-        all - bytes.len()
-    }
-
-    fn answer(&mut self, value: &Value, is_greeting: bool, now: Instant, out: &mut Out) {
-        let text = |value: &Value| String::from_utf8(value.as_bytes()?.to_vec()).ok();
-        match value {
-            Value::Array(parts) if parts.len() == 2 => {
-                let (host, port) = (text(&parts[0]), text(&parts[1]));
-                let port = port.and_then(|port| port.parse().ok());
-                if let (Some(host), Some(port)) = (host, port) {
-                    self.found(Target { host, port }, out);
+                Some(Err(why)) if why != sentinel.logged => {
+                    let Target { host, port } = &sentinel.poller.target;
+                    out.log(Level::Warning, format_args!("Sentinel {host}:{port} {why}"));
+                    sentinel.logged = why;
                 }
+                _ => {}
             }
-            Value::Error(why) => {
-                let why = format!("answers: {}", String::from_utf8_lossy(why));
-                self.give_up(&why, now, out);
+        }
+        named
+    }
+
+    fn update_candidates(&mut self, named: &[Target], out: &mut Out) {
+        let is_settled = named.iter().all(|target| Some(target) == self.current.as_ref());
+        let wanted = if is_settled { &[] } else { named };
+        let unwanted = self.candidates.extract_if(.., |server| !wanted.contains(&server.target));
+        unwanted.for_each(|mut server| server.close(out));
+        // The current one goes first, so that a newer name wins a tie.
+        let current = wanted.iter().filter(|target| Some(*target) == self.current.as_ref());
+        for target in current.chain(wanted) {
+            if self.candidates.iter().all(|server| server.target != *target) {
+                let credentials = self.quest.credentials.as_ref();
+                self.candidates.push(Poller::new(target.clone(), credentials, &["ROLE"]));
             }
-            _ if is_greeting => {}
-            _ => self.give_up(&format!("watches no '{}'", self.quest.master), now, out),
         }
     }
 
-    fn found(&mut self, target: Target, out: &mut Out) {
-        if self.target.as_ref() == Some(&target) {
+    fn choose(&mut self, out: &mut Out) {
+        let named = self.named(out);
+        self.update_candidates(&named, out);
+        let rank = |server: &&Poller| {
+            let votes = named.iter().filter(|target| **target == server.target).count();
+            (may_be_primary(server) != Some(false), votes)
+        };
+        let Some(best) = self.candidates.iter().max_by_key(rank) else { return };
+        // The port opens with the first route, and then explains why a client is not served.
+        let is_first = self.current.is_none();
+        let is_chosen = may_be_primary(best).is_some_and(|may| may || is_first);
+        if !is_chosen || self.current.as_ref() == Some(&best.target) {
             return;
         }
-        self.complaint.clear();
-        let name = self.quest.master.clone();
+        let (name, target) = (self.quest.master.clone(), best.target.clone());
         let Target { host, port } = &target;
         out.log(Level::Notice, format_args!("The primary of '{name}' is {host}:{port}"));
-        self.target = Some(target.clone());
-        // Who may come in is for those to say who bind the port.
-        let route = Route { name, port: self.quest.port, target, guarded: true };
-        out.mail(self.quest.forwarder, Box::new(route));
-    }
-
-    fn resolved(&mut self, token: Token, found: &[IpAddr], now: Instant, out: &mut Out) {
-        if let Link::Reaching(reach) = &mut self.link
-            && reach.token() == token
-            && reach.resolved(found, out).is_err()
-        {
-            self.give_up("has no address", now, out);
-        }
+        self.current = Some(target.clone());
+        out.mail(self.quest.forwarder, Box::new(Route { name, port: self.quest.port, target }));
     }
 }
 
 impl Machine for Scout {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        let mono = now.mono;
+        if self.pollers().any(|poller| poller.handle(&event, now.mono, out)) {
+            return self.choose(out);
+        }
         match event {
-            Event::Wake if mono >= self.next => self.wake(mono, out),
-            Event::Connected { conn, token, .. } => self.connected(conn, token, mono, out),
-            Event::ConnectFailed { token, why } => {
-                if matches!(&self.link, Link::Reaching(reach) if reach.token() == token) {
-                    self.give_up(&format!("cannot be reached: {why}"), mono, out);
-                }
+            Event::Wake => {
+                let mut tokens = self.tokens;
+                self.pollers().for_each(|poller| poller.wake(&mut tokens, now.mono, out));
+                self.tokens = tokens;
+                self.choose(out);
             }
-            Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
-            Event::Received { conn, bytes } if self.is_own(conn) => {
-                let done = self.answers(bytes, mono, out);
-                out.consumed(done);
-            }
+            Event::Connected { conn, .. } => out.close(conn),
             Event::Received { bytes, .. } => out.consumed(bytes.len()),
-            Event::Closed { conn, .. } if self.is_own(conn) => {
-                self.link = Link::None;
-                self.give_up("has ended the connection", mono, out);
-            }
             Event::Signal(Signal::Interrupt | Signal::Terminate) => {
                 out.act(Action::Exit { status: 0 });
             }
@@ -201,6 +163,7 @@ impl Machine for Scout {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Some(self.next)
+        let pollers = self.sentinels.iter().map(|it| &it.poller).chain(&self.candidates);
+        pollers.map(|poller| poller.next).min()
     }
 }

@@ -40,7 +40,7 @@ impl Bench {
 
     fn route(&mut self, port: u16, to: u16) {
         let target = Target { host: "10.0.0.1".into(), port: to };
-        let letter = Box::new(Route { name: "db".into(), port, target, guarded: false });
+        let letter = Box::new(Route { name: "db".into(), port, target });
         self.call(Event::Mail { from: Address(0), letter });
     }
 
@@ -208,17 +208,24 @@ fn a_port_that_leads_to_itself_is_given_up() {
 }
 
 #[test]
-fn strangers_are_not_passed_on_to_a_server_that_would_refuse_them() {
+fn a_remote_client_never_reaches_its_server_from_a_loopback_address() {
     let mut bench = Bench::new();
-    for (guarded, refused) in [(false, true), (true, false)] {
-        let target = Target { host: "127.0.0.1".into(), port: 1 };
-        let letter = Box::new(Route { name: "db".into(), port: 6380, target, guarded });
-        bench.call(Event::Mail { from: Address(0), letter });
-        let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
-        let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };
-        bench.call(Event::Accepted { conn: CLIENT, listener, peer: &peer });
-        assert_eq!(bench.sent_to(CLIENT).starts_with("-DENIED"), refused);
+    let target = Target { host: "127.0.0.1".into(), port: 1 };
+    let letter = Box::new(Route { name: "db".into(), port: 6380, target });
+    bench.call(Event::Mail { from: Address(0), letter });
+    let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
+    let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };
+    bench.call(Event::Accepted { conn: CLIENT, listener, peer: &peer });
+    let source = Some(local.ip());
+    assert!(matches!(bench.actions.last(), Some(Action::Connect { from, .. }) if *from == source));
+    // The driver could not use that source address.
+    let [local, remote] = [9, 1].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+    for _ in 0..2 {
+        let (token, _) = bench.attempt();
+        bench.call(Event::Connected { conn: SERVER, token, peer: &Peer::Tcp { local, remote } });
+        bench.pass(1);
     }
+    assert!(bench.sent_to(CLIENT).starts_with("-DENIED") && bench.closes(SERVER));
 }
 
 #[test]

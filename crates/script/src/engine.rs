@@ -4,8 +4,9 @@ use crate::Outcome;
 use crate::host::{Host, Passed};
 use crate::library::{self, plain, reword};
 use crate::raw::{self, Ending, Given, Runner, Shared};
+use crate::source;
 use machine::Level;
-use mlua::chunk::{ChunkMode, Compiler};
+use mlua::chunk::Compiler;
 use mlua::{Function, Lua, LuaString, Result, Table, Value};
 use sha1::{Digest, Sha1};
 use std::cell::Cell;
@@ -72,16 +73,16 @@ impl Engine {
         let spoken = Rc::new(Cell::new(Protocol::default()));
         let globals = lua.globals();
         let info: Function = globals.get::<Table>("debug")?.get("info")?;
-        library::open(&lua)?;
+        let yieldable: Function = globals.get::<Table>("coroutine")?.get("isyieldable")?;
+        let hidden = library::open(&lua)?;
         globals.set("redis", constants(&lua, version, &shared)?)?;
         let native = native(&lua, &shared, &spoken)?;
         let prelude = lua.load(include_str!("prelude.luau")).set_name("=redis");
-        let (missing, run): (Function, Function) = prelude.call((native, info))?;
+        let (missing, run): (Function, Function) = prelude.call((native, info, yieldable))?;
         let runner = Runner::new(&lua, &run, &shared)?;
         let metatable = lua.create_table()?;
         metatable.set("__index", missing)?;
-        globals.set_metatable(Some(metatable.clone()))?;
-        lock(&metatable)?;
+        hidden.set_metatable(Some(metatable))?;
         lock(&globals)?;
         if let Some(strings) = lua.type_metatable::<LuaString>() {
             lock(&strings)?;
@@ -91,6 +92,8 @@ impl Engine {
         let compiler = Compiler::new()
             .set_optimization_level(1)
             .set_debug_level(1)
+            // The machine would bypass the checks of `raw::positions`.
+            .set_disabled_builtins(["string.sub", "string.byte"])
             // Their fields are looked up each time.
             .set_mutable_globals(["KEYS", "ARGV"]);
         Ok(Engine { runner, lua, shared, spoken, compiler, functions: false })
@@ -98,10 +101,10 @@ impl Engine {
 
     /// Makes a script of its text; else what is wrong with it.
     pub fn compile(&mut self, text: &[u8]) -> std::result::Result<Script, String> {
-        let chunk = self.lua.load(text).set_name("@user_script").set_mode(ChunkMode::Text);
-        let function = chunk.set_compiler(self.compiler.clone()).into_function();
-        let script = function.and_then(|function| raw::hold(&self.lua, &function));
-        script.map(Script).map_err(|error| plain(&error))
+        let compiler = self.compiler.clone();
+        let source = (text, "@user_script");
+        let function = source::compile(&self.lua, source, |chunk| chunk.set_compiler(compiler))?;
+        raw::hold(&self.lua, &function).map(Script).map_err(|error| plain(&error))
     }
 
     /// Lets go of a script.
@@ -209,7 +212,7 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
     let native = lua.create_table()?;
     let text = |_: &Lua, error: Value| Ok(error.as_error().map(plain));
     native.set("plain", lua.create_function(text)?)?;
-    let words = |_: &Lua, text: String| Ok(reword(&text));
+    let words = |_: &Lua, text: LuaString| Ok(text.to_str().ok().and_then(|text| reword(&text)));
     native.set("reword", lua.create_function(words)?)?;
     let sha1hex = |_: &Lua, text: LuaString| Ok(digest(&text.as_bytes()));
     native.set("sha1hex", lua.create_function(sha1hex)?)?;
@@ -217,6 +220,12 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
     native.set("error_text", lua.create_function(error_text)?)?;
     let state = shared.clone();
     native.set("paused", lua.create_function(move |_, ()| Ok(state.pace.is_paused()))?)?;
+    let state = shared.clone();
+    let pin = move |_: &Lua, change: i32| {
+        state.pace.pin(change);
+        Ok(())
+    };
+    native.set("pin", lua.create_function(pin)?)?;
     let state = shared.clone();
     let log = move |_: &Lua, (level, text): (usize, LuaString)| {
         state.pace.charge();

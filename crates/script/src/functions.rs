@@ -10,7 +10,6 @@ use crate::library::plain;
 use crate::raw::{self, Shared};
 use crate::{Flags, Host, Passed};
 use machine::Level;
-use mlua::chunk::ChunkMode;
 use mlua::{Function as LuaFunction, Lua, LuaString, Result, Table, Value};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -146,11 +145,13 @@ impl Engine {
         let lua = &self.lua;
         let globals = lua.create_table()?;
         globals.set_metatable(lua.globals().metatable())?;
-        let chunk = lua.load(text).set_name("@user_function").set_mode(ChunkMode::Text);
-        let chunk = chunk.set_compiler(self.compiler.clone()).set_environment(globals.clone());
-        let library = match chunk.into_function() {
+        let (compiler, environment) = (self.compiler.clone(), globals.clone());
+        let library = crate::source::compile(lua, (text, "@user_function"), |chunk| {
+            chunk.set_compiler(compiler).set_environment(environment)
+        });
+        let library = match library {
             Ok(library) => library,
-            Err(error) => return Ok(Err(format!("Error compiling function: {}", plain(&error)))),
+            Err(error) => return Ok(Err(format!("Error compiling function: {error}"))),
         };
         let source = lua.load(include_str!("register.luau")).set_name("=redis");
         let (register, run): (LuaFunction, LuaFunction) =

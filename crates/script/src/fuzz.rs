@@ -40,6 +40,12 @@ impl Libraries {
         call().ok()
     }
 
+    /// Why Luau does not compile a text, if it does not.
+    pub fn compile_error(&self, text: &[u8]) -> Option<String> {
+        let chunk = self.0.load(text).set_mode(mlua::chunk::ChunkMode::Text);
+        chunk.into_function().err().map(|error| error.to_string())
+    }
+
     fn again(&self, library: &str, read: &str, write: &str, text: &[u8]) -> Option<Vec<u8>> {
         let call = || -> Result<Vec<u8>> {
             let (read, write) = (self.function(library, read)?, self.function(library, write)?);
@@ -52,4 +58,9 @@ impl Libraries {
     fn function(&self, library: &str, name: &str) -> Result<Function> {
         self.0.globals().get::<Table>(library)?.get(name)
     }
+}
+
+/// Translates a text, and returns the result if it is Lua 5.1.
+pub fn translate(text: &[u8]) -> Option<Vec<u8>> {
+    crate::translate::translate(text).ok()
 }

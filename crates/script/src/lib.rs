@@ -12,6 +12,8 @@ mod host;
 mod library;
 mod raw;
 mod shebang;
+mod source;
+mod translate;
 
 pub use engine::{Call, Engine, Script, digest};
 pub use functions::{Function, Title, title};

@@ -1,6 +1,6 @@
 -- What Redis gives scripts beside commands, and how errors come out of them. Errors of commands are
 -- tables with a text in `err`; `plain` takes the text out of errors that libraries raise.
-local native, info = ...
+local native, info, yieldable = ...
 local raw_xpcall, select, unpack = xpcall, select, unpack
 local create, resume, running = coroutine.create, coroutine.resume, coroutine.running
 local yield = coroutine.yield
@@ -40,11 +40,12 @@ local function caught(err)
 end
 
 -- Scripts from before errors were tables get the text.
-local function settle(done, err, ...)
+local function settle(done, ...)
+    local err = ...
     if not done and type(err) == "table" and type(rawget(err, "err")) == "string" then
         return false, err.err
     end
-    return done, err, ...
+    return done, ...
 end
 
 function pcall(f, ...)
@@ -60,6 +61,13 @@ end
 -- A script that has taken its share pauses as a whole: whoever has resumed the thread that was
 -- running passes it on.
 local function go(thread, ...)
+    if not yieldable() then
+        -- This thread could not pass a pause on, so the other one must not pause.
+        native.pin(1)
+        local got = pack(resume(thread, ...))
+        native.pin(-1)
+        return got
+    end
     local got = pack(resume(thread, ...))
     while native.paused() do
         yield()

@@ -109,10 +109,7 @@ fn replies_become_values() {
         ("return redis.call('set','a','b').ok", "$2 OK"),
         ("return redis.call('one') + 1", ":2"),
         ("return redis.call('nothing') == false", ":1"),
-        (
-            "return redis.call('echo', 1.5, 1e20, 0.1, 42)",
-            "*4 $3 1.5 $5 1e+20 $19 0.10000000000000001 $2 42",
-        ),
+        ("return redis.call('echo', 1.5, 1e20, 0.1, 42)", "*4 $3 1.5 $5 1e+20 $3 0.1 $2 42"),
         ("redis.setresp(3) return redis.call('map').map.a.double == 1.5", ":1"),
         ("return redis.pcall('wrong').err", "$19 WRONGTYPE Operation"),
     ]);

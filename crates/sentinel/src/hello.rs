@@ -229,7 +229,7 @@ pub(crate) mod tests {
     pub(crate) fn sentinel(text: &str) -> Sentinel {
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
-        let place = Place { port: 26379, clients: 10, ..Place::default() };
+        let place = Place { port: 26379, ..Place::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let mut sentinel = Sentinel::new(Setup { settings, place, seed: 7 });
         sentinel.begin(Instant(0));

@@ -43,7 +43,7 @@ impl Sentinel {
                 "server" => self.server_section(now, &mut field),
                 "clients" => {
                     field("connected_clients", &self.sessions.len());
-                    field("maxclients", &self.place.clients);
+                    field("maxclients", &self.place.admission.max_clients);
                     field("blocked_clients", &0);
                 }
                 "cpu" => self.cpu_section(&mut field),

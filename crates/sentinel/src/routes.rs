@@ -17,8 +17,7 @@ fn route(group: &Group) -> Route {
     // By IP address: the port keeps working when the primary's name stops resolving.
     let address = group.address();
     let target = Target { host: address.shown(false).into(), port: address.port };
-    let guarded = !group.terms.login.password.is_empty();
-    Route { name: group.name.clone(), port: group.terms.proxy_port, target, guarded }
+    Route { name: group.name.clone(), port: group.terms.proxy_port, target }
 }
 
 impl Sentinel {

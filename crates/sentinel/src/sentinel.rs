@@ -33,11 +33,9 @@ pub struct Place {
     pub port: u16,
     /// Where connections to others come from, if it matters.
     pub source: Option<IpAddr>,
-    /// `requirepass`; empty: none. It is also said to other Sentinels if nothing else is set.
-    pub password: Vec<u8>,
-    /// `maxclients`.
-    pub clients: u32,
-    /// The lower limit that leaves file descriptors for proxy ports, while there are any.
+    /// Which clients are accepted. Its password is also sent to peer Sentinels if no other is set.
+    pub admission: front::Admission,
+    /// A lower `maxclients` that leaves file descriptors for proxy ports, while there are any.
     pub clients_with_proxy: Option<u32>,
     /// The process's id for INFO.
     pub run_id: String,
@@ -217,7 +215,7 @@ impl Sentinel {
         let login = match terms {
             Some(terms) => terms.login.clone(),
             None if self.settings.login.password.is_empty() => {
-                let (user, password) = (Vec::new(), self.place.password.clone());
+                let (user, password) = (Vec::new(), self.place.admission.password.clone());
                 crate::group::Login { user, password }
             }
             None => self.settings.login.clone(),

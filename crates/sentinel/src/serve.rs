@@ -2,11 +2,11 @@
 
 use crate::sentinel::Sentinel;
 use front::{
-    Awaited, Figures, Filter, Kind, Login, Mode, Replies, Session, Spoken, Topic, describe, exists,
-    gate,
+    Awaited, Figures, Filter, Kind, Login, Mode, Replies, Session, Spoken, Topic, admission,
+    describe, exists,
 };
 use machine::{Action, ConnId, Instant, Now, Out, Peer};
-use wire::command::{self, Command, CommandId};
+use wire::command::{Command, CommandId};
 use wire::reply::Reply;
 use wire::request::{Batch, Limits, Progress};
 
@@ -27,13 +27,11 @@ impl Sentinel {
     pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Instant, out: &mut Out) {
         let has_proxy = self.groups.values().any(|group| group.terms.proxy_port > 0);
         let limit = self.place.clients_with_proxy.filter(|_| has_proxy);
-        if self.sessions.len() >= limit.unwrap_or(self.place.clients) as usize {
-            self.counts.rejected += 1;
-            out.queue(conn, b"-ERR max number of clients reached\r\n");
-            return out.close_after_flush(conn);
+        let capacity = limit.map_or(usize::MAX, |limit| limit as usize);
+        match self.place.admission.accept(&mut self.sessions, capacity, (conn, peer), now, out) {
+            true => self.counts.connections += 1,
+            false => self.counts.rejected += 1,
         }
-        self.counts.connections += 1;
-        self.sessions.open(conn, peer.clone(), now, self.place.password.is_empty());
     }
 
     /// The other end has closed its sending side. A client still gets the replies it waits for:
@@ -70,8 +68,9 @@ impl Sentinel {
         let mut at = 0;
         let mut batch = Batch::new();
         while !session.closing && !session.waiting.is_on() && at < bytes.len() {
-            let authenticated = session.is_authenticated();
-            let limits = Limits { authenticated, max_bulk: LONGEST, max_query: 1 << 20 };
+            let limits = self.place.admission.limits(session);
+            let max_bulk = if limits.authenticated { LONGEST } else { limits.max_bulk };
+            let limits = Limits { max_bulk, max_query: 1 << 20, ..limits };
             batch.clear();
             match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) if batch.is_empty() => return at + consumed,
@@ -108,8 +107,9 @@ impl Sentinel {
     /// Runs a request. If it changes what is to be saved, it is answered when that is done.
     fn run(&mut self, session: &mut Session, args: &[&[u8]], visit: &mut Visit<'_>) {
         self.counts.commands += 1;
-        let row = match find(args).and_then(|row| admit(row, session)) {
+        let row = match self.admit(args, session) {
             Ok(row) => row,
+            Err(_) if admission::reject_http(args[0], session, visit.out) => return,
             Err(text) => return Reply::new(visit.buffer, session.protocol).error(&text),
         };
         session.last = Some(row.id);
@@ -141,6 +141,14 @@ impl Sentinel {
             self.state.hold(session.conn, reply, strict);
             session.waiting.begin(Awaited::Rewrite);
         }
+    }
+
+    /// The command of a request that the session may run, or the error reply.
+    fn admit(&self, args: &[&[u8]], session: &Session) -> Result<&'static Command, String> {
+        let admission = &self.place.admission;
+        let is_ours = |row: &Command| exists(row, Mode::Sentinel) || row.id == CommandId::Quit;
+        let row = admission::resolve(admission.renames.find(args[0]), args, is_ours)?;
+        admission.authorize(row, args, session).map(|()| row)
     }
 
     fn execute(
@@ -197,7 +205,7 @@ impl Sentinel {
             }
             _ => {
                 let login = Login {
-                    password: &self.place.password,
+                    admission: &self.place.admission,
                     databases: 1,
                     mode: Mode::Sentinel,
                     role: "",
@@ -286,35 +294,6 @@ fn topic(id: CommandId) -> Option<Topic> {
         CommandId::Psubscribe | CommandId::Punsubscribe => Some(Topic::Pattern),
         _ => None,
     }
-}
-
-/// The command that a request is.
-///
-/// # Errors
-/// The error reply.
-fn find(args: &[&[u8]]) -> Result<&'static Command, String> {
-    let is_ours = |row: &&'static Command| exists(row, Mode::Sentinel) || row.id == CommandId::Quit;
-    let row = command::lookup(args[0]).filter(is_ours);
-    let row = row.ok_or_else(|| front::unknown_command(args))?;
-    let row = match args.get(1) {
-        Some(word) if !row.subcommands.is_empty() => command::lookup_sub(row, word)
-            .filter(is_ours)
-            .ok_or_else(|| front::unknown_subcommand(row.name, word))?,
-        _ => row,
-    };
-    if row.accepts(args.len()) { Ok(row) } else { Err(front::wrong_arity(row)) }
-}
-
-/// Whether the session may run it now.
-fn admit(row: &'static Command, session: &Session) -> Result<&'static Command, String> {
-    let shut = gate::demands(row) & session.closed;
-    if shut & gate::AUTH != 0 {
-        return Err("NOAUTH Authentication required.".into());
-    }
-    if shut & gate::UNSUBSCRIBED != 0 {
-        return Err(gate::subscribed(row));
-    }
-    Ok(row)
 }
 
 fn kind(session: &Session) -> Kind {

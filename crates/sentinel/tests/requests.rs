@@ -32,7 +32,7 @@ impl Bench {
         let ours = text.lines().filter_map(|line| line.strip_prefix("sentinel "));
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = ours.map(words).collect();
-        let place = Place { port: 26379, clients: 10, ..Place::default() };
+        let place = Place { port: 26379, ..Place::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let mut bench = Bench {
             sentinel: Sentinel::new(Setup { settings, place, seed: 7 }),

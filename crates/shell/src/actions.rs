@@ -83,6 +83,7 @@ impl<M: Machine> Driver<M> {
                 }
             }
             Action::Ready => (self.told.ready)(),
+            Action::LogAs { role } => self.told.role.iter().for_each(|own| own.set(role)),
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
             Action::Crash { how } => crash::happen(how),
             Action::Exit { status } => self.exit = Some(status),

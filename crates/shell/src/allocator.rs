@@ -15,7 +15,7 @@
 
 mod ahead;
 
-pub use ahead::{counted, keep_memory_ready};
+pub use ahead::{counted, excluded, keep_memory_ready};
 
 use crate::options::Allocator;
 use std::alloc::{GlobalAlloc, Layout};
@@ -31,10 +31,11 @@ struct Jemalloc;
 #[global_allocator]
 static GLOBAL: Jemalloc = Jemalloc;
 
-/// Read by jemalloc before the first allocation.
+/// Read by jemalloc before the first allocation. `cache_oblivious` would add a page to each piece
+/// of 16 KiB or more, which `used_memory` does not show.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static CONFIGURATION: Text =
-    Text(c"background_thread:false,narenas:16,oversize_threshold:0".as_ptr());
+    Text(c"background_thread:false,narenas:16,oversize_threshold:0,cache_oblivious:false".as_ptr());
 
 /// A C string constant. jemalloc reads a `const char *`.
 #[repr(transparent)]

@@ -18,6 +18,10 @@ pub(crate) fn fill(
     if buffer.capacity() - buffer.len() < most {
         // A long request is kept in here: doubling would take twice its length.
         buffer.reserve_exact(most.max(buffer.len() / 4));
+        if buffer.len() >= LARGE {
+            // The outgrown buffers would stay resident for seconds: four times this one's length.
+            (crate::allocator::ALLOCATOR.purge)();
+        }
     }
     let n = stream.read(&mut buffer.spare_capacity_mut()[..most])?;
     assert!(n <= most);
@@ -25,6 +29,9 @@ pub(crate) fn fill(
     unsafe { buffer.set_len(buffer.len() + n) };
     Ok(n)
 }
+
+/// When a buffer of this length grows, the allocator returns its unused pages to the system.
+const LARGE: usize = 8 << 20;
 
 /// Bytes that a machine left unconsumed, kept until the next ones.
 #[derive(Default)]

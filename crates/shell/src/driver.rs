@@ -53,6 +53,7 @@ pub(crate) struct Sockets {
 /// What lies outside the driver and is told things, or asked.
 pub(crate) struct Told {
     pub(crate) log: LogSink,
+    pub(crate) role: Option<crate::Role>,
     pub(crate) ready: Box<dyn FnMut() + Send>,
     pub(crate) memory: Option<Allocator>,
 }
@@ -139,7 +140,12 @@ impl<M: Machine> Driver<M> {
             post: options.post,
             address: options.address,
             signals,
-            told: Told { log: options.log, ready: options.ready, memory: options.memory },
+            told: Told {
+                log: options.log,
+                role: options.role,
+                ready: options.ready,
+                memory: options.memory,
+            },
             vitals: vitals::constants(),
             next_vitals: Instant(0),
             background: Background::new(),

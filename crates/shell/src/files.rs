@@ -159,9 +159,23 @@ impl Worker {
                     sync_folder_of(&path)?;
                 }
             }
-            FileOp::Link { from, to } => link(&self.folder.join(from), &self.folder.join(to))?,
+            FileOp::EnterFolder { path } => std::env::set_current_dir(self.folder.join(path))?,
+            FileOp::Copy { from, to } => self.duplicate(&from, &to, false)?,
+            FileOp::Link { from, to } => self.duplicate(&from, &to, true)?,
         }
         Ok(FileOutput::Done)
+    }
+
+    /// Copies a file, or gives it a second name if `may_link` and that is possible.
+    fn duplicate(&self, from: &str, to: &str, may_link: bool) -> io::Result<()> {
+        let (from, to) = (self.folder.join(from), self.folder.join(to));
+        // What stands there is of an attempt that came to nothing.
+        let _ = fs::remove_file(&to);
+        if !may_link || fs::hard_link(&from, &to).is_err() {
+            fs::copy(&from, &to)?;
+        }
+        File::open(&to)?.sync_all()?;
+        sync_folder_of(&to)
     }
 
     fn file(&mut self, id: FileId) -> io::Result<&mut File> {
@@ -264,17 +278,6 @@ fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
         let _ = fs::remove_file(&temporary);
     }
     written.and_then(|()| sync_folder_of(path))
-}
-
-/// Gives a file a second name, or copies it.
-fn link(from: &Path, to: &Path) -> io::Result<()> {
-    // What stands there is of an attempt that came to nothing.
-    let _ = fs::remove_file(to);
-    if fs::hard_link(from, to).is_err() {
-        fs::copy(from, to)?;
-    }
-    File::open(to)?.sync_all()?;
-    sync_folder_of(to)
 }
 
 fn sync_folder_of(path: &Path) -> io::Result<()> {

@@ -2,9 +2,8 @@
 
 use crate::sys;
 use machine::Level;
-use std::fs::{self, File, Metadata, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -37,7 +36,7 @@ impl Role {
 /// Writes lines such as `1234:M 21 Nov 2026 10:11:12.123 * Ready to accept connections`.
 pub struct RedisLog {
     /// None: standard output.
-    file: Option<LogFile>,
+    file: Option<PathBuf>,
     role: Role,
     least: Level,
     line: String,
@@ -51,7 +50,8 @@ impl RedisLog {
 
     /// A log appended to a file.
     pub fn file(path: &Path, role: Role, least: Level) -> io::Result<Self> {
-        let file = LogFile::open(std::path::absolute(path)?)?;
+        let file = std::path::absolute(path)?;
+        open(&file)?;
         Ok(RedisLog { file: Some(file), role, least, line: String::new() })
     }
 
@@ -64,8 +64,8 @@ impl RedisLog {
         self.line.clear();
         render(&mut self.line, self.role.letter(), now.as_millis() as i64, level, text);
         // A log that cannot be written has nowhere to complain.
-        let _ = match &mut self.file {
-            Some(file) => file.current().write_all(self.line.as_bytes()),
+        let _ = match &self.file {
+            Some(path) => open(path).and_then(|mut file| file.write_all(self.line.as_bytes())),
             None => io::stdout().lock().write_all(self.line.as_bytes()),
         };
     }
@@ -76,33 +76,9 @@ impl RedisLog {
     }
 }
 
-/// A file that others may move away, as logrotate does: then a new one is begun.
-struct LogFile {
-    path: PathBuf,
-    file: File,
-    /// Device and number of the open file.
-    identity: (u64, u64),
-}
-
-impl LogFile {
-    fn open(path: PathBuf) -> io::Result<Self> {
-        let file = OpenOptions::new().append(true).create(true).open(&path)?;
-        let identity = identity(&file.metadata()?);
-        Ok(LogFile { path, file, identity })
-    }
-
-    /// The file that has the name now; the one that had it, if no other can be made.
-    fn current(&mut self) -> &mut File {
-        let there = fs::metadata(&self.path).is_ok_and(|there| identity(&there) == self.identity);
-        if !there && let Ok(new) = LogFile::open(self.path.clone()) {
-            *self = new;
-        }
-        &mut self.file
-    }
-}
-
-fn identity(file: &Metadata) -> (u64, u64) {
-    (file.dev(), file.ino())
+/// Opens the log file. That is done for each line, so a file that was moved or deleted is released.
+fn open(path: &Path) -> io::Result<File> {
+    OpenOptions::new().append(true).create(true).open(path)
 }
 
 fn render(line: &mut String, role: char, millis: i64, level: Level, text: &str) {
@@ -114,6 +90,8 @@ fn render(line: &mut String, role: char, millis: i64, level: Level, text: &str) 
         Level::Notice => '*',
         Level::Warning => '#',
     };
+    // Names and scripts can put a line break into a message, which must not forge a line.
+    let text = text.replace('\n', "\\n").replace('\r', "\\r");
     // Writing to a String cannot fail.
     let _ = writeln!(
         line,

@@ -24,6 +24,8 @@ pub struct Allocator {
 pub struct Options {
     /// Where log lines go.
     pub log: LogSink,
+    /// The role letter of those lines, if the machine may change it.
+    pub role: Option<crate::Role>,
     /// Called when the machine says that it serves.
     pub ready: Box<dyn FnMut() + Send>,
     /// The allocator, if the program knows it.
@@ -52,6 +54,7 @@ impl Default for Options {
     fn default() -> Self {
         Options {
             log: Box::new(|_, _| {}),
+            role: None,
             ready: Box::new(|| {}),
             memory: None,
             post: Post::default(),

@@ -82,6 +82,7 @@ impl Process {
             // A packet here is as large as what is written at once.
             Action::GatherOutput { .. } => {}
             Action::Ready => {}
+            Action::LogAs { .. } => {}
             Action::Stall { span } => self.stall(span.0, core),
             Action::Crash { .. } => self.end.exit = Some(128 + 11),
             Action::Exit { status } => self.end.exit = Some(status),

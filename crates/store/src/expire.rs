@@ -20,7 +20,27 @@ pub struct Cycle {
     pub more: bool,
 }
 
+/// Keys looked at for `avg_ttl`.
+const TTL_SAMPLE: usize = 64;
+
 impl Keyspace {
+    /// `avg_ttl`: the mean time to live in milliseconds, of evenly spaced keys that have one.
+    pub fn average_ttl(&self, db: u32, now: u64) -> u64 {
+        let step = self.volatile_len(db).div_ceil(TTL_SAMPLE).max(1);
+        let (mut index, mut sum, mut count) = (0, 0, 0);
+        for (_, table) in self.tables(db) {
+            while index < table.volatile_len() {
+                let entry = table.random_volatile(number_of(index as u64, table));
+                if let Some(ttl) = entry.and_then(|entry| entry.expires()?.checked_sub(now)) {
+                    (sum, count) = (sum + u128::from(ttl), count + 1);
+                }
+                index += step;
+            }
+            index -= table.volatile_len();
+        }
+        sum.checked_div(count).unwrap_or(0) as u64
+    }
+
     /// Samples keys with an expiry, table by table, and removes those whose time has come; `gone`
     /// hears of each, to count it and to tell replicas. It stays with a table while more than a
     /// tenth of a sample were due, and goes on next time where it stops, which is after `units`

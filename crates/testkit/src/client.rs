@@ -18,7 +18,11 @@ pub struct Client {
 impl Client {
     /// Connects to a port of this machine.
     pub fn connect(port: u16) -> Self {
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
+        Self::over(TcpStream::connect(("127.0.0.1", port)).expect("a connection"))
+    }
+
+    /// Uses a connection that exists.
+    pub fn over(stream: TcpStream) -> Self {
         stream.set_nodelay(true).expect("an option of the socket");
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         stream.set_write_timeout(Some(PATIENCE)).expect("a timeout");

@@ -242,10 +242,18 @@ impl Server {
 
     /// Its resident memory, in bytes.
     pub fn resident(&self) -> u64 {
+        self.kibibytes("VmRSS:") << 10
+    }
+
+    /// The most resident memory that it has had.
+    pub fn peak_mebibytes(&self) -> u64 {
+        self.kibibytes("VmHWM:") >> 10
+    }
+
+    fn kibibytes(&self, field: &str) -> u64 {
         let status = self.proc("status");
-        let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("VmRSS");
-        let kilobytes = line.split_whitespace().nth(1).expect("a number");
-        kilobytes.parse::<u64>().expect("a number") * 1024
+        let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("the field");
+        line.trim_end_matches("kB").trim().parse().expect("a number")
     }
 
     /// Ends it by a signal and waits; its folder remains.

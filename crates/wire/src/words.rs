@@ -141,6 +141,21 @@ fn hex(digit: u8) -> u8 {
     }
 }
 
+/// A text with its control characters escaped, so that it stays one line of a log or of INFO.
+pub fn one_line(text: &str) -> alloc::borrow::Cow<'_, str> {
+    if !text.contains(char::is_control) {
+        return text.into();
+    }
+    let mut line = alloc::string::String::new();
+    for letter in text.chars() {
+        match letter.is_control() {
+            true => line.extend(letter.escape_default()),
+            false => line.push(letter),
+        }
+    }
+    line.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

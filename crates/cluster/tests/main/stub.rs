@@ -184,6 +184,7 @@ impl Stub {
             }
             ToNode::ResumeWrites => self.paused = false,
             ToNode::Tell | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
+            ToNode::Forwarded { .. } => {}
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);

@@ -53,6 +53,8 @@ pub(super) struct Transfer {
     pub(super) pipeline: usize,
     pub(super) copy: bool,
     pub(super) replace: bool,
+    /// Keys outside the pool's database do not stop an import.
+    pub(super) ignore_other_databases: bool,
     /// Through which clients write while their data moves.
     pub(super) proxies: Vec<String>,
 }
@@ -67,6 +69,7 @@ impl Default for Transfer {
             pipeline: 10,
             copy: false,
             replace: false,
+            ignore_other_databases: false,
             proxies: Vec::new(),
         }
     }
@@ -255,6 +258,7 @@ fn option(
         "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
         "copy" => transfer.copy = true,
         "replace" => transfer.replace = true,
+        "ignore-other-databases" => transfer.ignore_other_databases = true,
         "weight" => balance.weights.push(weight(&value()?)?),
         "threshold" => {
             let value = value()?;

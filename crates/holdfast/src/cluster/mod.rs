@@ -73,6 +73,7 @@ Cluster Manager Commands:
                  --cluster-replace
                  --cluster-proxy <host1:port1,...> - while clients write through these;
                    --cluster-from is then a nutcracker.yml or host1:port1,...
+                 --cluster-ignore-other-databases
   backup         host:port backup_directory
   help           
 

@@ -1,5 +1,6 @@
 //! The append-only file: loaded at the start, written at turns' ends, rewritten by a snapshot.
 
+use super::apply::Unapplied;
 use crate::files::aof::Progress;
 use crate::files::{Deed, Refused, Source};
 use crate::following::translate;
@@ -8,8 +9,13 @@ use crate::recovery::DataFile;
 use machine::{Action, FileError, FileOutput, Level, Now, Out, Span, Ticket};
 use std::sync::Arc;
 use store::command::Request;
+use store::effects::Taken;
 use wire::command::{self, Command, CommandId};
 use wire::number;
+use wire::request::encode;
+
+/// So many commands of the AOF that fail are logged. `unexpected_error_replies` counts all.
+const LOGGED_FAILURES: u64 = 10;
 
 /// The start.
 impl Node {
@@ -81,21 +87,31 @@ impl Node {
         out: &mut Out,
     ) -> Result<(), Refused> {
         let name = args.first().copied().unwrap_or_default();
-        let row = command::lookup(name);
+        let row = self.command_in_stream(name);
         if let Some(commands) = translate(row.map(|row| row.id), args) {
             return commands.iter().try_for_each(|args| self.replay(args, &[], now, out));
         }
-        if row.is_some_and(|row| self.apply_row(row, args, bodies, now, out)) {
-            return Ok(());
-        }
         let name = name.escape_ascii();
+        match row.map(|row| self.apply_row(row, args, bodies, now, out)) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(Unapplied::Failed)) => {
+                self.statistics.unexpected += 1;
+                if self.statistics.unexpected <= LOGGED_FAILURES {
+                    let error = self.data.reply[1..].trim_ascii_end().escape_ascii();
+                    let text = format_args!("Skipping '{name}' in the AOF, which fails: {error}");
+                    out.log(Level::Warning, text);
+                }
+                return Ok(());
+            }
+            _ => {}
+        }
         let database = match args {
             [_, db] if row.is_some_and(|row| row.id == CommandId::Select) => {
                 number::parse_u64(db).and_then(|db| u32::try_from(db).ok())
             }
             _ => None,
         };
-        let known = row.is_some_and(|row| self.specs[row.id as usize].handler.is_some());
+        let known = row.is_some_and(|row| row.built);
         let why = match database {
             Some(db) => format!("Cannot select database {db}"),
             None if known => format!("Cannot apply the command '{name}'"),
@@ -120,13 +136,14 @@ impl Node {
     /// At a turn's end: what has changed is written, and a rewrite goes on.
     pub(crate) fn write_aof(&mut self, now: Now, out: &mut Out) {
         if self.files.aof().is_off() && !self.files.may_reload() {
-            return;
+            return self.files.aof_mut().update_pressure(&mut self.sessions, out);
         }
         if self.switches.slow_writes > Span(0) && self.files.aof().is_behind(&self.stream) {
             out.act(Action::Stall { span: self.switches.slow_writes });
         }
         let saving = self.snapshot.is_on();
         self.files.aof_mut().write(&self.stream, &self.config.aof, saving, now, out);
+        self.files.aof_mut().update_pressure(&mut self.sessions, out);
         if self.files.may_reload() {
             return self.begin_reload(now, out);
         }
@@ -152,7 +169,33 @@ impl Node {
         let config = &self.config.aof;
         if let Some(path) = self.files.aof_mut().begin_base(config, &self.stream, db, now) {
             self.start_base(path, now, out);
+            if self.following.is_on() {
+                self.log_replicated_scripts();
+            }
         }
+    }
+
+    /// A key has expired or was evicted. A replica has to write that to its AOF itself, or later
+    /// writes to the key would be replayed on its old value and expiry time.
+    pub(super) fn log_local_removal(&mut self, db: u32, key: &[u8]) {
+        if self.following.is_on() && self.files.aof().is_on() {
+            let mut commands = Vec::new();
+            encode(&["SELECT", &db.to_string()], &mut commands);
+            encode::<[u8]>(&[b"DEL", key], &mut commands);
+            self.files.aof_mut().write_local(&commands);
+        }
+    }
+
+    /// A client of a writable replica has written: that goes to the AOF, but to no replica.
+    #[cold]
+    pub(crate) fn log_local_write(&mut self, db: u32, taken: Taken, args: &[&[u8]]) {
+        let mut commands = Vec::new();
+        encode(&["SELECT", &db.to_string()], &mut commands);
+        commands.extend_from_slice(&self.data.encoded);
+        if taken.verbatim {
+            encode(args, &mut commands);
+        }
+        self.files.aof_mut().write_local(&commands);
     }
 
     /// How far a rewrite is.

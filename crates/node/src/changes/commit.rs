@@ -8,6 +8,7 @@ use super::telling::CACHED;
 use crate::node::Node;
 use crate::stream::Change;
 use machine::{Now, Out, Span};
+use store::effects::Taken;
 use store::events::{Classes, Event};
 
 impl Node {
@@ -15,16 +16,27 @@ impl Node {
     /// latter as received if it came in one piece.
     #[inline]
     pub(crate) fn commit(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) {
+        self.commit_taking(db, args, raw);
+    }
+
+    /// The same, and returns what was taken. The effects stay in `data.encoded`.
+    #[inline]
+    pub(crate) fn commit_taking(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) -> Taken {
         let taken = self.data.effects.take(&mut self.data.encoded);
         self.data.changes += taken.changes;
         let primary = !self.following.is_on();
         if self.stream.is_kept() && primary && (taken.verbatim || taken.commands > 0) {
             let effects = &self.data.encoded;
-            self.stream.write(&Change { db, taken, effects, args, raw });
+            let change = Change { db, taken, effects, args, raw };
+            match self.config.admission.renames.new_name(args).filter(|_| taken.verbatim) {
+                None => self.stream.write(&change),
+                Some(name) => self.stream.write_renamed(&change, &name),
+            }
         }
         if !self.data.effects.happenings().is_empty() {
             self.tell_happenings();
         }
+        taken
     }
 
     /// Those who listen hear what happened to which keys.
@@ -88,6 +100,7 @@ impl Node {
         for (db, key) in gone {
             self.data.counters.expired += 1;
             self.data.effects.happened(Event::EXPIRED, db, &key);
+            self.log_local_removal(db, &key);
             self.commit(db, &[], &[]);
         }
     }

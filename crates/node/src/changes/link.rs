@@ -1,17 +1,11 @@
 //! What our primary says: the link's bytes, and its stream as it is applied.
 
-use crate::following::{Applying, Spot, leaves_data, terms, translate};
+use crate::following::{Applying, Spot, terms};
 use crate::node::Node;
-use front::Topic;
-use machine::{Action, Crash, Level, Now, Out};
+use machine::{Level, Now, Out};
 use replication::{Claim, Notice, Reached, ReplicationId, Terms};
 use restart::{Holding, Relation};
 use std::sync::Arc;
-use store::command::{Context, Data, Expired, Request};
-use store::events::Event;
-use wire::command::{self, Command, CommandId};
-use wire::number;
-use wire::reply::{Protocol, Reply};
 use wire::request::Batch;
 
 /// The link.
@@ -188,7 +182,19 @@ impl Node {
             self.following.postpone(bytes.len(), out);
             return 0;
         }
+        if self.awaits_disk() && !bytes.is_empty() {
+            self.following.postpone(bytes.len(), out);
+            self.following.stop_reading(out);
+            return 0;
+        }
+        self.files.aof_mut().flush_local(&self.stream, out);
         self.apply_stream(bytes, now, out)
+    }
+
+    /// Whether the replication stream waits for the AOF. It does not while an election needs it.
+    pub(crate) fn awaits_disk(&self) -> bool {
+        self.files.aof().is_backed_up()
+            && self.clustering.as_ref().is_none_or(|clustering| clustering.draining().is_none())
     }
 
     /// Applies what is whole of the stream; how many bytes are done with.
@@ -235,162 +241,4 @@ impl Node {
         );
         self.stream_read_out(now, out);
     }
-
-    /// Applies one command of the stream.
-    fn apply_command(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], now: Now, out: &mut Out) {
-        let row = args.first().and_then(|name| command::lookup(name));
-        if let Some(commands) = translate(row.map(|row| row.id), args) {
-            return commands.iter().for_each(|args| self.apply_command(args, &[], now, out));
-        }
-        let Some(row) = row else {
-            return self.cannot_apply(args, out);
-        };
-        let began = out.ticks();
-        self.stream.note_change(!leaves_data(row.id) || row.id == CommandId::Function);
-        if !self.apply_row(row, args, bodies, now, out) {
-            self.cannot_apply(args, out);
-        }
-        self.statistics.processed += 1;
-        self.statistics.ran(row.id, out.ticks().wrapping_sub(began));
-    }
-
-    /// Whether it could be applied.
-    pub(super) fn apply_row(
-        &mut self,
-        row: &'static Command,
-        args: &[&[u8]],
-        bodies: &[Arc<[u8]>],
-        now: Now,
-        out: &mut Out,
-    ) -> bool {
-        let db = self.stream.followed_db();
-        match row.id {
-            CommandId::Ping => {
-                if let Some(clustering) = &self.clustering {
-                    clustering.heed_note(args, out);
-                }
-            }
-            CommandId::Cluster => {
-                if let Some(clustering) = &self.clustering {
-                    clustering.heed_setslot(args, out);
-                }
-            }
-            CommandId::Replconf => self.following.asked(),
-            CommandId::Function => return self.data.keyspace.functions.apply(args),
-            CommandId::Select => {
-                let db = args.get(1).and_then(|word| number::parse_u64(word));
-                let db = db.and_then(|db| u32::try_from(db).ok());
-                let Some(db) = db.filter(|db| *db < self.data.keyspace.databases()) else {
-                    return false;
-                };
-                self.stream.follow_db(db);
-            }
-            CommandId::Publish | CommandId::Spublish if args.len() == 3 => {
-                let shard = row.id == CommandId::Spublish;
-                let topic = if shard { Topic::Shard } else { Topic::Channel };
-                self.subscriptions.publish(topic, args[1], args[2], false);
-            }
-            id if leaves_data(id) => {}
-            CommandId::Exec => {}
-            CommandId::Flushall => {
-                self.empty(0..self.data.keyspace.databases());
-                self.forget_dump(None, now, out);
-            }
-            CommandId::Flushdb => self.empty(db..db + 1),
-            _ => return self.apply_to_data(row, args, bodies, now, out),
-        }
-        true
-    }
-
-    fn apply_to_data(
-        &mut self,
-        row: &'static Command,
-        args: &[&[u8]],
-        bodies: &[Arc<[u8]>],
-        now: Now,
-        out: &mut Out,
-    ) -> bool {
-        let row = args.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row);
-        let handler = self.specs[row.id as usize].handler;
-        let Some(handler) = handler.filter(|_| row.accepts(args.len())) else { return false };
-        let db = self.stream.followed_db();
-        let key = args.get(usize::from(row.first_key)).copied().unwrap_or_default();
-        let place = self.data.place(db, key);
-        let request = Request { args, hash: self.data.keyspace.hash(key), bodies };
-        let mut scratch = std::mem::take(&mut self.data.encoded);
-        scratch.clear();
-        let mut context = Context {
-            data: Data {
-                keyspace: &mut self.data.keyspace,
-                place,
-                now: now.wall.millis(),
-                access: self.config.stamp(now),
-                expired: Expired::Ignore,
-                effects: &mut self.data.effects,
-                counters: &mut self.data.counters,
-                thresholds: &self.config.memory.thresholds,
-            },
-            reply: Reply::new(&mut scratch, Protocol::Resp2),
-            splices: &mut self.data.splices,
-            block: &mut self.data.block,
-        };
-        handler(&mut context, &request);
-        self.data.splices.clear();
-        self.data.block = None;
-        let failed = scratch.first() == Some(&b'-');
-        // As in Redis, a writable replica keeps its clients' writes even if they make a command of
-        // the primary fail. A syntax error has another cause: an option that this version lacks.
-        let conflicts =
-            failed && !self.config.replica_read_only && !scratch.starts_with(b"-ERR syntax error");
-        self.data.encoded = scratch;
-        self.commit(db, args, &[]);
-        if conflicts {
-            self.report_failed_command(args, out);
-        }
-        !failed || conflicts
-    }
-
-    fn empty(&mut self, databases: std::ops::Range<u32>) {
-        for db in databases {
-            self.data.changes += self.data.keyspace.len(db) as u64;
-            self.data.keyspace.clear(db);
-            self.data.effects.happened(Event::FLUSHED, db, b"");
-        }
-        self.commit(0, &[], &[]);
-    }
-
-    /// A command of the stream that we cannot apply leaves us different from the primary: said
-    /// loudly, and never confirmed: nothing from here on counts for WAIT.
-    fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
-        self.stream.diverge();
-        self.report_failed_command(args, out);
-    }
-
-    fn report_failed_command(&mut self, args: &[&[u8]], out: &mut Out) {
-        self.statistics.unexpected += 1;
-        let name = args.first().map(|name| String::from_utf8_lossy(name)).unwrap_or_default();
-        out.log(
-            Level::Warning,
-            format_args!(
-                "== CRITICAL == This replica cannot apply the command '{name}' that its master \
-                 sent; its data is no longer the same."
-            ),
-        );
-        if self.config.repl.on_error != "ignore" {
-            panic_over(&name, out);
-        }
-    }
-}
-
-/// `propagation-error-behavior` wants the process to end rather than go on with other data than its
-/// primary's.
-fn panic_over(name: &str, out: &mut Out) {
-    out.log(
-        Level::Warning,
-        format_args!(
-            "This replica panicked sending an error to its master after processing the command \
-             '{name}'"
-        ),
-    );
-    out.act(Action::Crash { how: Crash::Abort });
 }

@@ -5,7 +5,7 @@ use crate::config;
 use crate::node::Node;
 use crate::waiting::hold;
 use cluster::Topology;
-use cluster::mail::{Filter, Message, ToCluster, ToNode};
+use cluster::mail::{Filter, ToCluster, ToNode};
 use cluster::topology::Lease;
 use front::Topic;
 use machine::{Letter, Now, Out, Span};
@@ -74,10 +74,12 @@ impl Node {
                 self.commit(0, &[], b"");
                 self.tell_state(now, out);
             }
-            ToNode::Message(Message { sharded, channel, message }) => {
-                let topic = if sharded { Topic::Shard } else { Topic::Channel };
-                self.subscriptions.publish(topic, &channel, &message, false);
+            ToNode::Message(it) => {
+                let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
+                self.subscriptions.publish(topic, &it.channel, &it.message, false);
+                clustering.delivered(&it, out);
             }
+            ToNode::Forwarded { bytes, queued } => clustering.forwarded(bytes, queued),
             ToNode::Note { number, text } => clustering.take_note(number, text),
             ToNode::Reply { number, reply } => {
                 self.migrations.open_slot(number);
@@ -113,6 +115,7 @@ impl Node {
         let before = clustering.topology().cloned();
         let (served, serves) = clustering.show(topology);
         clustering.tell(ToCluster::Applied { generation }, out);
+        clustering.send_proxy_slots(&self.config, out);
         if serves && !served {
             self.await_lease(now);
         } else if served && !serves {
@@ -249,6 +252,7 @@ impl Node {
         if let Some(clustering) = &self.clustering {
             let config = config::cluster::control(&self.config);
             clustering.tell(ToCluster::Settings(Box::new(config)), out);
+            clustering.send_proxy_settings(&self.config, out);
         }
     }
 

@@ -8,6 +8,7 @@
 //! process.
 
 mod aof;
+mod apply;
 mod busy;
 mod commit;
 mod ending;
@@ -23,5 +24,6 @@ mod saving;
 mod settings;
 mod syncs;
 mod telling;
+mod verbatim;
 
 pub(crate) use ending::Over;

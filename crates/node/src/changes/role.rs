@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::stream::new_id;
 use crate::waiting::hold;
 use front::Awaited;
-use machine::{Level, Now, Out};
+use machine::{Action, Level, Now, Out};
 use replication::Target;
 
 impl Node {
@@ -30,6 +30,7 @@ impl Node {
         self.stream.take_up_restored(self.serving.replicas().is_empty());
         self.keep_stream();
         self.data.effects.record(false);
+        out.act(Action::LogAs { role: 'S' });
         self.following.begin(target, self.random.number(), now.mono);
         self.adjust_oom(out);
     }
@@ -51,7 +52,9 @@ impl Node {
         if !self.following.is_on() {
             return;
         }
+        self.files.aof_mut().flush_local(&self.stream, out);
         self.following.end(now.mono, out);
+        out.act(Action::LogAs { role: 'M' });
         self.adjust_oom(out);
         // Our own replicas learn the new name when they ask again.
         self.serving.drop_all(out);

@@ -101,6 +101,8 @@ impl Node {
             serving: &self.serving,
             snapshot: &self.snapshot,
             scripting: &self.scripting,
+            aof_buffer: self.files.aof().buffered() as u64,
+            cluster_links: self.clustering.as_ref().map_or(0, |it| it.bus_memory()),
         }
     }
 
@@ -137,6 +139,7 @@ impl Node {
         for (db, key) in gone {
             self.data.effects.happened(Event::EVICTED, db, &key);
             self.data.effects.command(0, &[name, &key]);
+            self.log_local_removal(db, &key);
             self.commit(db, &[], &[]);
         }
         let room = match (evicted.bytes as u64 >= excess, evicted.exhausted) {

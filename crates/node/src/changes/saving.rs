@@ -107,7 +107,7 @@ impl Node {
             self.save_failed(&why, now, out);
         }
         let circumstances = Weighing {
-            total: self.vitals.memory_total,
+            total: self.vitals.capacity.usable(),
             replica: self.following.is_on(),
             patience: Span::secs(self.config.repl_timeout),
         };

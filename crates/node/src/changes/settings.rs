@@ -38,7 +38,7 @@ impl Node {
         out.set_host(HostSettings {
             keepalive: (clients.keepalive > 0).then(|| Span::secs(clients.keepalive)),
             crash_log: self.config.process.crash_log,
-            connections: clients.most,
+            connections: self.config.admission.max_clients,
             title: retitled.then(|| config::title(&self.config)),
         });
         self.stream.set_limit(self.config.repl_backlog_size);
@@ -72,7 +72,8 @@ impl Node {
             0 => u64::MAX,
             millis => self.statistics.ticks(millis.saturating_mul(1000)),
         };
-        self.statistics.notable = self.slowlog.threshold.min(watched);
+        self.statistics.thresholds.millisecond = self.statistics.ticks(1000);
+        self.statistics.thresholds.notable = self.slowlog.threshold.min(watched);
     }
 
     /// A listener has answered.

@@ -18,7 +18,7 @@ impl Node {
     #[inline]
     pub(crate) fn tell_listeners(&mut self, out: &mut Out) {
         if let Some(clustering) = &mut self.clustering {
-            clustering.send_messages(out);
+            clustering.send_messages(&mut self.sessions, out);
         }
         if self.subscriptions.has_post() {
             self.send_messages(None, out);

@@ -40,6 +40,12 @@ impl Clustering {
         self.tell(ToCluster::Fence { number }, out);
     }
 
+    /// Has nodes.conf written, without a client that waits for it.
+    pub(crate) fn save_config(&self, out: &mut Out) {
+        let (words, held) = (vec![b"SAVECONFIG".to_vec()], Held::default());
+        self.tell(ToCluster::Command { number: 0, words, held }, out);
+    }
+
     fn wait(&mut self, session: &mut Session) -> u64 {
         self.numbers += 1;
         self.asked.push(Asked { number: self.numbers, conn: session.conn, reply: None });

@@ -32,6 +32,8 @@ pub(crate) struct Commits {
     in_sync: u64,
     /// So many replicas that are not marked as failed have timed out, and are not waited for.
     left_behind: usize,
+    /// The commit that covers the last deletion by MIGRATE.
+    pub(super) last_migrated: u64,
 }
 
 #[derive(Clone, Copy)]

@@ -6,8 +6,10 @@
 
 mod asking;
 mod commits;
+mod messages;
 pub(crate) mod nodes;
 mod notes;
+mod proxy;
 mod route;
 mod words;
 
@@ -15,12 +17,15 @@ pub(crate) use notes::Carrier;
 pub(crate) use route::{Here, Refusal, common_slot};
 pub(crate) use words::{assigned_slot, is_change, is_next_of, slot_number};
 
+use crate::config::Config;
 use asking::Asked;
 use cluster::Topology;
-use cluster::mail::{Message, ToCluster};
+use cluster::mail::ToCluster;
 use cluster::topology::{Lease, Moving};
 use commits::Commits;
 use machine::{Address, ConnId, Instant, Level, Out, Span};
+use messages::Messages;
+use proxy::ProxyFeed;
 use std::sync::Arc;
 use wire::bus::SlotSet;
 
@@ -44,8 +49,6 @@ pub(crate) struct Clustering {
     /// For the replicas.
     notes: Vec<notes::Note>,
     commits: Commits,
-    /// The commit that covers the last deletion by MIGRATE.
-    last_migrated: u64,
     /// The control plane is to hear how replication stands.
     tell_soon: bool,
     /// Nothing more of the primary's stream may be applied.
@@ -54,13 +57,13 @@ pub(crate) struct Clustering {
     draining: Option<u64>,
     /// Clients that have written in this turn.
     writers: Vec<ConnId>,
-    /// What clients have published in this turn.
-    said: Vec<Message>,
+    messages: Messages,
+    proxy: Option<ProxyFeed>,
 }
 
 impl Clustering {
     /// A node that has heard nothing yet from the control plane at this address.
-    pub(crate) fn new(address: Address) -> Self {
+    pub(crate) fn new(address: Address, proxy: Option<Address>) -> Self {
         Clustering {
             address,
             topology: None,
@@ -71,31 +74,30 @@ impl Clustering {
             numbers: 0,
             notes: Vec::new(),
             commits: Commits::default(),
-            last_migrated: 0,
             tell_soon: false,
             frozen: false,
             draining: None,
             writers: Vec::new(),
-            said: Vec::new(),
+            messages: Messages::default(),
+            proxy: proxy.map(ProxyFeed::new),
+        }
+    }
+
+    /// Sends changed settings to this node's proxy.
+    pub(crate) fn send_proxy_settings(&self, config: &Config, out: &mut Out) {
+        self.proxy.iter().for_each(|proxy| proxy.send_settings(config, out));
+    }
+
+    /// Sends a changed slot map to this node's proxy.
+    pub(crate) fn send_proxy_slots(&mut self, config: &Config, out: &mut Out) {
+        if let (Some(proxy), Some(topology)) = (&mut self.proxy, &self.topology) {
+            proxy.send_slots(topology, config, out);
         }
     }
 
     /// Tells the control plane something.
     pub(crate) fn tell(&self, message: ToCluster, out: &mut Out) {
         out.mail(self.address, Box::new(message));
-    }
-
-    /// A client has published something that other nodes' clients may want to hear.
-    pub(crate) fn say(&mut self, sharded: bool, channel: &[u8], message: &[u8]) {
-        self.said.push(Message { sharded, channel: channel.into(), message: message.into() });
-    }
-
-    /// At a turn's end: hands over what was published.
-    pub(crate) fn send_messages(&mut self, out: &mut Out) {
-        if !self.said.is_empty() {
-            let said = std::mem::take(&mut self.said);
-            self.tell(ToCluster::Messages(said), out);
-        }
     }
 
     /// The control plane is to hear at this turn's end how replication stands.
@@ -196,14 +198,14 @@ impl Clustering {
 
     /// MIGRATE has deleted keys; returns the commit for that.
     pub(crate) fn keys_migrated(&mut self) -> u64 {
-        self.last_migrated = self.commits.request();
-        self.last_migrated
+        self.commits.last_migrated = self.commits.request();
+        self.commits.last_migrated
     }
 
     /// The commit before which no client may be sent to the target: a successor that still had the
     /// key would overwrite what the client writes there.
     pub(crate) fn commit_for_ask(&self) -> u64 {
-        self.last_migrated
+        self.commits.last_migrated
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use crate::request::Visit;
+use cluster::mail::Message;
 use front::{Session, Topic};
 use machine::{Gate, Out};
 use wire::command::CommandId;
@@ -32,14 +33,18 @@ impl Node {
         &mut self,
         id: CommandId,
         args: &[&[u8]],
-        session: &Session,
+        session: &mut Session,
         visit: &mut Visit<'_>,
     ) {
         let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
         let (channel, message) = (args[1], args[2]);
         let reached = self.subscriptions.publish(topic, channel, message, false);
         match &mut self.clustering {
-            Some(clustering) => clustering.say(topic == Topic::Shard, channel, message),
+            Some(clustering) => {
+                let (channel, message) = (channel.into(), message.into());
+                let message = Message { sharded: topic == Topic::Shard, channel, message };
+                clustering.publish(message, session, visit.out);
+            }
             // A replica's own clients are heard by its other clients, and nobody else.
             None if self.following.is_on() || self.serving.replicas().is_empty() => {}
             None => self.stream.say(args),

@@ -7,11 +7,14 @@ use crate::node::Node;
 use crate::request::{LOADING, Visit};
 use front::{Awaited, Session};
 use machine::{ConnId, FileError, FileOutput, Level, Out, Ticket};
+use std::path::{Path, PathBuf};
 use wire::reply::Reply;
 
 /// What stays as it is while data is loaded.
 const SETTLED: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
 
+/// The reason follows it.
+const NO_DIR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
 /// The append-only file cannot be turned on.
 const NO_LOG: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable \
     to turn on AOF. Check server logs.";
@@ -28,7 +31,6 @@ impl Node {
         if !words.len().is_multiple_of(2) {
             return reply.error("ERR syntax error");
         }
-        let allowed = self.config.process.protected_configs.to(session.is_local());
         let loading = self.is_unsettled();
         let mut config = self.config.clone();
         let mut changes = Vec::new();
@@ -44,8 +46,8 @@ impl Node {
                 || self.clustering.is_some() && matches!(directive.name, "port" | "bind");
             let result = if fixed {
                 Err(String::from("can't set immutable config"))
-            } else if directive.access == Access::Protected && !allowed {
-                Err(String::from("can't set protected config"))
+            } else if let Err(denied) = self.config.admission.check_directive(pair[0], session) {
+                return reply.error(&denied);
             } else if loading && SETTLED.contains(&directive.name) {
                 return reply.error(LOADING);
             } else if before.any(|other| is_same(other[0], directive)) {
@@ -62,6 +64,13 @@ impl Node {
         }
         let alone = session.transaction.running.is_none();
         let asked = (session.conn, changes);
+        if config.process.dir != self.config.process.dir {
+            let begun = self.change_dir(&config, asked, alone, visit.out);
+            return match begun {
+                Ok(()) => session.waiting.begin(Awaited::Folder),
+                Err(why) => reply.error(&format!("{NO_DIR}{why}")),
+            };
+        }
         // A transaction is answered in one turn, and a trial takes longer.
         if alone && config.aof.on && !self.config.aof.on {
             session.waiting.begin(Awaited::Folder);
@@ -79,6 +88,31 @@ impl Node {
             },
             Err(why) => reply.error(&why),
         }
+    }
+
+    /// Begins to change the working directory; else why that is not possible.
+    fn change_dir(
+        &mut self,
+        config: &Config,
+        (conn, mut changes): (ConnId, Vec<Change>),
+        alone: bool,
+        out: &mut Out,
+    ) -> Result<(), &'static str> {
+        if config.aof.on {
+            // Its manifest and its parts would end up in two directories.
+            return Err("set 'appendonly no' first, and 'appendonly yes' afterwards");
+        }
+        if !alone {
+            return Err("not possible inside a transaction");
+        }
+        let [old, new] = [&self.config, config].map(|it| str::from_utf8(&it.process.dir));
+        let path = Path::new(old.unwrap_or_default()).join(new.map_err(|_| "not valid UTF-8")?);
+        let path = path.components().collect::<PathBuf>().to_string_lossy().into_owned();
+        for (_, value) in changes.iter_mut().filter(|(row, _)| row.name == "dir") {
+            *value = path.as_bytes().into();
+        }
+        self.files.trials().enter((conn, changes), path, out);
+        Ok(())
     }
 
     /// Goes on with settings that a client wants: what it has to wait for until they hold, if they
@@ -115,8 +149,12 @@ impl Node {
         out: &mut Out,
     ) {
         let Some(tried) = self.files.trials().step(ticket, result, out) else { return };
-        let Tried { conn, changes, failed } = tried;
+        let Tried { conn, changes, is_for_dir, failed } = tried;
+        if let Some(clustering) = self.clustering.as_ref().filter(|_| is_for_dir) {
+            clustering.save_config(out);
+        }
         let pursued = match failed {
+            Some(why) if is_for_dir => Err(format!("{NO_DIR}{}", wire::words::one_line(&why))),
             Some(why) => {
                 out.log(Level::Warning, format_args!("Unable to turn on AOF: {why}"));
                 Err(String::from(NO_LOG))
@@ -138,8 +176,8 @@ impl Node {
 
     /// Refuses more clients than the system has files for.
     fn can_serve(&self, config: &Config) -> Result<(), String> {
-        let (wanted, possible) = (config.clients.most, config.clients.possible);
-        if wanted <= self.config.clients.most || u64::from(wanted) <= possible {
+        let (wanted, possible) = (config.admission.max_clients, config.clients.possible);
+        if wanted <= self.config.admission.max_clients || u64::from(wanted) <= possible {
             return Ok(());
         }
         Err(format!(

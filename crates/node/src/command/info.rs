@@ -6,8 +6,10 @@ use crate::statistics::Field;
 use crate::{REDIS_VERSION, VERSION, config};
 use front::{Mode, Session};
 use machine::{Now, Out};
+use std::borrow::Cow;
 use std::fmt::Write;
 use wire::command::CommandId;
+use wire::words::one_line;
 
 /// The sections in the order INFO shows them, and whether they are shown without being asked for.
 const SECTIONS: [(&str, bool); 13] = [
@@ -32,6 +34,12 @@ impl Node {
         if self.clustering.is_some() { Mode::Cluster } else { Mode::Standalone }
     }
 
+    /// What the control plane has last counted on the cluster bus.
+    pub(crate) fn bus_traffic(&self) -> cluster::Traffic {
+        let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
+        topology.map(|topology| topology.traffic).unwrap_or_default()
+    }
+
     /// The text of INFO for these sections.
     pub(super) fn info(
         &mut self,
@@ -51,25 +59,30 @@ impl Node {
                 }
                 // Measuring looks at every table: only who wants the figures waits for that.
                 let memory = (name == "memory").then(|| self.measure_memory(asking, out));
-                self.section(name, &memory.unwrap_or_default(), now, &mut text);
+                self.section(name, &memory.unwrap_or_default(), now, out, &mut text);
             }
         }
         text
     }
 
-    fn section(&self, name: &str, memory: &Figures, now: Now, text: &mut String) {
+    fn section(&self, name: &str, memory: &Figures, now: Now, out: &Out, text: &mut String) {
         let title = match name {
             "cpu" => String::from("CPU"),
             _ => name[..1].to_ascii_uppercase() + &name[1..],
         };
         let _ = write!(text, "# {title}\r\n");
         let mut field = |name: &str, value: &dyn std::fmt::Display| {
+            let start = text.len();
             // Writing to a String cannot fail.
-            let _ = write!(text, "{name}:{value}\r\n");
+            let _ = write!(text, "{name}:{value}");
+            if let Cow::Owned(escaped) = one_line(&text[start..]) {
+                text.replace_range(start.., &escaped);
+            }
+            text.push_str("\r\n");
         };
         match name {
             "server" => self.server_section(now, &mut field),
-            "clients" => self.clients_section(&mut field),
+            "clients" => self.clients_section(out, &mut field),
             "memory" => memory.section(&self.config, &mut field),
             "persistence" => {
                 self.persistence_section(now, &mut field);
@@ -93,7 +106,7 @@ impl Node {
             // There are none.
             "modules" => {}
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
-            _ => self.keyspace_section(&mut field),
+            _ => self.keyspace_section(now, &mut field),
         }
     }
 
@@ -134,14 +147,14 @@ impl Node {
         field("io_threads_active", &0);
     }
 
-    fn clients_section(&self, field: &mut Field<'_>) {
+    fn clients_section(&self, out: &Out, field: &mut Field<'_>) {
         let clients = self.census();
         field("connected_clients", &clients.connected);
-        // The control plane's connections are not clients of this one.
-        field("cluster_connections", &0);
-        field("maxclients", &self.config.clients.most);
+        field("cluster_connections", &self.bus_traffic().connections);
+        field("maxclients", &self.config.admission.max_clients);
         field("client_recent_max_input_buffer", &clients.largest_input);
-        field("client_recent_max_output_buffer", &0);
+        let outputs = self.sessions.iter().map(|session| out.queued(session.conn));
+        field("client_recent_max_output_buffer", &outputs.max().unwrap_or(0));
         field("blocked_clients", &clients.blocked);
         field("tracking_clients", &self.tracking.counts()[0]);
         field("clients_in_timeout_table", &clients.timed);
@@ -292,12 +305,13 @@ impl Node {
         }
     }
 
-    fn keyspace_section(&self, field: &mut Field<'_>) {
+    fn keyspace_section(&self, now: Now, field: &mut Field<'_>) {
         for db in 0..self.data.keyspace.databases() {
             let keys = self.data.keyspace.len(db);
             if keys > 0 {
                 let volatile = self.data.keyspace.volatile_len(db);
-                field(&format!("db{db}"), &format!("keys={keys},expires={volatile},avg_ttl=0"));
+                let ttl = self.data.keyspace.average_ttl(db, now.wall.millis());
+                field(&format!("db{db}"), &format!("keys={keys},expires={volatile},avg_ttl={ttl}"));
             }
         }
     }

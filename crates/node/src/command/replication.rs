@@ -269,7 +269,7 @@ impl Node {
     fn link_lines(&self, link: &Link, now: Now, line: &mut dyn FnMut(&str, &dyn Display)) {
         let up = link.is_following();
         line("role", &"slave");
-        line("master_host", &link.target().host);
+        line("master_host", &wire::words::one_line(&link.target().host));
         line("master_port", &link.target().port);
         line("master_link_status", &if up { "up" } else { "down" });
         let heard = now.mono.since(link.heard()).as_millis() / 1000;

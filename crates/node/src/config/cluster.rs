@@ -35,7 +35,7 @@ pub struct Cluster {
     pub allow_replica_migration: bool,
     /// `cluster-migration-barrier`.
     pub migration_barrier: u64,
-    /// `cluster-link-sendbuf-limit`, in bytes; 0: none.
+    /// `cluster-link-sendbuf-limit`, in bytes; 0 if it is not set.
     pub link_limit: u64,
 }
 

@@ -1,5 +1,6 @@
 //! Typed values in [`Config`](super::Config), and their text.
 
+use front::Allowed;
 use store::evict::Order;
 use wire::number;
 
@@ -132,25 +133,6 @@ impl Text for Policy {
             _ => None,
         };
         *self = Policy { order, volatile: text.starts_with("volatile") };
-    }
-}
-
-/// Who may do what only an operator should.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Allowed {
-    /// Nobody.
-    #[default]
-    No,
-    /// Everybody.
-    Yes,
-    /// Who connects from this host.
-    Local,
-}
-
-impl Allowed {
-    /// Whether a client may, which is on this host or not.
-    pub fn to(self, local: bool) -> bool {
-        self == Allowed::Yes || self == Allowed::Local && local
     }
 }
 

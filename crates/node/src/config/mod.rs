@@ -12,7 +12,6 @@ mod notices;
 #[macro_use]
 mod row;
 mod read;
-mod renames;
 mod rewrite;
 mod rewriting;
 mod rows;
@@ -21,11 +20,11 @@ mod special;
 mod title;
 
 pub(crate) use derived::Change;
-pub use field::{Allowed, OutputLimit, OutputLimits, Policy, Share};
+pub use field::{OutputLimit, OutputLimits, Policy, Share};
+pub use front::{Admission, Allowed};
 pub use kind::Kind;
 pub use notices::Notices;
 pub use read::{Foreign, lines_of_arguments, read, read_sentinel};
-pub use renames::Renames;
 pub use rewrite::{Extent, page, rewrite};
 pub(crate) use rewriting::Rewriting;
 pub use row::{Access, Row, State};
@@ -48,12 +47,10 @@ pub struct Config {
     pub bind: String,
     /// `databases`.
     pub databases: u32,
-    /// `requirepass`; empty: none.
-    pub requirepass: Vec<u8>,
+    /// Which clients and requests are accepted.
+    pub admission: Admission,
     /// What is slow.
     pub slow: Slow,
-    /// `proto-max-bulk-len`, in bytes.
-    pub max_bulk: u64,
     /// `save`, as written.
     pub save: String,
     /// The append-only file.
@@ -230,14 +227,10 @@ pub struct Memory {
 /// Settings about clients as a whole.
 #[derive(Clone, Debug)]
 pub struct Clients {
-    /// `maxclients`.
-    pub most: u32,
     /// How many the system has files for.
     pub possible: u64,
     /// `timeout`, in seconds; 0: never.
     pub timeout: u64,
-    /// `client-query-buffer-limit`, in bytes.
-    pub max_query: usize,
     /// `busy-reply-threshold`, in milliseconds; 0: others wait for ever.
     pub busy_after: u64,
     /// `client-output-buffer-limit`.
@@ -271,12 +264,6 @@ pub struct Process {
     pub daemonize: bool,
     /// `pidfile`.
     pub pidfile: Vec<u8>,
-    /// `protected-mode`.
-    pub protected_mode: bool,
-    /// `enable-debug-command`.
-    pub debug_command: Allowed,
-    /// `enable-protected-configs`.
-    pub protected_configs: Allowed,
     /// `crash-log-enabled`.
     pub crash_log: bool,
     /// `unixsocket`; empty: none.
@@ -285,8 +272,6 @@ pub struct Process {
     pub unixsocketperm: String,
     /// `loglevel`.
     pub loglevel: String,
-    /// What `rename-command` says.
-    pub renames: Renames,
     /// How the process shows itself to the system.
     pub face: Face,
     /// `logfile`; empty: standard output.
@@ -370,9 +355,8 @@ impl Default for Config {
             port: 6379,
             bind: String::from("* -::*"),
             databases: 16,
-            requirepass: Vec::new(),
+            admission: Admission::default(),
             slow: Slow::default(),
-            max_bulk: 512 << 20,
             save: String::from("3600 1 300 100 60 10000"),
             aof: Aof::default(),
             dbfilename: String::from("dump.rdb"),
@@ -468,10 +452,8 @@ impl Default for Memory {
 impl Default for Clients {
     fn default() -> Self {
         Clients {
-            most: 10_000,
             possible: u64::MAX,
             timeout: 0,
-            max_query: 1 << 30,
             busy_after: 5000,
             output: OutputLimits::DEFAULT,
             max_memory: Share::Bytes(0),
@@ -493,14 +475,10 @@ impl Default for Process {
             shutdown_timeout: 10,
             daemonize: false,
             pidfile: Vec::new(),
-            protected_mode: true,
-            debug_command: Allowed::No,
-            protected_configs: Allowed::No,
             crash_log: true,
             unixsocket: String::new(),
             unixsocketperm: String::from("0"),
             loglevel: String::from("notice"),
-            renames: Renames::default(),
             face: Face::default(),
             logfile: Vec::new(),
         }

@@ -70,7 +70,7 @@ pub fn read_sentinel(text: &[u8], open: Open<'_>) -> Result<(Config, Vec<Foreign
     let mut reader = Reader { sentinel: Some(Vec::new()), ..Reader::default() };
     reader.config.port = 26379;
     // Other Sentinels come from other hosts.
-    reader.config.process.protected_mode = false;
+    reader.config.admission.protected_mode = false;
     reader.config.process.face.sentinel = true;
     reader.text(text, open)?;
     let lines = reader.sentinel.take().unwrap_or_default();
@@ -125,7 +125,7 @@ impl Reader {
             match (name.as_str(), values) {
                 ("include", [pattern]) => self.include(pattern, open)?,
                 ("rename-command", [old, new]) => {
-                    let renamed = self.config.process.renames.add(old, new);
+                    let renamed = self.config.admission.renames.add(old, new);
                     renamed.map_err(|why| line.refused(&why, None))?;
                 }
                 ("sentinel", [_, ..]) if self.sentinel.is_some() => {
@@ -191,7 +191,7 @@ impl Reader {
             return Err(refused);
         }
         if let Some((hash, refused)) = self.user
-            && !is_hash_of(&hash, &self.config.requirepass)
+            && !is_hash_of(&hash, &self.config.admission.password)
         {
             return Err(refused);
         }
@@ -359,7 +359,7 @@ mod tests {
     fn lines_of_a_sentinel_are_for_others() {
         let text = b"port 1\n# x\nSentinel  Monitor a b 1 2";
         let (config, lines) = read_sentinel(text, &mut |_| Ok(Vec::new())).unwrap();
-        assert_eq!((config.port, config.process.protected_mode), (1, false));
+        assert_eq!((config.port, config.admission.protected_mode), (1, false));
         assert_eq!(lines[0].words, [&b"Monitor"[..], b"a", b"b", b"1", b"2"]);
         let why = lines[0].refused("No.");
         assert!(why.ends_with("at line 3\n>>> 'Sentinel  Monitor a b 1 2'\nNo."), "{why}");
@@ -376,7 +376,7 @@ mod tests {
     fn bytes_stay_what_they_are() {
         let config = settings(b"requirepass K\xe4se\nmasterauth \"\\xff\"\ndir /caf\xe9").unwrap();
         assert_eq!(
-            (&config.requirepass[..], &config.masterauth[..]),
+            (&config.admission.password[..], &config.masterauth[..]),
             (&b"K\xe4se"[..], &b"\xff"[..])
         );
         assert_eq!(config.process.dir, b"/caf\xe9");

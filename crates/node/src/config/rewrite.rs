@@ -85,14 +85,15 @@ fn lines(config: &Config, row: &Row) -> Vec<Vec<u8>> {
             Vec::new()
         }
         _ if value.is_empty() => vec![line(&[b""])],
+        ("replicaof", _) => {
+            let (host, port) = words.split_at(words.len() - 1);
+            vec![line(&[&host.join(&b' '), port[0]])]
+        }
         ("save", _) => words.chunks(2).map(line).collect(),
         ("client-output-buffer-limit", _) => words.chunks(4).map(line).collect(),
         (_, Kind::Memory(..)) => vec![line(&[memory(&value).as_bytes()])],
         (_, Kind::Words)
-        | (
-            "replicaof" | "oom-score-adj-values" | "shutdown-on-sigint" | "shutdown-on-sigterm",
-            _,
-        ) => {
+        | ("oom-score-adj-values" | "shutdown-on-sigint" | "shutdown-on-sigterm", _) => {
             vec![line(&words)]
         }
         _ => vec![line(&[&value])],

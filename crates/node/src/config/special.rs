@@ -38,14 +38,17 @@ pub(super) fn replicaof(_: &str, words: &[&str]) -> Result<String, Refusal> {
     if let [""] = words {
         return Ok(String::new());
     }
-    let words: Vec<&str> = words.iter().flat_map(|word| word.split_whitespace()).collect();
+    let words = match words {
+        [both] => {
+            both.trim().rsplit_once(' ').map_or(vec![], |(host, port)| vec![host.trim(), port])
+        }
+        _ => words.to_vec(),
+    };
     match words[..] {
         [no, one] if no.eq_ignore_ascii_case("no") && one.eq_ignore_ascii_case("one") => {
             Ok(String::new())
         }
-        [host, port] if port.parse::<u16>().is_ok_and(|port| port > 0) => {
-            Ok(format!("{host} {port}"))
-        }
+        [host, port] if port.parse::<u16>().is_ok() => Ok(format!("{host} {port}")),
         [_, _] => Err(String::from("Invalid master port")),
         _ => Err(wrong_number()),
     }

@@ -65,7 +65,11 @@ impl Fault {
 
     /// The same for one in this part of the append-only file.
     pub(crate) fn advice_for_part(&self, path: &str, config: &Config) -> String {
-        let (manifest, folder) = (config.aof.manifest(), &config.aof.folder);
+        // The single file of Redis before 7 has no manifest, and is outside the folder.
+        let (manifest, folder) = match path == config.aof.filename {
+            true => (path.to_owned(), path),
+            false => (config.aof.manifest(), config.aof.folder.as_str()),
+        };
         let fix = format!("holdfast check-aof --fix {manifest}");
         match self.remedy {
             Remedy::Copy => format!(

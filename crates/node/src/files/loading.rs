@@ -283,9 +283,14 @@ impl Loading {
         out: &mut Out,
     ) -> Loaded {
         let Format::Snapshot(parsing) = &mut self.part.format else { return Loaded::Going };
-        let Some(Parsed { items, rest, last, flaw }) = parsing.take() else {
+        let Some(Parsed { items, rest, last, flaw, miscounted_streams }) = parsing.take() else {
             return Loaded::Going;
         };
+        if miscounted_streams > 0 {
+            let (path, text) =
+                (&self.part.path, "have a wrong stored length, which was recomputed");
+            out.log(Level::Warning, format_args!("{miscounted_streams} streams in {path} {text}"));
+        }
         for item in items.iter() {
             match item {
                 Read::Key(key) if key.expires.zip(self.expired_before).is_some_and(is_past) => {

@@ -34,6 +34,7 @@ pub(super) struct Parsed {
     pub(super) rest: Option<Vec<u8>>,
     pub(super) last: bool,
     pub(super) flaw: Option<String>,
+    pub(super) miscounted_streams: u64,
 }
 
 impl Parsing {
@@ -96,5 +97,5 @@ fn parse(reader: &mut Reader, chunk: Chunk, leads: bool) -> Parsed {
         flaw = reader.finish().err().map(|error| error.to_string());
     }
     let rest = (ends && flaw.is_none()).then(|| left.to_vec());
-    Parsed { items, rest, last, flaw }
+    Parsed { items, rest, last, flaw, miscounted_streams: reader.take_miscounted_streams() }
 }

@@ -357,7 +357,7 @@ pub(crate) fn terms(config: &Config, asks: bool, returned: bool, claim: Option<C
         // A primary often has no `masterauth`. Its replica has just logged in with this password,
         // and most likely requires the same.
         password: some(&config.masterauth)
-            .or_else(|| some(&config.requirepass).filter(|_| returned)),
+            .or_else(|| some(&config.admission.password).filter(|_| returned)),
         timeout: Span::secs(config.repl_timeout),
         failover: asks,
         returned,

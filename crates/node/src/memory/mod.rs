@@ -50,6 +50,8 @@ pub(crate) struct Memory {
     settling: (u64, u8),
     /// What other threads are freeing, with its bytes.
     freeing: Vec<(Ticket, u64)>,
+    /// How many such jobs have ended: `lazyfreed_objects`.
+    freed: u64,
 }
 
 /// What takes memory beside the data.
@@ -58,6 +60,10 @@ pub(crate) struct Beside<'n> {
     pub(crate) serving: &'n Serving,
     pub(crate) snapshot: &'n Snapshot,
     pub(crate) scripting: &'n Scripting,
+    /// Bytes that wait to be written to the AOF.
+    pub(crate) aof_buffer: u64,
+    /// Bytes that wait to be sent on the cluster bus.
+    pub(crate) cluster_links: u64,
 }
 
 /// How much there is.
@@ -88,8 +94,8 @@ impl Memory {
     }
 
     /// Of what the allocator says, what evicting keys would not lessen, or what goes by itself: the
-    /// stream that slow replicas need, what a snapshot holds, buffers kept for later replies, and
-    /// what is being freed.
+    /// stream that slow replicas need, what a snapshot holds, the AOF buffer, packets for the
+    /// cluster bus, buffers kept for later replies, and what is being freed.
     fn not_counted(&self, keyspace: &Keyspace, beside: &Beside<'_>, out: &Out) -> u64 {
         let stream = beside.stream.backlog().map_or(0, |backlog| {
             let kept = backlog.footprint() as u64;
@@ -107,7 +113,8 @@ impl Memory {
         // What goes at this turn's end is as good as gone.
         let freeing = freeing + keyspace.dropped_bytes() as u64;
         let leaving: u64 = self.leaving.iter().sum();
-        stream + snapshot + freeing + leaving + out.spare().saturating_sub(ORDINARY_SPARE) as u64
+        let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
+        stream + snapshot + beside.aof_buffer + beside.cluster_links + freeing + leaving + spare
     }
 }
 
@@ -224,6 +231,7 @@ impl Memory {
         if self.freeing.len() == before {
             return Some(result);
         }
+        self.freed += 1;
         if let Ok(stayed) = result.downcast::<usize>() {
             keyspace.snapshot().note_orphaned(*stayed);
         }
@@ -246,7 +254,7 @@ impl Memory {
 
     /// Starts counting anew, as CONFIG RESETSTAT does.
     pub(crate) fn reset(&mut self) {
-        self.evicted = 0;
+        (self.evicted, self.freed) = (0, 0);
         self.exceeded_before = Span::default();
     }
 }

@@ -29,8 +29,10 @@ pub(crate) struct Figures {
     pub(super) replicas: (u64, u64),
     /// The backlog within its size, and all that is kept of the stream.
     backlog: (u64, u64),
-    /// What other threads are freeing.
-    freeing: usize,
+    /// What other threads are freeing, and have freed.
+    freeing: (usize, u64),
+    aof_buffer: u64,
+    cluster_links: u64,
     scripts: ScriptSizes,
     functions: FunctionSizes,
     vitals: Vitals,
@@ -54,7 +56,9 @@ impl Memory {
             not_counted: self.not_counted(keyspace, beside, out),
             startup: self.startup,
             dataset: tables.map(|(_, table)| table.footprint() as u64).sum(),
-            freeing: self.freeing.len(),
+            freeing: (self.freeing.len(), self.freed),
+            aof_buffer: beside.aof_buffer,
+            cluster_links: beside.cluster_links,
             scripts: beside.scripting.sizes(),
             functions: beside.scripting.function_sizes(),
             vitals: vitals.clone(),
@@ -109,7 +113,7 @@ impl Figures {
         field("allocator_allocated", &self.used);
         field("allocator_active", &vitals.memory_active);
         field("allocator_resident", &vitals.memory_kept);
-        both("total_system_memory", vitals.memory_total, field);
+        both("total_system_memory", vitals.capacity.host, field);
         script_fields(&self.scripts, &self.functions, field);
         both("maxmemory", config.memory.limit, field);
         field("maxmemory_policy", &config.memory.policy.name());
@@ -122,13 +126,12 @@ impl Figures {
         field("mem_total_replication_buffers", &self.backlog.1);
         field("mem_clients_slaves", &self.replicas.0);
         field("mem_clients_normal", &self.clients.0);
-        // The bus is another machine's.
-        field("mem_cluster_links", &0);
-        field("mem_aof_buffer", &0);
+        field("mem_cluster_links", &self.cluster_links);
+        field("mem_aof_buffer", &self.aof_buffer);
         field("mem_allocator", &"jemalloc");
         field("active_defrag_running", &0);
-        field("lazyfree_pending_objects", &self.freeing);
-        field("lazyfreed_objects", &0);
+        field("lazyfree_pending_objects", &self.freeing.0);
+        field("lazyfreed_objects", &self.freeing.1);
     }
 
     /// Where the process has more memory than is in use: in the allocator's pages, in pages that it

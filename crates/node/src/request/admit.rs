@@ -58,8 +58,6 @@ pub(crate) struct Reasons {
     pub(crate) readonly: bool,
     /// This replica could not apply a command of its primary.
     pub(crate) diverged: bool,
-    /// The client may use DEBUG.
-    pub(crate) debug: bool,
 }
 
 /// What EXEC demands for the requests it will run.
@@ -113,13 +111,12 @@ impl Node {
     }
 
     /// Why gates are closed.
-    pub(crate) fn reasons(&self, session: &Session) -> Reasons {
+    pub(crate) fn reasons(&self) -> Reasons {
         Reasons {
             unwritten: self.files.aof().broken().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
             lonely: !self.following.is_on() && self.serving.lacks_replicas(&self.config.repl),
             diverged: self.stream.has_diverged(),
-            debug: self.config.process.debug_command.to(session.is_local()),
             readonly: self.following.is_on()
                 && self.config.replica_read_only
                 && !self.pause.hides_role(),
@@ -141,16 +138,9 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
 /// The reason follows it.
 pub(crate) const UNWRITTEN: &str = "MISCONF Errors writing to the AOF file: ";
 
-/// Gates and their errors, in the order in which Redis looks at them.
-const GATES: [Gate; 16] = [
-    (
-        gate::PROTECTED,
-        |reasons| !reasons.debug,
-        "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", \
-         you can run it from a local connection, otherwise you need to set this option in the \
-         configuration file, and then restart the server.",
-    ),
-    (gate::AUTH, |_| true, "NOAUTH Authentication required."),
+/// Gates and their errors, in the order in which Redis checks them after
+/// [`Admission::check`](front::Admission::check).
+const GATES: [Gate; 14] = [
     (gate::SINGLE, |_| true, "ERR Command not allowed inside a transaction"),
     (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
     (gate::WRITE, |reasons| reasons.misconf, MISCONF),

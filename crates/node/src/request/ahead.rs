@@ -65,7 +65,7 @@ impl Node {
     /// Finds a request's row, and the place of its first key.
     #[inline]
     pub(super) fn look_ahead(&self, db: u32, args: &[&[u8]]) -> Ahead {
-        let renames = &self.config.process.renames;
+        let renames = &self.config.admission.renames;
         let Some(row) = args.first().and_then(|name| renames.find(name)) else {
             return Ahead::default();
         };

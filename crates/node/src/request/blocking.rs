@@ -54,6 +54,7 @@ impl Node {
             && session.transaction.running.is_none()
             && self.scripting.paused().is_none()
         {
+            self.advance_clock(visit.out.ticks(), session, visit);
             self.serve_waiters(visit.now, visit.out);
             if self.stages.clock {
                 visit.ticks = visit.out.ticks();

@@ -53,7 +53,7 @@ impl<'c> Caller<'c> {
             return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }
         if writes && !self.run.wrote {
-            let reasons = self.node.reasons(self.session);
+            let reasons = self.node.reasons();
             let demands = demands & gate::WRITE;
             let closed = self.node.closed;
             if let Some(why) = admit::refusal(self.session, closed, demands, reasons) {
@@ -64,7 +64,6 @@ impl<'c> Caller<'c> {
             return Err("OOM command not allowed when used memory > 'maxmemory'.".into());
         }
         self.run.wrote |= writes;
-        self.run.read |= row.flags.has(flag::READONLY);
         self.route(row, call)
     }
 
@@ -114,9 +113,8 @@ impl Host for Caller<'_> {
         }
         let ticks = if self.node.stages.clock { self.out.ticks() } else { 0 };
         let (now, stamp) = (self.now, self.stamp);
-        let mut visit = Visit { now, out: self.out, buffer: reply, ticks, stamp };
+        let mut visit = Visit { now, out: self.out, buffer: reply, ticks, stamp, read_at: ticks };
         if renamed {
-            // Replicas have names of their own.
             let mut args = args.to_vec();
             args[0] = row.name.as_bytes();
             let request = Request { args: &args, ..call.request };

@@ -5,10 +5,11 @@ use crate::clients::shown;
 use crate::clustering::Here;
 use crate::command::is_subscription;
 use crate::node::Node;
-use front::{Awaited, Login, Replies, Session, Spoken, gate};
+use front::{Awaited, Login, Replies, Session, Spoken, admission, gate};
 use machine::{Level, Now, Out};
 use store::access::Stamp;
 use store::command::{Context, Data, Handler, Request};
+use store::effects::Taken;
 use store::keyspace::Place;
 use wire::command::{self, Command, CommandId};
 use wire::reply::Reply;
@@ -46,6 +47,8 @@ pub(crate) struct Visit<'t> {
     pub(crate) ticks: u64,
     /// What keys are marked with when they are used.
     pub(crate) stamp: Stamp,
+    /// The stopwatch when `now` was the time.
+    pub(crate) read_at: u64,
 }
 
 /// One request, looked up. It goes by reference all the way to the handler: copying it right after
@@ -70,7 +73,7 @@ impl Node {
     ) {
         let row = match self.resolve(session, call, visit) {
             Ok(row) => row,
-            Err(_) if is_http(call) => return self.hang_up(session, visit),
+            Err(_) if admission::reject_http(call.request.args[0], session, visit.out) => return,
             Err(refused) => return self.refuse(session, call, &refused, visit),
         };
         session.last = Some(row.id);
@@ -100,19 +103,17 @@ impl Node {
             None => self.other(row.id, session, call.request.args, visit),
         }
         if self.data.effects.changes() != 0 {
-            self.commit(session.db, call.request.args, call.raw);
+            let taken = self.commit_taking(session.db, call.request.args, call.raw);
             session.written.position = Some(self.stream.end());
             if self.files.aof().is_on() && !self.stream.is_muted() {
                 let key = row.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().wrote(key);
             }
             if self.following.is_on() {
-                self.data.own_keys.remember(
-                    row,
-                    session.db,
-                    call.request.args,
-                    &self.data.keyspace,
-                );
+                self.wrote_locally(row, session.db, taken, call.request.args);
+            }
+            if self.files.aof().is_backed_up() {
+                self.files.aof_mut().delay(session, visit.out);
             }
             if self.snapshot.slows_writers() {
                 session.waiting.begin(Awaited::Memory);
@@ -143,6 +144,15 @@ impl Node {
         self.measure(row, session, call.request.args, start, visit);
     }
 
+    /// A client has written to a replica.
+    #[cold]
+    fn wrote_locally(&mut self, row: &'static Command, db: u32, taken: Taken, args: &[&[u8]]) {
+        self.data.own_keys.remember(row, db, args, &self.data.keyspace);
+        if !self.stream.is_muted() {
+            self.log_local_write(db, taken, args);
+        }
+    }
+
     /// The row of a request that may run.
     #[inline]
     fn resolve(
@@ -152,24 +162,7 @@ impl Node {
         visit: &mut Visit<'_>,
     ) -> Result<&'static Command, Refused> {
         let args = call.request.args;
-        let Some(row) = call.row.filter(|row| row.built) else {
-            return Err(Refused::Because(front::unknown_command(args)));
-        };
-        let row = if row.subcommands.is_empty() || args.len() < 2 {
-            row
-        } else {
-            let word = args[1];
-            match command::lookup_sub(row, word).filter(|row| row.built) {
-                Some(row) => row,
-                None => {
-                    let text = front::unknown_subcommand(row.name, word);
-                    return Err(Refused::Because(text));
-                }
-            }
-        };
-        if !row.accepts(args.len()) {
-            return Err(Refused::Because(front::wrong_arity(row)));
-        }
+        let row = admission::resolve(call.row, args, |row| row.built).map_err(Refused::Because)?;
         let mut demands = self.specs[row.id as usize].demands;
         let mut shut = self.stages.admit && (session.closed | self.closed) & demands != 0;
         if shut {
@@ -223,7 +216,8 @@ impl Node {
         session: &Session,
         demands: u32,
     ) -> Result<(), Refused> {
-        match admit::refusal(session, self.closed, demands, self.reasons(session)) {
+        let denied = self.config.admission.check(demands, session).err();
+        match denied.or_else(|| admit::refusal(session, self.closed, demands, self.reasons())) {
             Some(gate::SUBSCRIBED) => Err(Refused::Because(gate::subscribed(row))),
             Some(UNWRITTEN) => {
                 let why = self.files.aof().broken().unwrap_or_default();
@@ -319,7 +313,8 @@ impl Node {
         visit: &mut Visit<'_>,
     ) {
         let start = visit.buffer.len();
-        let untouched = session.modes.no_touch && row.flags.has(command::flag::READONLY);
+        let reads = row.flags.has(command::flag::READONLY) && row.id != CommandId::Touch;
+        let untouched = session.modes.no_touch && reads;
         let access = if untouched { self.access(row, session, call) } else { Vec::new() };
         let shown = self.blocking.waited().is_some();
         self.run(row, session, call, visit);
@@ -331,13 +326,9 @@ impl Node {
         if session.modes.replies == Replies::None && !is_subscription(row.id) {
             self.take_back(start, visit);
         }
-        // For what a script reads its own keys are remembered, by who runs it.
+        // Of a script, the keys that its commands read are tracked, not those that it declares.
         let calls = matches!(row.id, CommandId::EvalRo | CommandId::EvalshaRo | CommandId::FcallRo);
-        if session.hearing.tracked.is_some()
-            && row.flags.has(command::flag::READONLY)
-            && !session.modes.script
-            && !calls
-        {
+        if session.hearing.tracked.is_some() && row.flags.has(command::flag::READONLY) && !calls {
             self.remember_read(row, session, call.request.args);
         }
         // Who waited for elements has been seen when it came.
@@ -433,19 +424,6 @@ impl Node {
         visit.out.close(session.conn);
     }
 
-    /// A web browser was talked into sending us a request: its next lines must not be run.
-    #[cold]
-    fn hang_up(&mut self, session: &mut Session, visit: &mut Visit<'_>) {
-        session.closing = true;
-        visit.out.log(
-            Level::Warning,
-            format_args!(
-                "Possible SECURITY ATTACK detected: {} sends HTTP. Connection aborted.",
-                session.remote()
-            ),
-        );
-    }
-
     /// A command on data.
     #[inline]
     fn apply(
@@ -493,7 +471,7 @@ impl Node {
         }
         let spoke = session.protocol;
         let login = Login {
-            password: &self.config.requirepass,
+            admission: &self.config.admission,
             databases: self.config.databases,
             mode: self.mode(),
             role: if self.following.is_on() { "replica" } else { "master" },
@@ -541,8 +519,23 @@ impl Node {
                 self.statistics.failed(row.id, &visit.buffer[start..]);
             }
         }
-        if spent >= self.statistics.notable {
+        if spent >= self.statistics.thresholds.notable {
             self.note(row, session, args, spent, visit.now);
+        }
+        if now.wrapping_sub(visit.read_at) >= self.statistics.thresholds.millisecond {
+            self.advance_clock(now, session, visit);
+        }
+    }
+
+    /// Commands have taken time, which the next ones must see, or keys would expire too late and
+    /// new timeouts too early. Within a transaction or a script no time passes, as in Redis.
+    #[cold]
+    pub(super) fn advance_clock(&self, ticks: u64, session: &Session, visit: &mut Visit<'_>) {
+        if session.transaction.running.is_none() && self.stages.clock {
+            let micros = self.statistics.micros(ticks.wrapping_sub(visit.read_at)) as u64;
+            visit.now.mono = visit.now.mono + machine::Span::micros(micros);
+            visit.now.wall.0 += micros;
+            (visit.read_at, visit.stamp) = (ticks, self.config.stamp(visit.now));
         }
     }
 
@@ -595,10 +588,4 @@ fn end_caching(row: &Command, session: &mut Session) {
     if let Some(tracked) = session.hearing.tracked.as_mut().filter(|_| !goes_on) {
         tracked.caching = false;
     }
-}
-
-/// Whether this is a line of an HTTP request that carries a body.
-fn is_http(call: &Call<'_>) -> bool {
-    let is = |name: &[u8]| call.request.args[0].eq_ignore_ascii_case(name);
-    call.row.is_none() && (is(b"post") || is(b"host:"))
 }

@@ -65,7 +65,8 @@ impl Node {
         if self.pause.is_on() {
             return;
         }
-        if !self.clustering.as_ref().is_some_and(|clustering| clustering.is_frozen()) {
+        let is_frozen = self.clustering.as_ref().is_some_and(|clustering| clustering.is_frozen());
+        if !is_frozen && !self.awaits_disk() {
             self.following.resume(out);
         }
         for held in self.pause.take_postponed() {
@@ -85,7 +86,7 @@ impl Node {
         let before = buffer.len();
         let ticks = out.ticks();
         let stamp = self.config.stamp(now);
-        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp };
+        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         let (row, args, bodies) = requests.get(0);
         self.execute_kept(Some(row), &mut session, &args, bodies, &mut visit);
         if !session.waiting.is_on() {

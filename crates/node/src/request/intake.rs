@@ -11,7 +11,7 @@ use store::command::Request;
 use wire::ProtocolError;
 use wire::command::Command;
 use wire::reply::Reply;
-use wire::request::{Assembled, BATCH, Batch, Limits, Progress};
+use wire::request::{Assembled, BATCH, Batch, Progress};
 
 /// A connection that waits is read on, so that its end is noticed, until this much is kept of it;
 /// then the system keeps the rest and tells the sender to wait.
@@ -41,7 +41,7 @@ impl Node {
         self.acting = session.id;
         let ticks = if self.stages.clock { out.ticks() } else { 0 };
         let stamp = self.config.stamp(now);
-        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp };
+        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
         let consumed = self.requests(&mut session, bytes, &mut visit);
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
@@ -86,8 +86,7 @@ impl Node {
         }
     }
 
-    /// Runs a request under the name by which the rest of the world knows it: replicas have
-    /// settings of their own.
+    /// Runs a renamed command under its usual name.
     #[cold]
     fn execute_renamed(
         &mut self,
@@ -119,7 +118,7 @@ impl Node {
         let request = Request { args, hash: ahead.hash, bodies };
         let call = Call { row: ahead.row, request, slot: ahead.place.slot(), raw: &[] };
         match ahead.row {
-            Some(row) if self.config.process.renames.is_new(args[0]) => {
+            Some(row) if self.config.admission.renames.is_new(args[0]) => {
                 self.execute_renamed(row, session, &call, visit);
             }
             _ => self.execute(session, &call, visit),
@@ -142,11 +141,7 @@ impl Node {
         let mut at = 0;
         let mut batch = Batch::new();
         while !session.closing && !session.waiting.is_on() {
-            let limits = Limits {
-                authenticated: session.is_authenticated(),
-                max_bulk: self.config.max_bulk,
-                max_query: self.config.clients.max_query,
-            };
+            let limits = self.config.admission.limits(session);
             batch.clear();
             match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) => {
@@ -204,7 +199,7 @@ impl Node {
             let raw = if streaming { batch.raw(i) } else { &[] };
             let call = Call { row: ahead.row, request, slot: ahead.place.slot(), raw };
             match ahead.row {
-                Some(row) if self.config.process.renames.is_new(request.args[0]) => {
+                Some(row) if self.config.admission.renames.is_new(request.args[0]) => {
                     self.execute_renamed(row, session, &call, visit);
                 }
                 _ => self.execute(session, &call, visit),

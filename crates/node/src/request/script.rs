@@ -140,7 +140,6 @@ impl Node {
             rules,
             slot: keys.first().filter(|_| rules.one_slot).map(|key| self.data.slot(key)),
             wrote: false,
-            read: false,
             within,
             began: visit.now,
             ticks: visit.ticks,
@@ -171,22 +170,14 @@ impl Node {
             visit.out.more_work(SHARE);
             return;
         }
-        self.end_script(&run, (row, args), session);
+        self.end_script(&run, session);
         // It took as long as all that was in it.
         visit.ticks = run.ticks;
     }
 
     /// What a script did is whole.
-    fn end_script(
-        &mut self,
-        run: &Run,
-        (row, args): (&'static Command, &[&[u8]]),
-        session: &mut Session,
-    ) {
+    fn end_script(&mut self, run: &Run, session: &mut Session) {
         self.stream.set_muted(false);
-        if run.read && session.hearing.tracked.is_some() {
-            self.remember_read(row, session, args);
-        }
         if !run.within {
             session.transaction.running = None;
             self.stream.end_transaction();
@@ -234,12 +225,12 @@ impl Node {
         }
         let (row, args, _) = run.request.get(0);
         let position = self.stream.end();
-        self.end_script(&run, (row, &args), &mut session);
+        self.end_script(&run, &mut session);
         self.pause.hold(hold::SCRIPT, false);
         self.scripting.set_slow(false);
         session.waiting.end(Awaited::Script);
-        let ticks = run.ticks;
-        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp };
+        let (ticks, read_at) = (run.ticks, out.ticks());
+        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp, read_at };
         self.measure(row, &session, &args, before, &mut visit);
         if let Some(rest) = run.rest.take() {
             self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
@@ -417,7 +408,9 @@ impl Node {
         // Large values in the reply around the script's wait for their places meanwhile.
         let outer = std::mem::take(&mut self.data.splices);
         let start = visit.buffer.len();
+        self.data.counters.in_script = true;
         self.observe(row, session, call, visit);
+        self.data.counters.in_script = false;
         for splice in std::mem::replace(&mut self.data.splices, outer).into_iter().rev() {
             let at = splice.at.max(start);
             let bytes = splice.bytes[splice.range].iter().copied();
@@ -437,6 +430,6 @@ impl Node {
         };
         let request = Request { args, hash: ahead.hash, bodies: &[] };
         let call = Call { row: Some(row), request, slot: ahead.place.slot(), raw: &[] };
-        Some((call, self.config.process.renames.is_new(args[0])))
+        Some((call, self.config.admission.renames.is_new(args[0])))
     }
 }

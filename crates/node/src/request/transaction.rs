@@ -74,7 +74,7 @@ impl Node {
         }
         queue.demands |= self.demands_in_queue(row, call.request.args);
         queue.requests.push(row, call.request.args, call.request.bodies);
-        if queue.requests.bytes() > self.config.clients.max_query {
+        if queue.requests.bytes() > self.config.admission.max_query {
             session.closing = true;
             visit.out.log(
                 Level::Warning,

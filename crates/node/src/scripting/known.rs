@@ -1,20 +1,22 @@
 //! Scripts by their digests.
 
 use script::{Engine, Flags, Script, header};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 /// Forty hexadecimal digits, small letters.
 pub(crate) type Name = [u8; 40];
 
-/// Scripts that came with EVAL are forgotten from so many on, the least used first: programs that
-/// write values into their scripts make a new one of each call.
+/// Beyond so many scripts of EVAL the least recently used is evicted: programs that write values
+/// into their scripts make a new one with each call.
 const CALLED: usize = 500;
 
 #[derive(Default)]
 pub(super) struct Known {
     scripts: BTreeMap<Name, Row>,
-    /// Those that came with EVAL, the next to be forgotten first.
-    called: VecDeque<Name>,
+    /// Those that came with EVAL.
+    called: Vec<Name>,
+    /// Counts the uses of all scripts.
+    uses: u64,
     bytes: usize,
 }
 
@@ -24,15 +26,16 @@ struct Row {
     len: usize,
     /// It came with SCRIPT LOAD.
     kept: bool,
-    /// It has run since it was last to be forgotten.
-    used: bool,
+    /// The number of its last use.
+    used: u64,
 }
 
 impl Known {
     /// A script's flags. It has been used now.
     pub(super) fn touch(&mut self, name: &Name) -> Option<Flags> {
         let row = self.scripts.get_mut(name)?;
-        row.used = true;
+        self.uses += 1;
+        row.used = self.uses;
         Some(row.flags)
     }
 
@@ -61,29 +64,22 @@ impl Known {
             .compile(&text[header.len..])
             .map_err(|why| format!("ERR Error compiling script (new function): {why}"))?;
         let (flags, len) = (header.flags, text.len());
-        self.scripts.insert(*name, Row { script, flags, len, kept: false, used: true });
-        self.called.push_back(*name);
+        self.uses += 1;
+        self.scripts.insert(*name, Row { script, flags, len, kept: false, used: self.uses });
+        self.called.push(*name);
         self.bytes += len;
         Ok(flags)
     }
 
     /// Forgets what came with EVAL and is too much.
     pub(super) fn trim(&mut self, engine: &mut Engine) {
-        while self.called.len() > CALLED
-            && let Some(name) = self.called.pop_front()
+        let last_use = |at: &usize| self.scripts.get(&self.called[*at]).map(|row| row.used);
+        if self.called.len() > CALLED
+            && let Some(oldest) = (0..self.called.len()).min_by_key(last_use)
+            && let Some(row) = self.scripts.remove(&self.called.swap_remove(oldest))
         {
-            match self.scripts.get_mut(&name) {
-                Some(row) if row.used => {
-                    row.used = false;
-                    self.called.push_back(name);
-                }
-                _ => {
-                    if let Some(row) = self.scripts.remove(&name) {
-                        self.bytes -= row.len;
-                        engine.forget(row.script);
-                    }
-                }
-            }
+            self.bytes -= row.len;
+            engine.forget(row.script);
         }
     }
 

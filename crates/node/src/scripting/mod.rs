@@ -12,6 +12,7 @@ use cluster::mail::ToNode;
 use known::Known;
 use machine::{ConnId, Instant};
 use script::{Engine, Flags, header};
+use std::collections::BTreeMap;
 use wire::command::CommandId;
 
 /// What scripts take, in bytes, and how many are known.
@@ -37,6 +38,8 @@ pub(crate) struct Scripting {
     told: bool,
     /// What the control plane has said meanwhile.
     letters: Vec<ToNode>,
+    /// The scripts that the replication stream or the AOF has named, and may call by EVALSHA.
+    replicated: BTreeMap<Name, Vec<u8>>,
 }
 
 impl Scripting {
@@ -74,6 +77,23 @@ impl Scripting {
     /// Has a script stay known until all are forgotten.
     pub(crate) fn keep(&mut self, name: &Name) {
         self.known.keep(name);
+    }
+
+    /// Keeps a script of the replication stream or the AOF. SCRIPT FLUSH does not remove it.
+    pub(crate) fn keep_replicated(&mut self, name: Name, text: &[u8]) {
+        self.replicated.entry(name).or_insert_with(|| text.to_vec());
+    }
+
+    /// The texts of those scripts.
+    pub(crate) fn replicated(&self) -> impl Iterator<Item = &[u8]> {
+        self.replicated.values().map(Vec::as_slice)
+    }
+
+    /// One of those scripts, to be called.
+    pub(crate) fn replicated_callee(&mut self, name: &Name) -> Option<Callee> {
+        let text = self.replicated.get(name).filter(|_| !self.known.has(name)).cloned();
+        self.find(name, text.as_deref(), crate::REDIS_VERSION).ok()?;
+        self.callee(name)
     }
 
     /// Whether a script is known.

@@ -42,8 +42,6 @@ pub(crate) struct Run {
     pub(crate) slot: Option<u16>,
     /// It has run a command that writes: from then on it is not stopped half-way.
     pub(crate) wrote: bool,
-    /// It has run a command that reads.
-    pub(crate) read: bool,
     /// It is a part of a transaction that goes on after it.
     pub(crate) within: bool,
     /// When it began: for its commands no time passes.

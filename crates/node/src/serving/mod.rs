@@ -121,7 +121,6 @@ impl Serving {
         if !self.replicas.remove(conn) {
             return None;
         }
-        out.log(Level::Notice, format_args!("Connection with replica lost."));
         let file_is_over = self.filings.forget(conn, out) && self.is_file_over();
         Some(Gone { last: self.replicas.is_empty(), file_is_over })
     }

@@ -29,6 +29,7 @@ impl Serving {
         let mut text = String::new();
         for (number, (conn, replica)) in self.replicas.iter().enumerate() {
             let host = host_of(conn, replica, sessions);
+            let host = wire::words::one_line(&host);
             let online = replica.stage == Stage::Online;
             let lag = now.since(replica.heard).as_millis() / 1000 * u64::from(online);
             // Writing to a String cannot fail.
@@ -112,6 +113,19 @@ fn host_of(conn: ConnId, replica: &Replica, sessions: &Sessions) -> String {
         return ip.clone();
     }
     without_port(&sessions.get(conn).map(Session::remote).unwrap_or_default())
+}
+
+impl Serving {
+    /// Logs the end of a session, if it was a replica's.
+    pub(crate) fn log_loss(&self, session: &Session, out: &mut machine::Out) {
+        let replica = self.replicas.get(session.conn);
+        if let Some(replica) = replica.filter(|it| it.stage != Stage::Introduced) {
+            let host = replica.says.ip.clone().unwrap_or_else(|| without_port(&session.remote()));
+            let port = replica.says.port;
+            let text = format_args!("Connection with replica {host}:{port} lost.");
+            out.log(machine::Level::Notice, text);
+        }
+    }
 }
 
 fn without_port(remote: &str) -> String {

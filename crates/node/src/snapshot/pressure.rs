@@ -11,7 +11,7 @@ use front::{Awaited, Sessions};
 use machine::{Action, ConnId, Instant, Level, Out, Span};
 use store::keyspace::Keyspace;
 
-/// Less than this never slows anybody.
+/// Less than this slows no writer, unless it is more than an eighth of the memory.
 const FLOOR: u64 = 64 << 20;
 /// The part of the machine's memory that may be held: a twentieth.
 const SHARE: u64 = 20;
@@ -37,7 +37,7 @@ pub(super) struct Pressure {
 
 /// The circumstances in which a pile is weighed.
 pub(crate) struct Weighing {
-    /// The machine's memory, in bytes.
+    /// The host's memory or the cgroup's limit, in bytes; 0 if unknown.
     pub(crate) total: u64,
     /// We are a replica.
     pub(crate) replica: bool,
@@ -122,7 +122,9 @@ impl Snapshot {
         pressure.peak = pressure.peak.max(pressure.held);
         // What was flushed or deleted does not grow, so slowing writers would not help with it.
         let held = keyspace.snapshot().held() + waiting;
-        let limit = FLOOR.max(circumstances.total / SHARE) as usize;
+        let total = circumstances.total;
+        let floor = if total == 0 { FLOOR } else { FLOOR.min(total / 8) };
+        let limit = floor.max(total / SHARE) as usize;
         if held <= limit {
             if std::mem::take(&mut pressure.high) {
                 pressure.let_writers_go_on(sessions, out);

@@ -42,8 +42,8 @@ pub(crate) struct Statistics {
     commands: Vec<CommandStats>,
     errors: BTreeMap<String, u64>,
     ticks_per_second: u64,
-    /// From how many ticks on a command is looked at for the slow log or the latency monitor.
-    pub notable: u64,
+    /// Durations that every command is compared with.
+    pub thresholds: Thresholds,
     /// `total_commands_processed`.
     pub processed: u64,
     /// `total_connections_received`.
@@ -66,6 +66,15 @@ pub(crate) struct Statistics {
     pub expiry: Expiry,
     /// `unexpected_error_replies`: errors between a primary and its replicas.
     pub unexpected: u64,
+}
+
+/// Durations in ticks of the stopwatch.
+#[derive(Clone, Copy)]
+pub(crate) struct Thresholds {
+    /// A command that takes this long may enter the slow log or the latency monitor.
+    pub notable: u64,
+    /// The resolution of expiry times.
+    pub millisecond: u64,
 }
 
 /// Counts of what goes over connections.
@@ -109,7 +118,7 @@ impl Statistics {
             commands: vec![CommandStats::new(); command::COUNT],
             errors: BTreeMap::new(),
             ticks_per_second,
-            notable: u64::MAX,
+            thresholds: Thresholds { notable: u64::MAX, millisecond: u64::MAX },
             processed: 0,
             connections: 0,
             rejected_connections: 0,
@@ -279,7 +288,7 @@ impl Statistics {
     /// Forgets all counts, as CONFIG RESETSTAT does.
     pub(crate) fn reset(&mut self) {
         *self = Statistics {
-            notable: self.notable,
+            thresholds: self.thresholds,
             latency: std::mem::take(&mut self.latency),
             memory_peak: self.memory_peak,
             ..Statistics::new(self.ticks_per_second)

@@ -154,7 +154,7 @@ fn a_script_is_answered_when_the_disk_has_what_it_wrote() {
 
 #[test]
 fn a_key_that_has_expired_for_a_script_has_for_replicas() {
-    let mut d = Deployment::with(9, 2, |config| config.process.debug_command = Allowed::Yes);
+    let mut d = Deployment::with(9, 2, |config| config.admission.debug_command = Allowed::Yes);
     d.attach(1, 0);
     d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
     for words in ["SADD old x", "SADD new y", "PEXPIRE old 10"] {

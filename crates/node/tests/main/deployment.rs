@@ -1,7 +1,7 @@
 //! Servers on hosts of their own, and clients at each of them.
 
 use machine::{Address, Span};
-use node::config::{Config, Process, Repl};
+use node::config::{Admission, Config, Repl};
 use node::{Node, Setup, Stages};
 use sim::desk::{Clerk, Desk};
 use sim::{HostId, World};
@@ -35,7 +35,7 @@ fn config(number: usize) -> Config {
         repl_ping_period: 1,
         repl: Repl { diskless_delay: 0, ..Repl::default() },
         // Clients are on other hosts, and nobody has a password.
-        process: Process { protected_mode: false, ..Process::default() },
+        admission: Admission { protected_mode: false, ..Admission::default() },
         ..Config::default()
     }
 }
@@ -48,6 +48,7 @@ fn machine(number: usize, seed: u64, adjust: fn(&mut Config)) -> Box<Node> {
         secret: u128::from(seed).to_le_bytes(),
         run_id: format!("{seed:040x}"),
         control: Address(0),
+        proxy: None,
         stages: Stages::ALL,
     }))
 }

@@ -1,5 +1,5 @@
-//! What a snapshot keeps alive is bounded: writers are slowed, and a sink that takes nothing is
-//! given up.
+//! The memory that a snapshot or the AOF holds is bounded: writers wait, and a snapshot whose
+//! consumer has stopped is aborted.
 
 use crate::deployment::{Deployment, request};
 use machine::Span;
@@ -74,4 +74,37 @@ fn a_client_that_waits_is_not_read_without_end() {
     assert!((64 << 10..MIB).contains(&read), "{read}");
     assert_eq!(d.ask(0, "CLIENT UNPAUSE"), "OK");
     assert!(d.world.run_until(Span::secs(60), |_| written(&writer) == KEYS));
+}
+
+#[test]
+fn writers_wait_for_a_slow_disk_and_no_key_is_evicted() {
+    // The slow disk is the primary's or the replica's; the load is one writer's or ten writers'.
+    for (slow, writers) in [(0, 1), (0, 10), (1, 1), (1, 10)] {
+        let mut d = Deployment::with(9, 2, |config| {
+            config.aof.on = true;
+            config.repl_backlog_size = 1 << 30;
+        });
+        d.world.run_for(Span::secs(1));
+        d.attach(1, 0);
+        assert_eq!(d.ask(0, "CONFIG SET maxmemory 16mb maxmemory-policy allkeys-lru"), "OK");
+        assert_eq!(d.ask(slow, "CONFIG SET auto-aof-rewrite-percentage 0"), "OK");
+        // That is 5 MB/s.
+        d.world.slow_disk(d.hosts[slow], 400);
+        let desks: Vec<_> = (0..writers).map(|_| d.client(0)).collect();
+        let (value, each) = (vec![b'v'; LEN], 2000 / writers);
+        for desk in &desks {
+            let set = |n: usize| request(&[b"SET", format!("key:{}", n % 100).as_bytes(), &value]);
+            desk.borrow_mut().outgoing.extend((0..each).map(set));
+        }
+        let mut largest = 0;
+        for _ in 0..200 {
+            d.world.run_for(Span::millis(100));
+            largest = largest.max(d.count(slow, "aof_buffer_length") as usize);
+        }
+        assert!((4 * MIB..12 * MIB).contains(&largest), "{largest} bytes, {writers} writers");
+        assert!(desks.iter().all(|desk| written(desk) == each));
+        assert_eq!(d.count(0, "evicted_keys"), 0);
+        assert_eq!(d.count(0, "sync_full"), 1);
+        d.assert_equal(1, 0);
+    }
 }

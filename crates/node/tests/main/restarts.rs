@@ -91,7 +91,7 @@ fn a_primary_that_starts_again_is_followed_partially_as_far_as_its_file_goes() {
         d.assert_equal(2, 1);
         assert_eq!(d.count(0, "sync_full"), 0);
         assert_eq!(d.count(0, "sync_partial_ok"), 1);
-        assert_eq!(d.logged(1, "Connection with replica lost"), 1);
+        assert_eq!(d.logged(1, "Connection with replica 10.0.0.3:6379 lost"), 1, "{}", d.tail());
     }
 }
 

@@ -5,6 +5,7 @@
 //! already. [`counts`] holds what its stats port tells.
 
 pub mod counts;
+pub(crate) mod filter;
 mod hash;
 mod ring;
 mod settings;

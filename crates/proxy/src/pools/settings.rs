@@ -70,6 +70,8 @@ pub struct Listen {
     pub backlog: u32,
     /// Whether other processes may listen there as well.
     pub reuseport: bool,
+    /// Whether commands are rejected that nutcracker rejects.
+    pub filter_commands: bool,
 }
 
 /// An end of a connection.
@@ -102,6 +104,14 @@ pub struct Server {
 }
 
 impl Pool {
+    /// Whether any remote client can run administrative commands through it.
+    fn is_exposed(&self) -> bool {
+        let Place::Tcp(Target { host, .. }) = &self.listen.place else { return false };
+        let is_loopback = |ip: core::net::IpAddr| ip.to_canonical().is_loopback();
+        let is_local = host == "localhost" || host.parse().is_ok_and(is_loopback);
+        !is_local && self.redis_auth.is_none() && !self.listen.filter_commands
+    }
+
     /// All that decides where a key is, as a text to compare.
     pub fn layout(&self) -> String {
         let servers: Vec<_> = self.servers.iter().map(|one| (&one.name, one.weight)).collect();
@@ -139,7 +149,15 @@ impl Settings {
         let passed_over = move |name: &String| format!("Pool {} {why}", quoted(name));
         // Whoever comes from nutcracker would find his keys gone.
         let moved = self.pools.iter().filter(|pool| pool.redis_auth.is_some() && pool.redis_db > 0);
-        self.passed_over.iter().map(passed_over).chain(moved.map(|pool| {
+        let exposed = self.pools.iter().filter(|pool| pool.is_exposed()).map(|pool| {
+            format!(
+                "Pool {} accepts remote clients without a password, and forwards commands that \
+                 nutcracker rejects, such as FLUSHALL and CONFIG SET. Set \"filter_commands: \
+                 true\" or \"redis_auth\"",
+                quoted(&pool.name)
+            )
+        });
+        self.passed_over.iter().map(passed_over).chain(exposed).chain(moved.map(|pool| {
             let (name, db) = (quoted(&pool.name), pool.redis_db);
             format!(
                 "Pool {name} uses database {db}. Beside \"redis_auth\", nutcracker 0.5 uses \
@@ -194,6 +212,19 @@ alpha:
     }
 
     #[test]
+    fn a_pool_that_lets_remote_clients_run_any_command_gets_a_warning() {
+        for (listen, warnings) in [
+            ("127.0.0.1:1", 0),
+            ("0.0.0.0:1", 1),
+            ("0.0.0.0:1\n  redis_auth: secret", 0),
+            ("0.0.0.0:1\n  filter_commands: true", 0),
+        ] {
+            let settings = read(&with("127.0.0.1:22121", listen)).unwrap();
+            assert_eq!(settings.remarks().count(), warnings, "{listen}");
+        }
+    }
+
+    #[test]
     fn defaults_are_those_of_nutcracker() {
         let pool = read(PLAIN).unwrap().pools.remove(0);
         let expected = Pool {
@@ -203,6 +234,7 @@ alpha:
                 mode: None,
                 backlog: 512,
                 reuseport: false,
+                filter_commands: false,
             },
             hash: Hash::Fnv1aOf64,
             hash_tag: None,
@@ -260,6 +292,7 @@ gamma:
                 mode: Some(0o660),
                 backlog: 1024,
                 reuseport: true,
+                filter_commands: false,
             },
             hash: Hash::Murmur,
             hash_tag: Some((b'{', b'}')),

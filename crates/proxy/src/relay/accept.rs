@@ -6,13 +6,8 @@ use super::line::Line;
 use super::login::Login;
 use super::statistics::STATISTICS;
 use super::{Client, Relay};
-use front::is_local;
-use machine::{CloseReason, ConnId, Instant, Now, Out, Peer, Token};
-
-/// As Redis refuses whom its protected mode keeps out.
-const STRANGER: &[u8] =
-    b"-DENIED The servers behind this port have no password, and serve clients of \
-    their own host only. Set one there, or turn protected-mode off.\r\n";
+use front::gate;
+use machine::{Action, CloseReason, ConnId, Instant, Now, Out, Peer, Token};
 
 impl Relay {
     /// Somebody has connected.
@@ -30,32 +25,29 @@ impl Relay {
         let Some(front) = self.listeners.get(&listener).map(|listener| listener.front) else {
             return out.close(conn);
         };
-        if !self.setup.fronts[usize::from(front)].strangers && !is_local(peer) {
-            out.queue(conn, STRANGER);
-            return out.close_after_flush(conn);
-        }
-        if self.sessions.len() >= self.setup.clients {
-            out.queue(conn, b"-ERR max number of clients reached\r\n");
-            return out.close_after_flush(conn);
-        }
         let (front, paused) = self.leads_to(front);
-        let (authenticated, login) = match &self.behind[usize::from(front)] {
-            Behind::Cluster(_) => (true, Login::default()),
-            Behind::Pool(members) => {
-                (members.pool.redis_auth.is_none(), Login::of_pool(&members.pool))
+        let capacity = self.setup.files.saturating_sub(self.links.len());
+        let admission = &self.setup.fronts[usize::from(front)].admission;
+        if !admission.accept(&mut self.sessions, capacity, (conn, peer), now.mono, out) {
+            return;
+        }
+        let login = match &self.behind[usize::from(front)] {
+            Behind::Cluster(_) => {
+                self.sessions.get_mut(conn).into_iter().for_each(|it| it.closed |= gate::AUTH);
+                Login::default()
             }
+            Behind::Pool(members) => Login::of_pool(&members.pool),
         };
-        self.sessions.open(conn, peer.clone(), now.mono, authenticated);
         self.count_client(front);
         let birth = self.sessions.last_id() as u32;
         let client = Client {
             line: Line::new(birth),
             front,
             login: self.logins.join(&login),
-            version: 0,
             waits: false,
             full: false,
             paused,
+            probed: false,
             garbled: false,
             window: FIRST_WINDOW,
             held: None,
@@ -79,6 +71,8 @@ impl Relay {
             Some(_) => None,
         };
         match client {
+            // Requests of it may be unread. The event comes again when reading resumes.
+            Some(client) if client.full => out.act(Action::PauseReads { conn }),
             // Nobody knows how long such a request would wait.
             Some(client) if client.own.is_some() || !client.streams.is_empty() => out.close(conn),
             Some(client) if !client.line.is_empty() => {
@@ -95,6 +89,7 @@ impl Relay {
     pub(super) fn departed(&mut self, conn: ConnId, why: CloseReason, now: Instant, out: &mut Out) {
         self.let_go(conn, out);
         self.sessions.close(conn);
+        self.retries.forget(conn);
         let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
         if let Some(client) = client {
             self.leave(client.login, now);

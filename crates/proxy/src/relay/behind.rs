@@ -4,7 +4,7 @@
 //! in one request.
 
 use super::cluster::Cluster;
-use super::link::Link;
+use super::link::{Link, Stage};
 use crate::pools::counts::PoolCounts;
 use crate::pools::{Pool, Ring};
 use machine::{Instant, Level, NetError, Now, Out, Span};
@@ -87,8 +87,10 @@ impl Behind {
         members.counts.forward_error += link.expected.len() as u64;
         let Some(index) = members.index(link.server) else { return };
         members.counts.count_end(index, link, why);
-        if let Some(name) = members.failed(index, now) {
-            out.log(Level::Notice, format_args!("{name} fails, and is left out for a time"));
+        // A server may close an idle connection, and that of a request that is too large.
+        let is_ready = matches!(link.stage, Stage::Ready(_));
+        if !is_ready || link.expected.front().is_some_and(|request| !request.is_large()) {
+            members.failed(link.server, now, out);
         }
     }
 
@@ -141,19 +143,20 @@ impl Members {
         self.first.iter().position(|first| (*first..*first + ways).contains(&server))
     }
 
-    /// A connection to a server failed, or broke. Its name, if it is left out now.
-    fn failed(&mut self, index: usize, now: Now) -> Option<&str> {
-        let eject = self.pool.eject?;
+    /// A server has failed. After `server_failure_limit` failures in a row it is ejected.
+    pub(crate) fn failed(&mut self, server: u32, now: Now, out: &mut Out) {
+        let (Some(eject), Some(index)) = (self.pool.eject, self.index(server)) else { return };
         let health = &mut self.health[index];
-        health.failures += 1;
-        if health.failures < eject.failures {
-            return None;
+        health.failures += u32::from(health.out.is_none());
+        if health.out.is_some() || health.failures < eject.failures {
+            return;
         }
         *health = Health { failures: 0, out: Some(now.mono + eject.pause) };
         self.rebuild(now.mono);
         self.counts.server_ejects += 1;
         self.counts.servers[index].server_ejected_at = now.wall.0;
-        Some(&self.pool.servers[index].name)
+        let name = &self.pool.servers[index].name;
+        out.log(Level::Notice, format_args!("{name} fails, and is left out for a time"));
     }
 
     /// Brings back who was left out for long enough.

@@ -1,6 +1,7 @@
 //! What is known of a cluster: who owns which slots.
 
 use super::login::{Login, LoginId, Logins};
+use super::probe::Probes;
 use client::{Credentials, Target};
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
@@ -29,6 +30,9 @@ pub(crate) struct Cluster {
     /// Rises whenever a slot has another owner.
     pub(crate) version: u32,
     pub(crate) question: Question,
+    /// The slot map of the node that this proxy is part of, which then asks no other.
+    pub(crate) own_map: Option<Vec<u8>>,
+    pub(crate) probes: Probes,
 }
 
 /// The question who owns what.
@@ -65,7 +69,13 @@ impl Cluster {
             spots: Vec::new(),
             version: 0,
             question,
+            own_map: None,
+            probes: Probes::default(),
         }
+    }
+
+    pub(crate) fn deadline(&self) -> Instant {
+        self.probes.deadline().map_or(self.question.due, |due| due.min(self.question.due))
     }
 
     /// Forgets what is known, if the seeds are others. Gives the login that is not used any more.
@@ -73,7 +83,8 @@ impl Cluster {
         if self.seeds == seeds {
             return None;
         }
-        std::mem::replace(self, Cluster { version: self.version + 1, ..Cluster::new(seeds) }).login
+        let (version, probes) = (self.version + 1, std::mem::take(&mut self.probes));
+        std::mem::replace(self, Cluster { version, probes, ..Cluster::new(seeds) }).login
     }
 
     /// As whom we ask.
@@ -211,7 +222,7 @@ pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
     let mut words = text.split(' ');
     match words.next()? {
         kind @ ("MOVED" | "ASK") => {
-            let slot = words.next()?.parse().ok()?;
+            let slot = words.next()?.parse().ok().filter(|slot| usize::from(*slot) < SLOTS)?;
             let (host, port) = words.next()?.rsplit_once(':')?;
             let host = if host.is_empty() { &asked.host } else { host };
             let target = Target { host: host.into(), port: port.parse().ok()? };

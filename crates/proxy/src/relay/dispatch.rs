@@ -1,10 +1,13 @@
 //! What becomes of a request.
 
 use super::behind::Behind;
+use super::large::LARGE;
 use super::line::Place;
 use super::link::{Expected, Whom};
-use super::{Relay, Visit, streams};
-use front::gate;
+use super::retry::{Cause, Retry};
+use super::{Relay, Visit};
+use crate::pools::filter;
+use front::{admission, gate};
 use machine::{Instant, Out};
 use wire::command::{self, Command, flag};
 
@@ -20,28 +23,67 @@ impl Relay {
     /// earlier ones are answered.
     #[inline]
     pub(super) fn request(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
-        let row = command::lookup(args[0]);
-        if let Some(row) = row
-            && row.one_key
-            && !row.flags.has(flag::BLOCKING)
-            && visit.session.closed == 0
-            && let Some(key) = args.get(usize::from(row.first_key))
-        {
-            return self.of_key(key, !row.flags.has(flag::READONLY), raw, visit);
+        let row = self.admission(visit.client.front).renames.find(args[0]);
+        // With a margin for the ASKING that may be put before it.
+        if raw.len() > LARGE / 2 {
+            return visit.in_isolation(|visit| self.other(row, args, raw, visit));
         }
-        self.other(row, args, raw, visit)
+        match self.only_key(row, args, visit) {
+            Some((key, writes)) => self.of_key(key, writes, raw, visit),
+            None => self.other(row, args, raw, visit),
+        }
+    }
+
+    /// The key of a request that needs nothing but routing by it, and whether the request writes.
+    #[inline]
+    pub(super) fn only_key<'a>(
+        &self,
+        row: Option<&Command>,
+        args: &[&'a [u8]],
+        visit: &Visit<'_>,
+    ) -> Option<(&'a [u8], bool)> {
+        let row = row.filter(|row| row.one_key && !row.flags.has(flag::BLOCKING))?;
+        let is_plain = visit.session.closed == 0 && !self.is_filtered(Some(row), visit);
+        let key = args.get(usize::from(row.first_key)).filter(|_| is_plain)?;
+        Some((key, !row.flags.has(flag::READONLY)))
+    }
+
+    /// Whether the client's pool has `filter_commands`, and that rejects this command.
+    #[inline]
+    pub(super) fn is_filtered(&self, row: Option<&Command>, visit: &Visit<'_>) -> bool {
+        self.setup.fronts[usize::from(visit.client.front)].filters_commands
+            && !row.is_some_and(filter::accepts)
     }
 
     /// A request about one key.
     #[inline]
-    fn of_key(&mut self, key: &[u8], writes: bool, raw: &[u8], visit: &mut Visit<'_>) -> bool {
+    pub(super) fn of_key(
+        &mut self,
+        key: &[u8],
+        writes: bool,
+        raw: &[u8],
+        visit: &mut Visit<'_>,
+    ) -> bool {
+        self.route_by(key, visit, |relay, spot, visit| {
+            relay.pass_on(&Sending { spot, writes, request: raw }, visit);
+        })
+    }
+
+    /// Calls `send` with the spot of a key, unless the request has to wait: then it returns false.
+    #[inline]
+    pub(super) fn route_by(
+        &mut self,
+        key: &[u8],
+        visit: &mut Visit<'_>,
+        send: impl FnOnce(&mut Self, u16, &mut Visit<'_>),
+    ) -> bool {
         if !self.is_in_order(visit) {
             return false;
         }
         let behind = &self.behind[usize::from(visit.client.front)];
         match behind.spot(key, visit.client.line.birth) {
             Some(spot) if !visit.may_follow(&[spot]) => return false,
-            Some(spot) => self.pass_on(&Sending { spot, writes, request: raw }, visit),
+            Some(spot) => send(self, spot, visit),
             None => self.no_server(visit),
         }
         true
@@ -52,10 +94,10 @@ impl Relay {
     #[inline]
     pub(super) fn is_in_order(&self, visit: &mut Visit<'_>) -> bool {
         let version = self.behind[usize::from(visit.client.front)].version();
-        if visit.client.version != version && !visit.is_answered() {
+        if visit.client.line.version != version && !visit.is_answered() {
             return false;
         }
-        visit.client.version = version;
+        visit.client.line.version = version;
         true
     }
 
@@ -114,7 +156,8 @@ impl Relay {
     ) {
         let Some((first, connections)) = self.behind[usize::from(front)].owner(expected.spot)
         else {
-            return self.park((front, login), expected, request.to_vec(), now);
+            let retry = Retry { front, login, expected, bytes: request.to_vec() };
+            return self.retry_later(retry, Cause::Unanswered, now, out);
         };
         if let Whom::Client(place) = expected.whom
             && expected.alone
@@ -138,6 +181,10 @@ impl Relay {
         request: &[u8],
         out: &mut Out,
     ) {
+        if expected.words.is_some() || expected.is_large() && self.has_files() {
+            let link = self.borrow_link(server, login, out);
+            return self.links.push(link, expected, request);
+        }
         let link = self.links.shared(server, login).unwrap_or_else(|| {
             let target = &self.servers[server as usize].0;
             let link = self.links.open((server, target), login, out);
@@ -148,36 +195,22 @@ impl Relay {
     }
 
     /// A request that is not simply about one key.
-    fn other(
+    pub(super) fn other(
         &mut self,
         row: Option<&'static Command>,
         args: &[&[u8]],
         raw: &[u8],
         visit: &mut Visit<'_>,
     ) -> bool {
-        let row = row.map(|row| match args.get(1) {
-            Some(word) if !row.subcommands.is_empty() => {
-                command::lookup_sub(row, word).unwrap_or(row)
+        let Some(parent) = row else { return self.unknown(args, raw, visit) };
+        let row = match self.admit(parent, args, visit) {
+            Ok(row) => row,
+            Err(why) => {
+                visit.spoil(&why);
+                return true;
             }
-            _ => row,
-        });
-        let closed = visit.session.closed;
-        let Some(row) = row else {
-            return self.unknown(args, raw, visit);
         };
-        if !row.accepts(args.len()) {
-            visit.spoil(&front::wrong_arity(row));
-            return true;
-        }
-        let shut = closed & gate::demands(row);
-        if shut & gate::AUTH != 0 {
-            visit.refuse("NOAUTH Authentication required.");
-            return true;
-        }
-        if shut & gate::UNSUBSCRIBED != 0 {
-            visit.refuse(&gate::subscribed(row));
-            return true;
-        }
+        let shut = visit.session.closed & gate::demands(row);
         if shut & gate::QUEUED != 0 {
             self.enqueue(row, args, raw, visit);
             return true;
@@ -185,7 +218,7 @@ impl Relay {
         if let Some(done) = self.transact(row, args, raw, visit) {
             return done;
         }
-        if streams::is_about_channels(row) {
+        if gate::is_subscription(row) {
             return self.listen_to(row, args, raw, visit);
         }
         if let Some(done) = self.own(row.id, args, visit) {
@@ -204,21 +237,26 @@ impl Relay {
         self.of_keys(row, args, &keys, raw, visit)
     }
 
-    /// A command that only the servers may know: most have a key behind their name.
-    fn unknown(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
-        if !visit.session.is_authenticated() {
-            visit.refuse("NOAUTH Authentication required.");
-            return true;
+    /// The command or subcommand of a request that the client may send, or the error reply.
+    fn admit(
+        &self,
+        parent: &'static Command,
+        args: &[&[u8]],
+        visit: &mut Visit<'_>,
+    ) -> Result<&'static Command, String> {
+        // The servers may know more subcommands.
+        let is_known = args.get(1).is_some_and(|word| command::lookup_sub(parent, word).is_some());
+        let row = match is_known || parent.subcommands.is_empty() || args.len() == 1 {
+            true => admission::resolve(Some(parent), args, |_| true)?,
+            false => parent,
+        };
+        // The next request asks the nodes again whether it needs a password.
+        visit.client.probed = false;
+        self.admission(visit.client.front).authorize(row, args, visit.session)?;
+        if self.is_filtered(Some(parent), visit) {
+            return Err(filtered(args[0]));
         }
-        if visit.session.closed != 0 {
-            visit.spoil(&front::unknown_command(args));
-            return true;
-        }
-        if args[0].eq_ignore_ascii_case(b"proxy") {
-            self.proxy_command(args, visit);
-            return true;
-        }
-        self.of_key(args.get(1).copied().unwrap_or_default(), true, raw, visit)
+        Ok(row)
     }
 
     /// All servers of a pool are left out.
@@ -229,4 +267,10 @@ impl Relay {
         }
         visit.refuse("ERR Connection refused");
     }
+}
+
+/// The error for a command that `filter_commands` rejects.
+pub(super) fn filtered(name: &[u8]) -> String {
+    let name = String::from_utf8_lossy(&name[..name.len().min(128)]);
+    format!("ERR command '{name}' is rejected: this pool has filter_commands")
 }

@@ -1,67 +1,27 @@
-//! Requests that have to be sent again: to another server, or later.
+//! Redirects and lost connections: which requests are sent again, and where to.
 
 use super::Relay;
-use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
+use super::behind::{Behind, PATIENCE};
 use super::cluster::{self, Redirect};
 use super::dispatch::Sending;
+use super::join::is_error;
 use super::line::Place;
 use super::link::{Expected, Stage, Whom};
 use super::links::LinkId;
-use super::login::LoginId;
+use super::retry::{Cause, Retry};
 use client::Target;
 use core::net::IpAddr;
 use machine::{Instant, NetError, Now, Out, Token};
-use std::collections::BTreeMap;
+use wire::command::CommandId;
 use wire::reply::Protocol;
 use wire::request::encode;
-
-/// Requests that wait for a server, by when they are tried again.
-#[derive(Default)]
-pub(super) struct Parked {
-    all: BTreeMap<(Instant, u64), Request>,
-    count: u64,
-}
-
-struct Request {
-    front: u16,
-    login: LoginId,
-    expected: Expected,
-    bytes: Vec<u8>,
-}
-
-/// So often a request follows at once where it is sent.
-const HASTE: u8 = 4;
-/// What a node has to hear before a request for a slot that it does not own yet.
-const ASKING: &[u8] = b"*1\r\n$6\r\nASKING\r\n";
 
 const UNKNOWN: &[u8] = b"-ERR The server was lost before it answered: this may have been done, \
     or not\r\n";
 
-impl Parked {
-    pub(super) fn next(&self) -> Option<Instant> {
-        self.all.keys().next().map(|(at, _)| *at)
-    }
-}
-
 impl Relay {
-    /// Keeps a request for a while.
-    #[cold]
-    pub(super) fn park(
-        &mut self,
-        (front, login): (u16, LoginId),
-        expected: Expected,
-        bytes: Vec<u8>,
-        now: Instant,
-    ) {
-        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] {
-            cluster.doubt(now);
-        }
-        self.parked.count += 1;
-        let request = Request { front, login, expected, bytes };
-        self.parked.all.insert((now + PAUSE, self.parked.count), request);
-    }
-
-    /// Whether an error says that a request belongs elsewhere: then it goes there.
+    /// The oldest request of a connection has got this error. Whether it is a redirect or a passing
+    /// rejection; then the request is taken care of.
     #[cold]
     pub(super) fn goes_elsewhere(
         &mut self,
@@ -70,55 +30,182 @@ impl Relay {
         now: Now,
         out: &mut Out,
     ) -> bool {
-        let Some(redirect) = self.learn_from(id, error, now.mono) else { return false };
-        let Some(link) = self.links.get_mut(id) else { return false };
-        let (server, login) = (link.server, link.login);
-        let front = self.servers[server as usize].1;
-        let Some(mut expected) = link.expected.front().copied() else { return false };
-        let Whom::Client(place) = expected.whom else { return false };
-        let mut bytes = link.kept.all()[..expected.len].to_vec();
-        link.pass();
-        let client = self.client_mut(place.conn).filter(|client| client.line.birth == place.birth);
-        let Some(client) = client else { return true };
-        // Those that were sent behind it come back as well, in their order; no more may follow.
-        client.waits = true;
-        expected.comes_back(now.mono);
-        if expected.since + PATIENCE <= now.mono {
-            self.deliver(place, ABSENT, now, out);
-            return true;
+        let Some(server) = self.links.server(id) else { return false };
+        let (asked, front) = &self.servers[server as usize];
+        let is_cluster = matches!(self.behind[usize::from(*front)], Behind::Cluster(_));
+        if !is_cluster || cluster::redirect(error, asked).is_none() {
+            return false;
         }
-        if expected.alone && is_burst(&bytes) {
-            // What was watched is elsewhere now, and may have changed on its way.
-            self.deliver_nothing(place, now, out);
-            return true;
-        }
-        if let Some(bare) = bytes.strip_prefix(ASKING) {
-            bytes = bare.to_vec();
-            expected.passed -= 1;
-        }
-        expected.len = bytes.len();
-        expected.tries = expected.tries.saturating_add(1);
-        match redirect {
-            Redirect::Moved(slot, target) => {
-                let server = self.server(&target, front);
-                expected.spot = slot;
-                if expected.tries <= HASTE {
-                    self.send_on((server, login, place), expected, &bytes, out);
-                    return true;
-                }
+        let whom = self.links.get_mut(id).and_then(|link| Some(link.expected.front()?.whom));
+        let Some(Whom::Client(place)) = whom else {
+            // The error of a verification is read by `verified`.
+            if !matches!(whom, Some(Whom::Verify(_))) {
+                self.learn_from(id, error, now.mono);
             }
-            Redirect::Ask(target) => {
-                let server = self.server(&target, front);
-                bytes.splice(..0, ASKING.iter().copied());
-                expected.len = bytes.len();
-                expected.passed += 1;
-                self.send_on((server, login, place), expected, &bytes, out);
-                return true;
-            }
-            Redirect::Later => {}
+            return false;
+        };
+        let Some((retry, was_asking)) = self.take_for_retry(id, place, now.mono) else {
+            return true;
+        };
+        let parsed = self.parse(retry.front, &retry.bytes);
+        if parsed.is_script {
+            self.verify((server, place), &retry, &parsed.keys, was_asking, out);
+            self.retry_later(retry, Cause::Unverified(error.to_vec()), now.mono, out);
+        } else {
+            self.redirect(id, place, retry, error, now, out);
         }
-        self.park((front, login), expected, bytes, now.mono);
+        self.hold_retries(id, place);
         true
+    }
+
+    /// Takes the oldest request off a connection, and says whether it was sent with ASKING. `None`:
+    /// its client has left.
+    pub(super) fn take_for_retry(
+        &mut self,
+        id: LinkId,
+        place: Place,
+        now: Instant,
+    ) -> Option<(Retry, bool)> {
+        let link = self.links.get_mut(id)?;
+        let (server, login, expected) = (link.server, link.login, link.expected.front()?.clone());
+        let bytes = link.kept.all()[..expected.len].to_vec();
+        self.pass(id, now);
+        // Those that were sent behind it come back as well, in their order; no more may follow.
+        self.client_of(place.conn, place.birth)?.waits = true;
+        let mut retry = Retry { front: self.servers[server as usize].1, login, expected, bytes };
+        retry.expected.comes_back(now);
+        retry.expected.tries = retry.expected.tries.saturating_add(1);
+        let was_asking = self.strip_asking(&mut retry);
+        Some((retry, was_asking))
+    }
+
+    /// A client's retries wait for what it has sent over this connection.
+    pub(super) fn hold_retries(&mut self, id: LinkId, place: Place) {
+        if let Some(link) = self.links.get_mut(id) {
+            let is_own =
+                |it: &Expected| matches!(it.whom, Whom::Client(it) if it.conn == place.conn);
+            let sent = link.traffic.requests;
+            // It may be blocked for long, or the connection may be for others by now.
+            if link.owner.is_none() && link.expected.iter().any(is_own) {
+                self.retries.add_barrier(place.conn, id, sent);
+            }
+        }
+    }
+
+    fn asking(&self, front: u16) -> Vec<u8> {
+        let mut request = Vec::new();
+        self.admission(front).renames.encode(CommandId::Asking, &[], &mut request);
+        request
+    }
+
+    /// Whether a request began with ASKING, which is removed.
+    fn strip_asking(&self, retry: &mut Retry) -> bool {
+        let asking = self.asking(retry.front);
+        let has_it = retry.bytes.starts_with(&asking);
+        if has_it {
+            retry.bytes.drain(..asking.len());
+            retry.expected.len = retry.bytes.len();
+            retry.expected.passed -= 1;
+        }
+        has_it
+    }
+
+    /// Acts on an error that the node at the other end of `id` has made itself.
+    fn redirect(
+        &mut self,
+        id: LinkId,
+        place: Place,
+        mut retry: Retry,
+        error: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let cause = match self.learn_from(id, error, now.mono) {
+            Some(Redirect::Moved(slot, _)) => {
+                retry.expected.spot = slot;
+                Cause::Redirected(None)
+            }
+            Some(Redirect::Ask(target)) => {
+                Cause::Redirected(Some(self.server(&target, retry.front)))
+            }
+            _ => Cause::Rejected(error.to_vec()),
+        };
+        if retry.expected.alone && self.is_transaction(retry.front, &retry.bytes) {
+            // What was watched is elsewhere now, and may have changed on its way.
+            return self.deliver_nothing(place, now, out);
+        }
+        let is_next = !self.retries.precedes(place) && now.mono < retry.expected.since + PATIENCE;
+        match cause {
+            Cause::Redirected(importer)
+                if is_next && (importer.is_some() || retry.expected.is_hasty()) =>
+            {
+                self.resend(retry, importer, now.mono, out);
+            }
+            _ => self.retry_later(retry, cause, now.mono, out),
+        }
+    }
+
+    /// Sends a request again: to the owner of its slot, or with ASKING to the `importer`.
+    pub(super) fn resend(
+        &mut self,
+        retry: Retry,
+        importer: Option<u32>,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Retry { front, login, mut expected, mut bytes } = retry;
+        expected.sent = now;
+        let (Some(server), Whom::Client(place)) = (importer, expected.whom) else {
+            return self.send((front, login), expected, &bytes, now, out);
+        };
+        bytes.splice(..0, self.asking(front));
+        expected.len = bytes.len();
+        expected.passed += 1;
+        match expected.alone {
+            true => self.send_alone((server, place), expected, &bytes, out),
+            false => self.send_to(server, login, expected, &bytes, out),
+        }
+    }
+
+    /// A script can return any error, also one that looks like a redirect, after it has written.
+    /// It is believed only if the same node rejects a read of the script's keys too.
+    fn verify(
+        &mut self,
+        (server, place): (u32, Place),
+        script: &Retry,
+        keys: &[Vec<u8>],
+        with_asking: bool,
+        out: &mut Out,
+    ) {
+        let mut request = if with_asking { self.asking(script.front) } else { Vec::new() };
+        let id = if keys.is_empty() { CommandId::Dbsize } else { CommandId::Exists };
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        self.renames_at(server).encode(id, &keys, &mut request);
+        let sending = Sending { spot: script.expected.spot, writes: false, request: &request };
+        let mut expected = Expected::new(Whom::Verify(place), &sending, script.expected.sent);
+        expected.passed = u32::from(with_asking);
+        self.send_to(server, script.login, expected, &request, out);
+    }
+
+    /// The node has answered that read, or the connection to it was lost (an empty `reply`).
+    #[cold]
+    pub(super) fn verified(
+        &mut self,
+        id: LinkId,
+        place: Place,
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let Some((retry, error)) = self.retries.take_unverified(place, now.mono) else { return };
+        let asked = self.links.server(id).map(|server| &self.servers[server as usize].0);
+        if is_error(reply) && asked.is_some_and(|asked| cluster::redirect(reply, asked).is_some()) {
+            return self.redirect(id, place, retry, reply, now, out);
+        }
+        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(retry.front)] {
+            cluster.doubt(now.mono);
+        }
+        self.deliver(place, if reply.is_empty() { UNKNOWN } else { &error }, now, out);
     }
 
     /// Takes note of what a node's error says about where a request belongs.
@@ -147,20 +234,6 @@ impl Relay {
         let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
         let nothing: &[u8] = if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
         self.deliver(place, nothing, now, out);
-    }
-
-    /// Sends a client's request to a server that another one has named.
-    fn send_on(
-        &mut self,
-        (server, login, place): (u32, LoginId, Place),
-        expected: Expected,
-        bytes: &[u8],
-        out: &mut Out,
-    ) {
-        if expected.alone {
-            return self.send_alone((server, place), expected, bytes, out);
-        }
-        self.send_to(server, login, expected, bytes, out);
     }
 
     /// The number of a server behind a front.
@@ -199,31 +272,47 @@ impl Relay {
         self.behind[usize::from(front)].lost(&link, why, now, out);
         // What was to leave at the end of this turn has not left.
         let mut sent = if ready { link.kept.len() - link.unsent } else { 0 };
+        let (server, login, sent_words) =
+            (link.server, link.login, link.kept.unsent_words.is_none());
         for (mut expected, bytes) in link.drain() {
             if ready {
                 expected.comes_back(now.mono);
             }
-            let in_doubt = expected.writes && sent > 0;
+            let has_left = sent > 0 || ready && sent_words && expected.words.is_some();
+            let in_doubt = expected.writes && has_left;
             sent = sent.saturating_sub(expected.len);
             match expected.whom {
-                Whom::Client(place) if expected.alone && is_burst(&bytes) && !in_doubt => {
+                Whom::Client(place)
+                    if expected.alone && !in_doubt && self.is_transaction(front, &bytes) =>
+                {
                     self.deliver_nothing(place, now, out);
                 }
+                Whom::Client(place) if clustered && !in_doubt => {
+                    self.retry_lost(place, Retry { front, login, expected, bytes }, now, out);
+                }
+                Whom::Client(place) => self.deliver(place, &error, now, out),
                 Whom::Front(front) => {
                     if let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] {
                         cluster.unanswered(now.mono);
                     }
                 }
-                Whom::Client(place) if clustered && !in_doubt => {
-                    if let Some(client) = self.client_mut(place.conn) {
-                        client.waits |= client.line.birth == place.birth;
-                    }
-                    self.park((front, link.login), expected, bytes, now.mono);
-                }
-                Whom::Client(place) => self.deliver(place, &error, now, out),
                 Whom::Move(front) => self.verdict(front, &error, now.mono, out),
-                Whom::Trial(place) => self.not_tried(place, now, out),
+                Whom::Trial(place) | Whom::Lookup(place) if clustered => {
+                    self.not_tried(place, now, out);
+                }
+                Whom::Trial(place) | Whom::Lookup(place) => self.looked_up(place, &error, now, out),
+                Whom::Verify(place) => self.verified(id, place, b"", now, out),
+                Whom::Probe(step) => self.probed((server, id), step, None, now, out),
             }
+        }
+    }
+
+    /// A request that has lost its node, and has not been executed or changes nothing.
+    fn retry_lost(&mut self, place: Place, mut retry: Retry, now: Now, out: &mut Out) {
+        if let Some(client) = self.client_of(place.conn, place.birth) {
+            client.waits = true;
+            self.strip_asking(&mut retry);
+            self.retry_later(retry, Cause::Unanswered, now.mono, out);
         }
     }
 
@@ -239,28 +328,11 @@ impl Relay {
 
     /// It is time for something.
     pub(super) fn wake(&mut self, now: Now, out: &mut Out) {
-        while let Some(entry) = self.parked.all.first_entry()
-            && entry.key().0 <= now.mono
-        {
-            let Request { front, login, expected, bytes } = entry.remove();
-            match expected.whom {
-                Whom::Client(place) if expected.since + PATIENCE <= now.mono => {
-                    self.deliver(place, ABSENT, now, out);
-                }
-                Whom::Move(front) => self.verdict(front, ABSENT, now.mono, out),
-                _ => self.send(
-                    (front, login),
-                    Expected { sent: now.mono, ..expected },
-                    &bytes,
-                    now.mono,
-                    out,
-                ),
-            }
-        }
+        self.run_retries(now, out);
         self.resume_deferred(now, out);
         self.go_on_moving(now, out);
         self.look_for_silence(now, out);
-        if self.sweep.take_if(|at| *at <= now.mono).is_some() {
+        if self.links.sweep.take_if(|at| *at <= now.mono).is_some() {
             self.sweep(out);
         }
         for front in 0..self.behind.len() {
@@ -269,6 +341,7 @@ impl Relay {
                     if cluster.ask(now.mono) {
                         self.question(front as u16, now.mono, out);
                     }
+                    self.advance_probes(front as u16, now, out);
                 }
                 Behind::Pool(members) => {
                     if members.again.is_some_and(|again| again <= now.mono) {
@@ -280,8 +353,13 @@ impl Relay {
     }
 
     /// Asks a node who owns what: each time the next one.
-    fn question(&mut self, front: u16, now: Instant, out: &mut Out) {
+    pub(super) fn question(&mut self, front: u16, now: Instant, out: &mut Out) {
         let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] else { return };
+        if let Some((map, node)) = cluster.own_map.clone().zip(cluster.seeds.nodes.first().cloned())
+        {
+            let node = self.server(&node, front);
+            return self.told(node, &map, now, out);
+        }
         let known = cluster.servers.iter().map(|server| &self.servers[*server as usize].0);
         let nodes: Vec<&Target> = known.chain(&cluster.seeds.nodes).collect();
         let Some(target) = nodes.get(cluster.question.count % nodes.len().max(1)) else { return };
@@ -294,9 +372,4 @@ impl Relay {
         let expected = Expected::new(Whom::Front(front), &sending, now);
         self.send_to(server, login, expected, &request, out);
     }
-}
-
-/// Whether these are several requests that belong together.
-fn is_burst(bytes: &[u8]) -> bool {
-    bytes.starts_with(b"*1\r\n$5\r\nMULTI\r\n")
 }

@@ -37,6 +37,7 @@ impl Relay {
         if row.id == CommandId::Scan {
             self.walk(args, &spots, visit);
         } else if let Some(how) = how(row) {
+            let how = if row.id == CommandId::SlowlogGet { newest(args) } else { how };
             let targets = if how == How::Info { std::slice::from_ref(&any) } else { &spots[..] };
             self.ask_all(how, targets, &Sending { spot: 0, writes, request: raw }, visit);
         } else {
@@ -80,6 +81,11 @@ impl Relay {
         let how = How::Walk(Walk { server, servers: spots.len() as u64 });
         self.ask_all(how, &[*spot], &Sending { spot: 0, writes: false, request: &request }, visit);
     }
+}
+
+/// How to join the replies to SLOWLOG GET: ten entries by default, and all for -1.
+fn newest(args: &[&[u8]]) -> How {
+    How::Newest(args.get(2).map_or(10, |count| number::parse_usize(count).unwrap_or(usize::MAX)))
 }
 
 /// Whether a command that is not about data changes nothing, and can be asked again.

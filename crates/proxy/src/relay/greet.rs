@@ -5,10 +5,10 @@ use super::dispatch::Sending;
 use super::join::is_error;
 use super::line::Place;
 use super::link::{Expected, Whom};
-use super::login::{Login, LoginId};
+use super::login::{Login, LoginId, encode_auth};
 use super::{Relay, Visit};
 use client::Credentials;
-use front::{Mode, Spoken};
+use front::{Mode, Spoken, gate};
 use machine::{Instant, Now, Out, Span};
 use wire::command::CommandId;
 use wire::reply::Reply;
@@ -39,9 +39,13 @@ impl Relay {
         }
         if clustered
             && matches!(id, CommandId::Auth | CommandId::Hello)
-            && let Some((credentials, hello)) = credentials(args)
+            && let Some((credentials, hello)) = credentials(id, args)
         {
-            return Some(self.try_login(credentials, hello, args, visit));
+            if self.admission(visit.client.front).password.is_empty() {
+                return Some(self.try_login(credentials, hello, args, visit));
+            }
+            self.log_in_locally(id, args, credentials, visit);
+            return Some(true);
         }
         if let Behind::Pool(members) = &self.behind[usize::from(visit.client.front)]
             && id == CommandId::Auth
@@ -70,6 +74,7 @@ impl Relay {
         }
         if visit.session.protocol != spoke || id == CommandId::Reset && clustered {
             let reset = id == CommandId::Reset && clustered;
+            visit.session.closed |= if reset { gate::AUTH } else { 0 };
             let old = if reset { Login::default() } else { self.logins.get(visit.client.login) };
             let login = self.logins.join(&Login { protocol: visit.session.protocol, ..old });
             self.leave(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
@@ -86,12 +91,8 @@ impl Relay {
         front: u16,
         said: &mut Vec<u8>,
     ) -> Spoken {
-        let password = match &self.behind[usize::from(front)] {
-            Behind::Pool(members) => members.pool.redis_auth.as_deref().unwrap_or_default(),
-            Behind::Cluster(_) => b"",
-        };
         let login = front::Login {
-            password,
+            admission: self.admission(front),
             databases: 1,
             mode: Mode::Standalone,
             role: "master",
@@ -99,6 +100,23 @@ impl Relay {
         };
         let mut reply = Reply::new(said, session.protocol);
         front::speak(id, args, session, login, &mut reply)
+    }
+
+    /// AUTH, or HELLO with credentials, at the port of a node that has a password.
+    fn log_in_locally(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        credentials: Credentials,
+        visit: &mut Visit<'_>,
+    ) {
+        let mut reply = Vec::new();
+        self.speak(id, args, visit.session, visit.client.front, &mut reply);
+        if !is_error(&reply) {
+            let login = self.logins.join(&Login::new(credentials, visit.session.protocol));
+            self.leave(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
+        }
+        visit.say(&reply);
     }
 
     /// The servers know who may come in: one of them is asked.
@@ -115,10 +133,8 @@ impl Relay {
         };
         visit.hold(args);
         let mut request = Vec::new();
-        credentials.encode(&mut request);
-        let credentials = Some(credentials);
-        let login =
-            self.logins.join(&Login { credentials, protocol: visit.session.protocol, db: 0 });
+        encode_auth(&credentials, self.renames_at(server), &mut request);
+        let login = self.logins.join(&Login::new(credentials, visit.session.protocol));
         visit.client.trial = Some(Box::new(Trial { login, hello }));
         visit.client.waits = true;
         let (conn, birth) = (visit.session.conn, visit.client.line.birth);
@@ -130,16 +146,15 @@ impl Relay {
         true
     }
 
-    /// The server that was asked about a password is lost: its successor will be.
+    /// The node that was asked about a password or a command is lost: its successor will be.
     #[cold]
     pub(super) fn not_tried(&mut self, place: Place, now: Now, out: &mut Out) {
-        if let Some(client) = self.client_mut(place.conn)
-            && let Some(trial) = client.trial.take_if(|_| client.line.birth == place.birth)
-        {
-            client.line.take_back();
+        let Some(client) = self.client_of(place.conn, place.birth) else { return };
+        client.line.take_back();
+        if let Some(trial) = client.trial.take() {
             self.leave(trial.login, now.mono);
-            self.defer_held(place.conn, now, out);
         }
+        self.defer_held(place.conn, now, out);
     }
 
     /// A server has said whether a password is right.
@@ -157,6 +172,7 @@ impl Relay {
         let front = client.front;
         let old = std::mem::replace(&mut client.login, trial.login);
         self.leave(old, now.mono);
+        self.sessions.get_mut(place.conn).into_iter().for_each(|it| it.closed &= !gate::AUTH);
         let Some(hello) = trial.hello else { return self.deliver(place, reply, now, out) };
         let Some(mut session) = self.sessions.take(place.conn) else { return };
         let args: Vec<&[u8]> = hello.iter().map(Vec::as_slice).collect();
@@ -181,7 +197,7 @@ impl Relay {
 
     /// Connections may be without use from now on.
     pub(super) fn sweep_after(&mut self, now: Instant) {
-        self.sweep.get_or_insert(now + IDLE);
+        self.links.sweep.get_or_insert(now + IDLE);
     }
 
     /// Closes connections that nobody has used for a while.
@@ -196,12 +212,12 @@ impl Relay {
 }
 
 /// The name and password in AUTH or HELLO, and what is left of HELLO without them.
-fn credentials(args: &[&[u8]]) -> Option<(Credentials, Option<Vec<Vec<u8>>>)> {
+fn credentials(id: CommandId, args: &[&[u8]]) -> Option<(Credentials, Option<Vec<Vec<u8>>>)> {
     let of = |user: Option<&[u8]>, password: &[u8]| Credentials {
         user: user.map(<[u8]>::to_vec),
         password: password.to_vec(),
     };
-    if args[0].eq_ignore_ascii_case(b"auth") {
+    if id == CommandId::Auth {
         return match args {
             [_, password] => Some((of(None, password), None)),
             [_, user, password] => Some((of(Some(user), password), None)),

@@ -1,10 +1,11 @@
 //! From a client's bytes to its requests.
 
+use super::large::LARGE;
 use super::{Client, Relay, Visit};
 use front::Session;
-use machine::{Action, ConnId, Now, Out};
+use machine::{Action, ConnId, Level, Now, Out};
 use std::sync::Arc;
-use wire::request::{Batch, Limits, Progress, encode};
+use wire::request::{Batch, Progress, encode};
 
 /// With more than this on its way to a client, in bytes, its requests wait.
 const MOST_QUEUED: usize = 1 << 20;
@@ -27,7 +28,19 @@ impl Relay {
         out.consumed(consumed);
         // It is closed when all before that is answered.
         client.waits |= session.closing && !client.line.is_empty();
-        if consumed < bytes.len() && (client.waits || client.full || client.paused) {
+        let (unread, limit) = (bytes.len() - consumed, self.admission(client.front).max_query);
+        if client.full && unread > limit {
+            let client = session.remote();
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Closing client {client}: it has sent more than {limit} bytes of requests \
+                     without reading their replies"
+                ),
+            );
+            out.close(conn);
+        } else if unread > 0 && (client.waits || client.paused) {
+            // Not for a full output buffer: many clients send a whole pipeline before they read.
             out.act(Action::PauseReads { conn });
         }
         self.put_back(session, client, out);
@@ -62,8 +75,10 @@ impl Relay {
         let mut at = 0;
         let mut batch = Batch::new();
         while at < bytes.len() && goes_on(visit) {
-            let limits =
-                Limits { authenticated: visit.session.is_authenticated(), ..Limits::default() };
+            if !visit.session.is_authenticated() && self.awaits_probe(&bytes[at..], visit) {
+                break;
+            }
+            let limits = self.admission(visit.client.front).limits(visit.session);
             batch.clear();
             match visit.session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) if batch.is_empty() => return at + consumed,
@@ -104,9 +119,14 @@ impl Relay {
     #[cold]
     fn assembled(&mut self, held: Vec<Arc<[u8]>>, visit: &mut Visit<'_>) {
         let args: Vec<&[u8]> = held.iter().map(|arg| &arg[..]).collect();
-        let mut raw = Vec::new();
-        encode(&args, &mut raw);
-        if !self.request(&args, &raw, visit) {
+        let is_large = args.iter().any(|arg| arg.len() > LARGE);
+        let shared = is_large.then(|| self.request_uncopied(&held, &args, visit)).flatten();
+        let is_taken = shared.unwrap_or_else(|| {
+            let mut raw = Vec::new();
+            encode(&args, &mut raw);
+            self.request(&args, &raw, visit)
+        });
+        if !is_taken {
             visit.client.held = Some(held);
         }
     }

@@ -19,6 +19,8 @@ pub(crate) enum How {
     And,
     /// Lists, one behind another.
     Lists,
+    /// Slow logs: so many of the newest entries.
+    Newest(usize),
     /// Elements of lists: for each element of the whole, whose next one it is.
     Elements(Vec<u32>),
     /// The first that is not null.
@@ -96,6 +98,7 @@ impl Join {
             (How::Least, _) => self.numbers().and_then(|all| all.into_iter().min()).map(integer),
             (How::And, _) => self.all_true(),
             (How::Lists, _) => self.lists(),
+            (How::Newest(count), _) => self.newest(*count),
             (How::Elements(order), _) => self.elements(order),
             (How::NotNull, _) => {
                 let null = |part: &&Vec<u8>| matches!(&part[..], b"$-1\r\n" | b"_\r\n");
@@ -132,6 +135,17 @@ impl Join {
         let lists = lists?;
         let count = lists.iter().map(Vec::len).sum();
         Some(array(count, lists.into_iter().flatten()))
+    }
+
+    fn newest(&self, count: usize) -> Option<Vec<u8>> {
+        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
+        let time = |entry: &&[u8]| {
+            number::parse_i64(elements(entry)?.get(1)?.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+        };
+        let mut entries = lists?.concat();
+        entries.sort_by_cached_key(|entry| std::cmp::Reverse(time(entry)));
+        entries.truncate(count);
+        Some(array(entries.len(), entries.into_iter()))
     }
 
     fn elements(&self, order: &[u32]) -> Option<Vec<u8>> {
@@ -226,6 +240,8 @@ mod tests {
         joins(How::OneSucceeds, &["-NOTBUSY no\r\n", "+OK\r\n"], "+OK\r\n");
         joins(How::And, &["*2\r\n:1\r\n:1\r\n", "*2\r\n:1\r\n:0\r\n"], "*2\r\n:1\r\n:0\r\n");
         joins(How::Lists, &["*1\r\n$1\r\na\r\n", "*0\r\n"], "*1\r\n$1\r\na\r\n");
+        let logs = ["*1\r\n*2\r\n:9\r\n:100\r\n", "*1\r\n*2\r\n:1\r\n:200\r\n"];
+        joins(How::Newest(1), &logs, logs[1]);
         joins(How::NotNull, &["$-1\r\n", "$1\r\na\r\n"], "$1\r\na\r\n");
         let parts = ["*2\r\n$1\r\na\r\n$-1\r\n", "*1\r\n$1\r\nb\r\n"];
         let order = How::Elements(vec![0, 1, 0]);

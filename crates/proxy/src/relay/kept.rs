@@ -5,6 +5,8 @@
 pub(crate) struct Kept {
     bytes: Vec<u8>,
     head: usize,
+    /// A large request that is to be sent after these bytes.
+    pub(crate) unsent_words: Option<super::link::Words>,
 }
 
 /// Below this, what is done with is not moved away.

@@ -16,6 +16,13 @@ pub(crate) struct Place {
     pub(crate) part: u32,
 }
 
+impl Place {
+    /// Whether the same client sent this request before that one.
+    pub(crate) fn is_before(self, other: Place) -> bool {
+        (self.number.wrapping_sub(other.number) as i32) < 0
+    }
+}
+
 enum Answer {
     Awaited,
     Joined(Box<Join>),
@@ -23,8 +30,11 @@ enum Answer {
 }
 
 /// See the module's documentation. Answers leave in the order of their requests.
+#[derive(Default)]
 pub(crate) struct Line {
     pub(crate) birth: u32,
+    /// What was known of the cluster when the oldest request was sent.
+    pub(crate) version: u32,
     /// The number of the oldest request.
     first: u32,
     answers: VecDeque<Answer>,
@@ -37,7 +47,7 @@ pub(crate) struct Line {
 
 impl Line {
     pub(crate) fn new(birth: u32) -> Self {
-        Line { birth, first: 0, answers: VecDeque::new(), deferred: None, fenced: BTreeSet::new() }
+        Line { birth, ..Line::default() }
     }
 
     /// Whether everything has been answered.
@@ -50,6 +60,11 @@ impl Line {
     #[inline]
     pub(crate) fn len(&self) -> usize {
         self.answers.len()
+    }
+
+    /// Whether the reply for `place` is a whole one, and the next to leave.
+    pub(crate) fn is_next(&self, place: Place) -> bool {
+        place.number == self.first && matches!(self.answers.front(), Some(Answer::Awaited))
     }
 
     /// Since when the next request is being offered; all earlier ones are answered.

@@ -2,12 +2,16 @@
 
 use super::dispatch::Sending;
 use super::kept::Kept;
+use super::large::LARGE;
 use super::line::Place;
 use super::login::LoginId;
+use super::probe::Step;
 use client::Reach;
 use machine::{ConnId, Instant, Out, Span};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use wire::extent::Extent;
+use wire::request::put_count;
 
 /// Who waits for a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,6 +20,12 @@ pub(crate) enum Whom {
     Client(Place),
     /// A client that wants to know whether its password is right.
     Trial(Place),
+    /// A client whose command is not in the table: it tells what that command is.
+    Lookup(Place),
+    /// A client whose script ended with what looks like a redirect: it tells whether that was one.
+    Verify(Place),
+    /// The clients that wait for a [probe](super::probe).
+    Probe(Step),
     /// We do: it tells who owns which slots of the cluster behind this front.
     Front(u16),
     /// We do: it tells whether the pool behind this front has moved.
@@ -23,7 +33,7 @@ pub(crate) enum Whom {
 }
 
 /// A request that was sent.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Expected {
     pub(crate) whom: Whom,
     /// Which share of the data it is about; see `Behind`.
@@ -43,8 +53,15 @@ pub(crate) struct Expected {
     /// Since when it looks for its server, and when it was last sent to one.
     pub(crate) since: Instant,
     pub(crate) sent: Instant,
+    /// A large request as it was read. It is sent after the `len` bytes.
+    pub(crate) words: Option<Words>,
 }
 
+/// The words of a request.
+pub(crate) type Words = Arc<Vec<Arc<[u8]>>>;
+
+/// So many times a request follows a MOVED at once.
+const HASTE: u8 = 4;
 /// A server that has had a request for so long has taken it.
 const TAKEN: Span = Span::secs(1);
 
@@ -63,7 +80,19 @@ impl Expected {
             len: sending.request.len(),
             since: now,
             sent: now,
+            words: None,
         }
+    }
+
+    /// Whether a server might close the connection because of its size.
+    #[inline]
+    pub(crate) fn is_large(&self) -> bool {
+        self.len > LARGE || self.words.is_some()
+    }
+
+    /// Whether it follows a MOVED without a pause.
+    pub(crate) fn is_hasty(&self) -> bool {
+        self.tries <= HASTE
     }
 
     /// It has to be sent again. The time that it has waited at a server was no search for one.
@@ -134,6 +163,10 @@ impl Link {
     pub(crate) fn push(&mut self, expected: Expected, request: &[u8]) -> bool {
         debug_assert_eq!(expected.len, request.len());
         self.kept.push(request);
+        if let Some(words) = &expected.words {
+            self.traffic.request_bytes += words.iter().map(|word| word.len() as u64).sum::<u64>();
+            self.kept.unsent_words = Some(Arc::clone(words));
+        }
         self.expected.push_back(expected);
         self.unsent += request.len();
         self.traffic.requests += 1;
@@ -147,6 +180,9 @@ impl Link {
             let kept = self.kept.all();
             out.queue(conn, &kept[kept.len() - self.unsent..]);
             self.unsent = 0;
+            if let Some(words) = self.kept.unsent_words.take() {
+                send_words(conn, &words, out);
+            }
         }
     }
 
@@ -185,5 +221,20 @@ impl Link {
             (expected, request.to_vec())
         };
         std::mem::take(&mut self.expected).into_iter().map(with_bytes).collect()
+    }
+}
+
+#[cold]
+fn send_words(conn: ConnId, words: &[Arc<[u8]>], out: &mut Out) {
+    let mut count = Vec::new();
+    put_count(words.len(), &mut count);
+    out.queue(conn, &count);
+    for word in words {
+        out.queue(conn, format!("${}\r\n", word.len()).as_bytes());
+        match word.len() > LARGE {
+            true => out.chunk(conn, Arc::clone(word), 0..word.len()),
+            false => out.queue(conn, word),
+        }
+        out.queue(conn, b"\r\n");
     }
 }

@@ -1,7 +1,7 @@
 //! All connections to servers.
 
 use super::link::{Expected, Link, Stage, Traffic};
-use super::login::{Login, LoginId};
+use super::login::LoginId;
 use client::{Reach, Target};
 use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -37,6 +37,8 @@ pub(crate) struct Links {
     pub(crate) suspect: BTreeSet<u32>,
     /// A server has more on its way than it should.
     pub(crate) heavy: bool,
+    /// When unused connections are closed.
+    pub(crate) sweep: Option<Instant>,
 }
 
 impl Links {
@@ -134,7 +136,7 @@ impl Links {
     pub(crate) fn connected(
         &mut self,
         (conn, token): (ConnId, Token),
-        login: &Login,
+        (greeting, count): (Vec<u8>, u32),
         out: &mut Out,
     ) -> Option<LinkId> {
         let id = self.attempts.remove(&token)?;
@@ -145,7 +147,6 @@ impl Links {
         let server = self.get_mut(id)?.server;
         let is_suspect = self.suspect.contains(&server);
         let link = self.get_mut(id)?;
-        let (greeting, count) = login.greeting();
         if count > 0 {
             link.stage = Stage::Greeting(conn, count);
             out.queue(conn, &greeting);
@@ -191,6 +192,22 @@ impl Links {
         self.count
     }
 
+    /// How many there are.
+    pub(crate) fn len(&self) -> usize {
+        self.all.len() - self.free.len()
+    }
+
+    /// How many requests a connection has answered; `None` if it is gone.
+    pub(crate) fn answered(&self, id: LinkId) -> Option<u64> {
+        let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
+        (*life == id.life).then(|| link.traffic.requests - link.expected.len() as u64)
+    }
+
+    /// Whether a released connection is at hand.
+    pub(crate) fn has_idle(&self, server: u32, login: LoginId) -> bool {
+        self.idle.get(&(server, login)).is_some_and(|idle| !idle.is_empty())
+    }
+
     /// Whether there are any.
     pub(crate) fn is_busy(&self) -> bool {
         self.free.len() < self.all.len()
@@ -201,13 +218,14 @@ impl Links {
         self.all.iter().flatten().map(|(_, link)| &**link)
     }
 
-    /// Those that owe an answer: to which server, to what first, and since when they are silent.
-    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (Expected, Instant))> {
+    /// Those that owe an answer: to which server, whether to a blocking request, and since when
+    /// they are silent.
+    pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (bool, Instant))> {
         self.all.iter().zip(0..).filter_map(|(link, at)| {
             let (life, link) = link.as_ref()?;
             let id = LinkId { at, life: *life };
-            let first = *link.expected.front()?;
-            Some((id, link.server, (first, first.sent.max(link.heard))))
+            let first = link.expected.front()?;
+            Some((id, link.server, (first.blocks, first.sent.max(link.heard))))
         })
     }
 

@@ -2,8 +2,9 @@
 
 use crate::pools::Pool;
 use client::Credentials;
+use front::Renames;
+use wire::command::CommandId;
 use wire::reply::Protocol;
-use wire::request::encode;
 
 /// What a connection to a server says before anything else.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -11,9 +12,15 @@ pub(crate) struct Login {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) protocol: Protocol,
     pub(crate) db: u32,
+    /// For [probes](super::probe), which need connections of their own.
+    pub(crate) is_probe: bool,
 }
 
 impl Login {
+    pub(crate) fn new(credentials: Credentials, protocol: Protocol) -> Self {
+        Login { credentials: Some(credentials), protocol, ..Login::default() }
+    }
+
     /// As whom a pool's servers are spoken to.
     pub(crate) fn of_pool(pool: &Pool) -> Self {
         let password = pool.redis_auth.clone();
@@ -22,22 +29,27 @@ impl Login {
     }
 
     /// The requests, and how many they are.
-    pub(crate) fn greeting(&self) -> (Vec<u8>, u32) {
+    pub(crate) fn greeting(&self, renames: &Renames) -> (Vec<u8>, u32) {
         let (mut said, mut count) = (Vec::new(), 0);
         if let Some(credentials) = &self.credentials {
-            credentials.encode(&mut said);
+            encode_auth(credentials, renames, &mut said);
             count += 1;
         }
         if self.protocol == Protocol::Resp3 {
-            encode(&["HELLO", "3"], &mut said);
+            renames.encode(CommandId::Hello, &[b"3"], &mut said);
             count += 1;
         }
         if self.db != 0 {
-            encode(&["SELECT", &self.db.to_string()], &mut said);
+            renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut said);
             count += 1;
         }
         (said, count)
     }
+}
+
+pub(crate) fn encode_auth(credentials: &Credentials, renames: &Renames, into: &mut Vec<u8>) {
+    let words = credentials.user.iter().chain([&credentials.password]);
+    renames.encode(CommandId::Auth, &words.map(Vec::as_slice).collect::<Vec<_>>(), into);
 }
 
 /// Names a login among [`Logins`].

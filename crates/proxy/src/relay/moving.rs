@@ -8,7 +8,6 @@ use super::login::Login;
 use super::{Front, Relay, Seeds, Servers, Visit};
 use crate::Marks;
 use crate::pools::Pool;
-use front::gate;
 use machine::{Action, ConnId, Instant, Level, Now, Out, Span};
 use wire::request::encode;
 use wire::slot::slot;
@@ -74,7 +73,7 @@ impl Relay {
         }
         if !self.moves.contains_key(&front) {
             let (to, servers) = (self.behind.len() as u16, Servers::Cluster(Seeds::default()));
-            self.open(Front { listen: Vec::new(), backlog: 0, strangers: true, servers }, out);
+            self.open(Front::new(Vec::new(), 0, servers), out);
             let stage = if new { Stage::Asking(Some(Instant(0))) } else { Stage::Before };
             if new && !pool.servers.is_empty() {
                 let name = &pool.name;
@@ -83,6 +82,11 @@ impl Relay {
             }
             self.moves.insert(front, Move { name: pool.name.clone(), to, stage });
         }
+        // The pool's limit and filter hold for its clients after the switch too.
+        let max_clients = self.admission(front).max_clients;
+        let cluster = &mut self.setup.fronts[usize::from(self.moves[&front].to)];
+        (cluster.admission.max_clients, cluster.filters_commands) =
+            (max_clients, pool.listen.filter_commands);
         let credentials = Login::of_pool(pool).credentials;
         self.set_seeds(self.moves[&front].to, Seeds { nodes: pool.cluster.clone(), credentials });
         if pool.servers.is_empty() {
@@ -272,7 +276,6 @@ impl Relay {
         // From now on the nodes ask for the password.
         let mut login = Login { db: 0, ..self.logins.get(client.login) };
         login.credentials.take_if(|_| !session.is_authenticated());
-        session.set_closed(gate::AUTH, false);
         let old = std::mem::replace(&mut client.login, self.logins.join(&login));
         self.logins.leave(old);
     }

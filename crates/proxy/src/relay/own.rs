@@ -5,6 +5,7 @@ use super::line::Place;
 use super::link::{Expected, Owner, Whom};
 use super::links::LinkId;
 use super::{Relay, Visit};
+use front::admission::TOO_MANY_CLIENTS;
 use machine::{ConnId, Instant, Out};
 
 /// Why a request needs a connection of its own.
@@ -28,6 +29,11 @@ impl Relay {
         if !visit.is_answered() {
             return false;
         }
+        let owner = self.behind[usize::from(visit.client.front)].owner(sending.spot);
+        if visit.client.own.is_none() && owner.is_some_and(|(it, _)| !self.can_acquire(it, visit)) {
+            visit.refuse(TOO_MANY_CLIENTS);
+            return true;
+        }
         let (conn, birth) = (visit.session.conn, visit.client.line.birth);
         let number = visit.client.line.expect();
         let whom = Whom::Client(Place { conn, birth, number, part: 0 });
@@ -39,9 +45,9 @@ impl Relay {
         };
         visit.client.waits = true;
         let front = visit.client.front;
-        let Some((server, _)) = self.behind[usize::from(front)].owner(sending.spot) else {
-            let login = visit.client.login;
-            self.park((front, login), expected, sending.request.to_vec(), visit.now.mono);
+        let Some((server, _)) = owner else {
+            let way = (front, visit.client.login);
+            self.send(way, expected, sending.request, visit.now.mono, visit.out);
             return true;
         };
         let link = match visit.client.own.filter(|own| self.links.server(*own) == Some(server)) {
@@ -86,6 +92,11 @@ impl Relay {
             client.own = Some(link);
         }
         self.links.push(link, expected, request);
+    }
+
+    /// Whether the client can have a connection of its own to this server.
+    pub(super) fn can_acquire(&self, server: u32, visit: &Visit<'_>) -> bool {
+        self.has_files() || self.links.has_idle(server, visit.client.login)
     }
 
     /// A connection that nobody else uses.

@@ -3,12 +3,12 @@
 use super::behind::Behind;
 use super::dispatch::Sending;
 use super::everywhere;
+use super::large::LARGE;
 use super::links::LinkId;
 use super::own::Alone;
 use super::{Relay, Visit};
 use front::gate;
 use wire::command::{self, Command, CommandId, Group, flag};
-use wire::request::encode;
 
 /// The requests between MULTI and EXEC.
 #[derive(Default)]
@@ -21,6 +21,13 @@ pub(super) struct Queue {
     writes: bool,
     /// One of them was refused.
     spoilt: bool,
+}
+
+impl Queue {
+    /// Whether it may be a large request once EXEC and ASKING are added, under any names.
+    fn is_large(&self) -> bool {
+        self.bytes.len() > LARGE / 2
+    }
 }
 
 /// The keys that a client watches.
@@ -55,14 +62,16 @@ impl Relay {
             }
             CommandId::Multi => {
                 let spot = visit.client.watched.and_then(|watched| watched.spot);
-                let mut queue = Queue { spot, ..Queue::default() };
-                encode(&["MULTI"], &mut queue.bytes);
+                let queue = Queue { spot, bytes: raw.to_vec(), ..Queue::default() };
                 visit.client.queue = Some(Box::new(queue));
                 visit.session.set_closed(gate::QUEUED | gate::SINGLE, true);
                 visit.say(b"+OK\r\n");
                 Some(true)
             }
-            CommandId::Exec => Some(self.exec(visit)),
+            CommandId::Exec if visit.client.queue.as_ref().is_some_and(|it| it.is_large()) => {
+                Some(visit.in_isolation(|visit| self.exec(raw, visit)))
+            }
+            CommandId::Exec => Some(self.exec(raw, visit)),
             CommandId::Discard if visit.client.queue.is_none() => {
                 visit.refuse("ERR DISCARD without MULTI");
                 Some(true)
@@ -105,14 +114,18 @@ impl Relay {
             return Err(why);
         }
         // The connection that runs it is not the client's own.
-        let changes_connection =
-            row.group == Group::Connection && !matches!(row.id, CommandId::Ping | CommandId::Echo);
+        let changes_connection = match row.id {
+            CommandId::Ping | CommandId::Echo => false,
+            CommandId::Select => args[1] != b"0" || self.logins.get(visit.client.login).db != 0,
+            _ => row.group == Group::Connection,
+        };
         let behind = &self.behind[usize::from(visit.client.front)];
         let for_several = everywhere::is_for_all(row) && behind.spots().len() != 1;
         if changes_connection || for_several || row.flags.has(flag::PUBSUB) && !is_publish(row) {
             let name = everywhere::spoken(row);
             return Err(format!("ERR {name} is not possible in a transaction through a proxy"));
         }
+        let limit = MOST.min(self.admission(visit.client.front).max_query);
         let Some(queue) = &mut visit.client.queue else { return Ok(()) };
         let keys = command::key_positions(row, args);
         let spots = keys.iter().map(|key| behind.spot(args[key.index], visit.client.line.birth));
@@ -123,7 +136,7 @@ impl Relay {
             }
             queue.spot = spot;
         }
-        if queue.bytes.len() + raw.len() > MOST {
+        if queue.bytes.len() + raw.len() > limit {
             return Err("ERR This transaction is too large for a proxy".into());
         }
         queue.bytes.extend_from_slice(raw);
@@ -132,7 +145,7 @@ impl Relay {
         Ok(())
     }
 
-    fn exec(&mut self, visit: &mut Visit<'_>) -> bool {
+    fn exec(&mut self, raw: &[u8], visit: &mut Visit<'_>) -> bool {
         let Some(queue) = &visit.client.queue else {
             visit.refuse("ERR EXEC without MULTI");
             return true;
@@ -157,7 +170,7 @@ impl Relay {
             return false;
         }
         let Some(mut queue) = visit.end_queue() else { return true };
-        encode(&["EXEC"], &mut queue.bytes);
+        queue.bytes.extend_from_slice(raw);
         if let Some(watched) = visit.client.watched.take() {
             let Some(spot) = self.still_watched(watched, visit) else {
                 // Whoever watched is gone, or another server has the keys: they may have changed.
@@ -198,7 +211,7 @@ impl Relay {
             Alone::Watches(0),
             visit,
         );
-        if sent {
+        if sent && !visit.client.line.is_empty() {
             visit.client.watched.get_or_insert(Watched { spot: Some(spot), over: None });
         }
         sent

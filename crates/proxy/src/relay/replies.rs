@@ -5,6 +5,7 @@ use super::join::is_error;
 use super::line::Place;
 use super::link::{Expected, Stage, Whom};
 use super::links::LinkId;
+use super::retry::Cause;
 use super::{Relay, cluster};
 use machine::{ConnId, Instant, Level, Now, Out, Token};
 
@@ -18,10 +19,12 @@ const NO_MULTI: &[u8] =
 impl Relay {
     /// A connection to a server stands.
     pub(super) fn connected(&mut self, conn: ConnId, token: Token, out: &mut Out) {
-        let login =
-            self.links.attempt(token).and_then(|id| self.links.get_mut(id)).map(|l| l.login);
-        let login = login.map(|login| self.logins.get(login)).unwrap_or_default();
-        if self.links.connected((conn, token), &login, out).is_none() {
+        let link = self.links.attempt(token).and_then(|id| self.links.get_mut(id));
+        let Some((server, login)) = link.map(|link| (link.server, link.login)) else {
+            return out.close(conn);
+        };
+        let greeting = self.logins.get(login).greeting(self.renames_at(server));
+        if self.links.connected((conn, token), greeting, out).is_none() {
             out.close(conn);
         }
     }
@@ -36,7 +39,10 @@ impl Relay {
             };
             link.heard = now.mono;
             match link.extent.find(&bytes[at..]) {
-                Ok(None) => break,
+                Ok(None) => {
+                    at += self.want_large_reply(id, &bytes[at..], out);
+                    break;
+                }
                 Ok(Some(len)) => {
                     let reply = &bytes[at..at + len];
                     at += len;
@@ -58,7 +64,7 @@ impl Relay {
     }
 
     #[inline]
-    fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+    pub(super) fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         if matches!(link.stage, Stage::Greeting(..)) {
             return self.greeted(id, reply, now, out);
@@ -68,24 +74,27 @@ impl Relay {
         if let Some(Expected { whom: Whom::Client(place), passed: 0, .. }) = link.expected.front()
             && link.is_plain()
             && !matches!(reply[0], b'-' | b'!' | b'>')
+            && !self.retries.has(place.conn)
         {
             let place = *place;
             link.pass();
             return self.hand(place, reply, now, out);
         }
         self.pen.put_down(out);
-        let owner = link.owner;
-        if !link.proven {
-            link.proven = true;
-            let server = link.server;
-            self.works(server);
-        }
+        self.check_health(id, reply, now, out);
+        self.uncommon_reply(id, reply, now, out);
+    }
+
+    /// A reply that is not simply the next one for a client.
+    fn uncommon_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
+        let (server, owner) = (link.server, link.owner);
         if let Some(owner) = owner.filter(|_| link.streams) {
             return self.heard(id, owner, reply, now, out);
         }
         // What nobody asked for is a message, and nobody on a shared connection listens.
         let Some(expected) = link.expected.front().filter(|_| reply[0] != b'>') else { return };
+        let whom = expected.whom;
         if link.passed < expected.passed {
             link.passed += 1;
             if is_error(reply) && link.omen.is_none() {
@@ -99,31 +108,80 @@ impl Relay {
         if is_error(reply) && errors.any(|error| self.goes_elsewhere(id, error, now, out)) {
             return;
         }
+        if matches!(whom, Whom::Client(place) if self.repeats_read(id, place, now, out)) {
+            return;
+        }
         let apart = omen.is_some() && reply.starts_with(b"-ERR EXEC without MULTI");
-        let reply = if apart { NO_MULTI } else { reply };
-        let Some(link) = self.links.get_mut(id) else { return };
-        let whom = link.expected.front().map(|expected| expected.whom);
-        link.pass();
+        self.pass(id, now.mono);
         if let Some(owner) = owner {
             self.answered_alone(id, owner, now.mono, out);
         }
+        let reply = match whom {
+            Whom::Move(_) => omen.as_deref().unwrap_or(reply),
+            _ if apart => NO_MULTI,
+            _ => reply,
+        };
+        self.give(whom, (server, id), reply, now, out);
+    }
+
+    /// Gives a reply that came over `link` to what waits for it.
+    fn give(&mut self, whom: Whom, link: (u32, LinkId), reply: &[u8], now: Now, out: &mut Out) {
         match whom {
-            Some(Whom::Client(place)) => self.deliver(place, reply, now, out),
-            Some(Whom::Trial(place)) => self.tried(place, reply, now, out),
-            Some(Whom::Front(front)) => self.told(front, id, reply, now.mono, out),
-            Some(Whom::Move(front)) => {
-                self.verdict(front, omen.as_deref().unwrap_or(reply), now.mono, out)
-            }
-            None => {}
+            Whom::Client(place) => self.deliver(place, reply, now, out),
+            Whom::Trial(place) => self.tried(place, reply, now, out),
+            Whom::Lookup(place) => self.looked_up(place, reply, now, out),
+            Whom::Verify(place) => self.verified(link.1, place, reply, now, out),
+            Whom::Probe(step) => self.probed(link, step, Some(reply), now, out),
+            Whom::Front(_) => self.told(link.0, reply, now.mono, out),
+            Whom::Move(front) => self.verdict(front, reply, now.mono, out),
         }
     }
 
-    /// A server has answered: it is not about to be left out.
+    /// The oldest request of a connection is done with. One that was borrowed for it is released.
+    pub(super) fn pass(&mut self, id: LinkId, now: Instant) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        let (server, login) = (link.server, link.login);
+        let is_large =
+            link.owner.is_none() && link.expected.front().is_some_and(Expected::is_large);
+        link.pass();
+        if is_large && self.links.shared(server, login) != Some(id) {
+            self.links.release(id);
+            self.sweep_after(now);
+        }
+    }
+
+    /// Whether the oldest request of a connection is a read that has overtaken an earlier write of
+    /// its client. It is then sent again after that write.
+    fn repeats_read(&mut self, id: LinkId, place: Place, now: Now, out: &mut Out) -> bool {
+        let link = self.links.get_mut(id).filter(|_| self.retries.precedes(place));
+        let Some((link, expected)) = link.and_then(|link| Some((&*link, link.expected.front()?)))
+        else {
+            return false;
+        };
+        let (expected, bytes) = (expected.clone(), link.kept.all()[..expected.len].to_vec());
+        if !self.has_overtaken((place, &expected), &bytes, now, out) {
+            return false;
+        }
+        if let Some((retry, _)) = self.take_for_retry(id, place, now.mono) {
+            self.retry_later(retry, Cause::Unanswered, now.mono, out);
+        }
+        true
+    }
+
+    /// Counts a reply for or against a server of a pool. Like nutcracker, it takes three errors for
+    /// failures of the server.
     #[cold]
-    fn works(&mut self, server: u32) {
-        let front = self.servers[server as usize].1;
-        if let Behind::Pool(members) = &mut self.behind[usize::from(front)] {
-            members.works(server);
+    fn check_health(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        let errors = [&b"-LOADING "[..], b"-OOM ", b"-BUSY "];
+        let is_failure = errors.iter().any(|error| reply.starts_with(error));
+        // The next reply comes here too, and ends the series of failures.
+        link.proven = !is_failure;
+        let front = self.servers[link.server as usize].1;
+        match &mut self.behind[usize::from(front)] {
+            Behind::Pool(members) if is_failure => members.failed(link.server, now, out),
+            Behind::Pool(members) => members.works(link.server),
+            Behind::Cluster(_) => {}
         }
     }
 
@@ -131,7 +189,9 @@ impl Relay {
     #[cold]
     fn greeted(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
-        if !is_error(reply) || link.is_probing {
+        // The proxy may get its password before the servers do.
+        let needs_none = reply.starts_with(b"-ERR AUTH <password> called without any password");
+        if !is_error(reply) || needs_none || link.is_probing {
             let server = link.server;
             link.greeted(out);
             self.links.suspect.remove(&server);
@@ -150,12 +210,7 @@ impl Relay {
             return out.close_after_flush(owner.conn);
         }
         for (expected, _) in link.drain() {
-            match expected.whom {
-                Whom::Client(place) => self.deliver(place, reply, now, out),
-                Whom::Trial(place) => self.tried(place, reply, now, out),
-                Whom::Front(front) => self.told(front, id, reply, now.mono, out),
-                Whom::Move(front) => self.verdict(front, reply, now.mono, out),
-            }
+            self.give(expected.whom, (link.server, id), reply, now, out);
         }
     }
 
@@ -182,6 +237,7 @@ impl Relay {
         client.line.take(place, reply, &mut buffer);
         let goes_on = client.waits && client.line.is_empty();
         out.put_reply(place.conn, buffer, before);
+        self.retries.answered(place, now.mono);
         if goes_on {
             self.resume(place.conn, now, out);
         }
@@ -189,10 +245,9 @@ impl Relay {
 
     /// A node has said who owns which slots.
     #[cold]
-    fn told(&mut self, front: u16, id: LinkId, reply: &[u8], now: Instant, out: &mut Out) {
-        let server = self.links.get_mut(id).map(|link| link.server);
-        let asked = server.map(|server| self.servers[server as usize].0.clone());
-        let ranges = asked.and_then(|asked| cluster::read(reply, &asked));
+    pub(super) fn told(&mut self, server: u32, reply: &[u8], now: Instant, out: &mut Out) {
+        let (asked, front) = self.servers[server as usize].clone();
+        let ranges = cluster::read(reply, &asked);
         let ranges = ranges.filter(|ranges| !ranges.is_empty());
         let ranges: Option<Vec<(u16, u16, u32)>> = ranges.map(|ranges| {
             let number = |(first, last, target)| (first, last, self.server(&target, front));

@@ -2,7 +2,6 @@
 
 use super::Relay;
 use super::behind::Behind;
-use super::link::Expected;
 use machine::{Instant, NetError, Now, Out, Span};
 
 /// How often they are looked for at least.
@@ -27,8 +26,8 @@ impl Relay {
         }
         self.looked = now.mono;
         let oldest: Vec<_> = self.links.oldest().collect();
-        for (id, server, (expected, since)) in oldest {
-            match self.judge(server, &expected, now.mono.since(since)) {
+        for (id, server, (blocks, since)) in oldest {
+            match self.judge(server, blocks, now.mono.since(since)) {
                 Verdict::Fine => {}
                 Verdict::Doubtful => {
                     let front = self.servers[server as usize].1;
@@ -41,12 +40,12 @@ impl Relay {
         }
     }
 
-    fn judge(&self, server: u32, expected: &Expected, silent: Span) -> Verdict {
+    fn judge(&self, server: u32, blocks: bool, silent: Span) -> Verdict {
         match &self.behind[usize::from(self.servers[server as usize].1)] {
             Behind::Cluster(cluster) if silent > GRACE && !cluster.servers.contains(&server) => {
                 Verdict::Over
             }
-            _ if expected.blocks => Verdict::Fine,
+            _ if blocks => Verdict::Fine,
             Behind::Pool(members) if members.pool.timeout.is_some_and(|most| silent > most) => {
                 Verdict::Over
             }

@@ -9,23 +9,16 @@ use super::line::Place;
 use super::link::{Expected, Owner, Whom};
 use super::links::LinkId;
 use super::{Relay, Visit};
+use front::admission::TOO_MANY_CLIENTS;
 use front::gate;
-use machine::{Now, Out};
+use machine::{Level, Now, Out};
 use wire::command::{self, Command, CommandId};
 use wire::reply::Protocol;
-use wire::request::encode;
 
 /// What the PING says.
 const MARK: &str = "holdfast-proxy:answered";
-
-/// Whether a command is about what its client listens to.
-pub(super) fn is_about_channels(row: &Command) -> bool {
-    use CommandId::{Psubscribe, Punsubscribe, Ssubscribe, Subscribe, Sunsubscribe, Unsubscribe};
-    matches!(
-        row.id,
-        Subscribe | Unsubscribe | Psubscribe | Punsubscribe | Ssubscribe | Sunsubscribe
-    )
-}
+/// A subscriber with more unread output than this, in bytes, is disconnected.
+const MAX_OUTPUT: usize = 32 << 20;
 
 impl Relay {
     /// SUBSCRIBE and its like.
@@ -57,9 +50,13 @@ impl Relay {
             }
         };
         let Some(server) = server else { return self.defer(visit) };
-        visit.hold(args);
         let at = |id: &&LinkId| self.links.server(**id) == Some(server);
         let known = visit.client.streams.iter().find(at).copied();
+        if known.is_none() && !self.can_acquire(server, visit) {
+            visit.refuse(TOO_MANY_CLIENTS);
+            return true;
+        }
+        visit.hold(args);
         let conn = visit.session.conn;
         let id = known.unwrap_or_else(|| {
             let id = self.acquire(server, visit.client.login, Owner { conn, birth }, visit.out);
@@ -67,7 +64,7 @@ impl Relay {
             id
         });
         let mut request = raw.to_vec();
-        encode(&["PING", MARK], &mut request);
+        self.renames_at(server).encode(CommandId::Ping, &[MARK.as_bytes()], &mut request);
         let whom = Whom::Client(Place { conn, birth, number: 0, part: 0 });
         let sending = Sending { spot: 0, writes: true, request: &request };
         let expected = Expected { alone: true, ..Expected::new(whom, &sending, visit.now.mono) };
@@ -87,6 +84,7 @@ impl Relay {
             return match kind {
                 // Its slot has moved. A plain client subscribes again only on a new connection.
                 b"sunsubscribe" => out.close_after_flush(owner.conn),
+                _ if out.queued(owner.conn) > MAX_OUTPUT => self.drop_subscriber(owner, out),
                 _ => out.queue(owner.conn, said),
             };
         }
@@ -113,6 +111,18 @@ impl Relay {
             link.passed |= u32::from(kind.ends_with(b"subscribe"));
             out.queue(owner.conn, said);
         }
+    }
+
+    #[cold]
+    fn drop_subscriber(&mut self, owner: Owner, out: &mut Out) {
+        let client = self.sessions.get(owner.conn).map(|it| it.remote()).unwrap_or_default();
+        let text = "has not read its last";
+        out.log(
+            Level::Warning,
+            format_args!("Closing subscriber {client}: it {text} {MAX_OUTPUT} bytes"),
+        );
+        self.let_go(owner.conn, out);
+        out.close(owner.conn);
     }
 
     /// In RESP2 a client that listens over any connection may do little else.

@@ -42,6 +42,7 @@ fn all_clients_of_a_pool_meet_at_one_server_for_messages() {
 fn a_subscription_follows_its_slot_and_a_refusal_ends_it() {
     let mut rig = Rig::cluster();
     let client = rig.client();
+    rig.ask(&client, "GET a");
     rig.answers(1, "", "-NOAUTH no");
     assert_eq!(rig.ask(&client, "SUBSCRIBE a; ECHO on"), "-NOAUTH no; on");
     rig.answers(1, "SSUBSCRIBE", "-MOVED 15495 :2");

@@ -108,11 +108,11 @@ impl Rig {
         let servers = servers.collect();
         let relay = world.start(host, move |_| {
             let listen = vec![(ListenOn::Tcp(at(ENTRY)), true)];
-            let front = Front { listen, backlog: 9, strangers: true, servers: behind.clone() };
+            let front = Front::new(listen, 9, behind.clone());
             let (fronts, host) = (vec![front], String::new());
             Box::new(Relay::new(RelaySetup {
                 fronts,
-                clients: 9,
+                files: 20,
                 version: "",
                 statistics: None,
                 host,
@@ -134,6 +134,19 @@ impl Rig {
     /// A server answers what it has left unanswered.
     pub(crate) fn answers_late(&self, server: usize, answer: &str) {
         self.scripts[server - 1].borrow_mut().late = Some(answer.into());
+    }
+
+    /// The requests that a server has had, of those that begin with one of `heads`.
+    pub(crate) fn log(&self, server: usize, heads: &[&str]) -> Vec<String> {
+        let script = self.scripts[server - 1].borrow();
+        let is_wanted = |line: &&String| heads.iter().any(|head| line.starts_with(head));
+        script.heard.iter().filter(is_wanted).cloned().collect()
+    }
+
+    /// Closes all connections of a server.
+    pub(crate) fn restart(&mut self, server: usize) {
+        self.world.kill(self.servers[server - 1]);
+        self.world.restart(self.servers[server - 1]);
     }
 
     /// How many requests that begin so a server has had.

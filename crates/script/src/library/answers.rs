@@ -5,23 +5,22 @@
 //! asked for with `EVAL` and these functions.
 
 use super::{plain, reword};
-use mlua::{Error, Lua};
+use mlua::Lua;
 
 const SHOW: &str = include_str!("answers/show.lua");
 
 /// What we answer.
 fn answer(lua: &Lua, expression: &str) -> String {
-    match lua.load(format!("{SHOW} return all({expression})")).set_name("=user_script").eval() {
-        Ok(text) => text,
-        Err(error) => format!("error: {}", text(&error)),
-    }
+    let source = format!("{SHOW} return all({expression})");
+    let compiled = crate::source::compile(lua, (source.as_bytes(), "=user_script"), |chunk| chunk);
+    let answer = compiled.and_then(|script| script.call(()).map_err(|error| plain(&error)));
+    answer.unwrap_or_else(|error| format!("error: {}", text(&error)))
 }
 
 /// The text of an error in the words of Lua 5.1, without the place.
-fn text(error: &Error) -> String {
-    let text = plain(error);
-    let placed = text.strip_prefix("user_script:").and_then(|rest| rest.split_once(": "));
-    let text = placed.map_or(&*text, |(_, text)| text);
+fn text(error: &str) -> String {
+    let placed = error.strip_prefix("user_script:").and_then(|rest| rest.split_once(": "));
+    let text = placed.map_or(error, |(_, text)| text);
     reword(text).unwrap_or_else(|| text.to_owned())
 }
 

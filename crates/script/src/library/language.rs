@@ -3,7 +3,8 @@
 
 use super::arguments::{Arguments, error};
 use super::{TEXT_MAX, chance, gsub, plain};
-use mlua::chunk::ChunkMode;
+use crate::translate::{EXPONENT, LENGTH, PACK};
+use mlua::chunk::Compiler;
 use mlua::{Function, Lua, MultiValue, Result, Table, Value};
 
 /// The globals that stay, beside those of our own libraries. Redis 7.0.15 removes `getfenv`,
@@ -104,6 +105,7 @@ pub(super) fn bridge(lua: &Lua) -> Result<()> {
     math.raw_set("mod", math.raw_get::<Value>("fmod")?)?;
     chance::open(lua, &math)?;
     let string: Table = globals.raw_get("string")?;
+    crate::raw::clamp_positions(lua, &string)?;
     string.raw_set("gfind", string.raw_get::<Value>("gmatch")?)?;
     string.raw_set("gsub", gsub::open(lua, &string)?)?;
     string.raw_set("dump", function(lua, "dump", dump)?)?;
@@ -113,6 +115,26 @@ pub(super) fn bridge(lua: &Lua) -> Result<()> {
         keep(&globals.raw_get(*name)?, members)?;
     }
     keep(&globals, GLOBALS)
+}
+
+/// The functions that translated scripts call. Without lines, errors name the script's own.
+const HIDDEN: &str = "
+    local select, type, length = ...
+    return function(...) return { n = select('#', ...), ... } end,
+        function(value) return type(value) == 'table' and length(value) or #value end,
+        function(value) return value end";
+
+/// Makes those functions globals that `pairs(_G)` does not show, and returns their table.
+pub(super) fn hidden_globals(lua: &Lua) -> Result<Table> {
+    let globals = lua.globals();
+    let [select, kind] = ["select", "type"].map(|name| globals.raw_get::<Function>(name));
+    let length = lua.create_function(|_, table: Table| Ok(table.raw_len()))?;
+    let chunk = lua.load(HIDDEN).set_compiler(Compiler::new().set_debug_level(0));
+    let (pack, length, same): (Function, Function, Function) =
+        chunk.call((select?, kind?, length))?;
+    let hidden = lua.create_table_from([(PACK, pack), (LENGTH, length), (EXPONENT, same)])?;
+    globals.set_metatable(Some(lua.create_table_from([("__index", &hidden)])?))?;
+    Ok(hidden)
 }
 
 /// Takes all others away.
@@ -183,12 +205,10 @@ fn load(given: &Arguments) -> Result<MultiValue> {
     Ok(compile(given.lua(), &text, name.as_deref().unwrap_or("=(load)")))
 }
 
-/// Only text: bytecode is trusted by the machine, and scripts are not.
 fn compile(lua: &Lua, text: &[u8], name: &str) -> MultiValue {
-    let chunk = lua.load(text).set_name(name).set_mode(ChunkMode::Text);
-    match chunk.into_function() {
+    match crate::source::compile(lua, (text, name), |chunk| chunk) {
         Ok(function) => [Value::Function(function)].into_iter().collect(),
-        Err(error) => failure(lua, &plain(&error)),
+        Err(error) => failure(lua, &error),
     }
 }
 

@@ -15,7 +15,7 @@ mod round_trips;
 mod structure;
 mod wording;
 
-use mlua::{Lua, Result};
+use mlua::{Lua, Result, Table};
 pub(crate) use wording::{plain, reword};
 
 /// What `cjson` and `cmsgpack` write at most, in bytes: a table that is in itself many times over
@@ -26,12 +26,14 @@ const TEXT_MAX: usize = 512 << 20;
 /// go into tables, and how many values they give at once.
 pub(crate) const SLOTS_MAX: usize = 8000;
 
-/// Puts all of them into the globals.
-pub(crate) fn open(lua: &Lua) -> Result<()> {
+/// Puts all of them into the globals. Returns the table of hidden globals, in which names are
+/// looked up that the globals lack.
+pub(crate) fn open(lua: &Lua) -> Result<Table> {
     language::bridge(lua)?;
     let globals = lua.globals();
     globals.set("bit", bit::open(lua)?)?;
     globals.set("cjson", cjson::open(lua)?)?;
     globals.set("cmsgpack", cmsgpack::open(lua)?)?;
-    globals.set("struct", structure::open(lua)?)
+    globals.set("struct", structure::open(lua)?)?;
+    language::hidden_globals(lua)
 }

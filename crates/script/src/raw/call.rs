@@ -80,7 +80,7 @@ unsafe fn arguments(state: *mut ffi::lua_State, numbers: &mut Vec<Vec<u8>>) -> O
         let kind = |index| ffi::lua_type(state, index);
         for index in (1..=count).filter(|index| kind(*index) == ffi::LUA_TNUMBER) {
             let mut text = Vec::new();
-            super::number::write(ffi::lua_tonumber(state, index), 17, &mut text);
+            write_argument(ffi::lua_tonumber(state, index), &mut text);
             numbers.push(text);
         }
         let mut numbers = numbers.iter();
@@ -99,6 +99,18 @@ unsafe fn arguments(state: *mut ffi::lua_State, numbers: &mut Vec<Vec<u8>>) -> O
             });
         }
         Some(args)
+    }
+}
+
+/// A number as an argument of a command, as Redis 7.2 writes it: an integer with all its digits,
+/// any other with as few as identify it.
+fn write_argument(number: f64, text: &mut Vec<u8>) {
+    if number.abs() <= (i64::MAX / 2) as f64 && number.trunc() == number {
+        wire::number::write_i64(number as i64, text);
+    } else if number.is_nan() {
+        super::number::write(number, 17, text);
+    } else {
+        wire::number::write_f64(number, text);
     }
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct Pace {
     /// Shares taken since it last could have paused.
     stuck: Cell<u32>,
     paused: Cell<bool>,
+    /// How many of the coroutines that run were resumed where the script cannot pause.
+    pinned: Cell<i32>,
     /// What the script is told that is to end.
     killed: Cell<Option<&'static str>>,
     /// A library loads.
@@ -48,6 +50,7 @@ impl Pace {
         self.left.set(SHARE);
         self.stuck.set(0);
         self.paused.set(false);
+        self.pinned.set(0);
         self.loading.set(false);
     }
 
@@ -67,6 +70,11 @@ impl Pace {
     fn weigh(&self, bytes: usize) {
         let grown = bytes.saturating_sub(self.bytes.replace(bytes)) / BYTES;
         self.left.set(self.left.get().saturating_sub(u32::try_from(grown).unwrap_or(u32::MAX)));
+    }
+
+    /// Such a coroutine is resumed (1), or has returned (-1).
+    pub(crate) fn pin(&self, change: i32) {
+        self.pinned.set(self.pinned.get() + change);
     }
 
     /// Whether the script has stopped because its share was used up.
@@ -128,7 +136,7 @@ unsafe fn rest(state: *mut ffi::lua_State, pace: &Pace) {
             // What is left stays 0: who catches this is told again.
             super::call::raise(state, why);
         }
-        if ffi::lua_isyieldable(state) != 0 {
+        if ffi::lua_isyieldable(state) != 0 && pace.pinned.get() == 0 {
             pace.paused.set(true);
             ffi::lua_yield(state, 0);
             return;

@@ -89,7 +89,7 @@ impl World {
         let text = format!("monitor db {host} {PRIMARY} 1\ndown-after-milliseconds db 3000{more}");
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
-        let place = Place { port: 26379, clients: 10, ..Place::default() };
+        let place = Place { port: 26379, ..Place::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let servers = [(PRIMARY, 0), (REPLICA, PRIMARY)];
         World {

@@ -55,6 +55,8 @@ static JOINED: AtomicBool = AtomicBool::new(false);
 static PURGE: AtomicBool = AtomicBool::new(false);
 /// Of the machine's thread first, and of all others that live long and allocate.
 static COUNTERS: [OnceLock<Counters>; 8] = [const { OnceLock::new() }; 8];
+/// Of the one among them whose memory is not the server's.
+static EXCLUDED: OnceLock<Counters> = OnceLock::new();
 
 /// Bytes that a thread has ever allocated, and freed: jemalloc's own counters.
 #[derive(Clone, Copy)]
@@ -97,7 +99,7 @@ fn held() -> i64 {
 pub(super) fn allocated() -> u64 {
     match BASE.load(Relaxed) {
         NEVER => 0,
-        base => (base + held()).max(1) as u64,
+        base => (base + held() - EXCLUDED.get().map_or(0, Counters::held)).max(1) as u64,
     }
 }
 
@@ -143,6 +145,20 @@ pub fn counted<T>(work: impl FnOnce() -> T) -> T {
         }
     }
     done
+}
+
+/// As [`counted`], for the one thread whose memory must not count towards `maxmemory`.
+pub fn excluded<T>(work: impl FnOnce() -> T) -> T {
+    counted(|| {
+        let own = Counters::of_this_thread();
+        let is_counted = |own: &Counters| {
+            COUNTERS.iter().filter_map(OnceLock::get).any(|it| it.allocated == own.allocated)
+        };
+        if let Some(own) = own.filter(is_counted) {
+            EXCLUDED.get_or_init(|| own);
+        }
+        work()
+    })
 }
 
 /// What reports say about memory that no thread's counters tell of.

@@ -17,7 +17,7 @@ impl Machine for Patient {
             Event::Vitals(vitals) => {
                 assert_eq!(vitals.pid, std::process::id());
                 assert!(vitals.memory_resident > 100_000);
-                assert!(vitals.memory_total > vitals.memory_resident);
+                assert!(vitals.capacity.host > vitals.memory_resident);
                 assert!(vitals.os.starts_with("Linux ") || !cfg!(target_os = "linux"));
                 let memory = [vitals.memory_allocated, vitals.memory_active, vitals.memory_kept];
                 assert_eq!(memory, [7, 8, 9]);

@@ -149,6 +149,12 @@ impl Disk {
                 self.names.put(&to, node);
                 to
             }
+            FileOp::Copy { from, to } => {
+                let node = self.names.get(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
+                let copy = self.add(Content::durable(self.files[&node].bytes().to_vec()));
+                self.names.put(&to, copy);
+                to
+            }
             FileOp::Link { from, to } => {
                 let node = self.names.get(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
                 self.names.put(&to, node);

@@ -121,6 +121,8 @@ pub struct Counters {
     pub frequency: Frequency,
     /// The eviction policy looks at each value's use, so small integers are not said to be shared.
     pub unshared: bool,
+    /// The command is a script's.
+    pub in_script: bool,
 }
 
 impl Counters {

@@ -128,9 +128,14 @@ fn elements(
     request: &Request<'_>,
     wish: &Wish<'_>,
 ) -> Result<Vec<Vec<u8>>, &'static str> {
+    let in_script = data.counters.in_script;
     let view = data.read(request.hash, request.arg(1)).map(EntryRef::view);
     let Some(view) = view else { return Ok(Vec::new()) };
-    if let (By::Nothing, Some(elements)) = (wish.by, in_place(view, wish)) {
+    // A script gets a set in order, as in Redis.
+    let needs_order = in_script && SetRef::of(view).is_some();
+    if let (By::Nothing, false) = (wish.by, needs_order)
+        && let Some(elements) = in_place(view, wish)
+    {
         return Ok(elements);
     }
     let mut elements = all(view).ok_or(text::WRONG_TYPE)?;

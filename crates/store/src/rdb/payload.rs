@@ -128,6 +128,7 @@ fn value(rest: &mut &[u8], settings: &Settings) -> Result<Loaded, ErrorKind> {
     }
     match value {
         Loaded::Empty(_) => Err(Fault::Empty.of_type(code)),
+        _ if fields.miscounted_streams > 0 => Err(Fault::Summary.of_type(code)),
         value => Ok(value),
     }
 }

@@ -91,6 +91,14 @@ fn what_is_saved_is_loaded() {
 }
 
 #[test]
+fn a_wrong_length_is_recomputed() {
+    let loaded = |said| state(&mut load(&file(said), 7).expect("it loads"));
+    for length in [0, 3] {
+        assert_eq!(loaded(Said { length, ..SOUND }), loaded(SOUND));
+    }
+}
+
+#[test]
 fn a_malformed_stream_is_refused() {
     let node = |node| (Said { node, ..SOUND }, Fault::Form);
     for (case, (said, fault)) in (0..).zip([
@@ -102,7 +110,6 @@ fn a_malformed_stream_is_refused() {
         node("2 0 1 f 0  2 1 0 v 4  2 2 0 v 4  more"),
         node("2 0 1 f 0  2 1 0 v 4  0 2 0 4611686018427387904 f v 6"),
         node("2 0 -1 f 0"),
-        (Said { length: 3, ..SOUND }, Fault::Summary),
         (Said { last: 6, ..SOUND }, Fault::Summary),
         (Said { groups: 2, ..SOUND }, Fault::Twice),
         (Said { pending: &[6, 6], ..SOUND }, Fault::Twice),

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use testkit::client::{Client, requests};
-use testkit::server::{Home, Program, Server, free_port, until};
+use testkit::server::{Home, Program, Server, until};
 
 const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 
@@ -182,7 +182,7 @@ fn what_was_being_written_goes_and_damage_is_named() {
         .expect("it is torn");
     let strict = |home: &Home| {
         let mut command = Command::new(testkit::server::holdfast());
-        command.args(["server", "--port", &free_port().to_string()]).args(LOG);
+        command.args(["server", "--port", "0", "--unixsocket", "socket"]).args(LOG);
         command.args(["--aof-load-truncated", "no"]);
         let output = command.arg("--dir").arg(home.data()).output().expect("it runs");
         assert_eq!(output.status.code(), Some(1));

@@ -4,7 +4,9 @@
 //! replies must be equal.
 
 mod admin;
+mod admission;
 mod aof;
+mod aof_replay;
 mod bad_bus;
 mod bad_input;
 mod basics;
@@ -35,6 +37,7 @@ mod introspection;
 mod large;
 mod level;
 mod local;
+mod lua_programs;
 mod memory;
 mod mixed;
 mod monitors;
@@ -46,9 +49,11 @@ mod process;
 mod programs;
 mod proxy;
 mod proxy_files;
+mod proxy_limits;
 mod proxy_places;
 mod redis_cli;
 mod replication;
+mod replies;
 mod restart;
 mod saving;
 mod scripts;
@@ -56,6 +61,7 @@ mod sentinel;
 mod sentinel_clients;
 mod sentinel_process;
 mod session;
+mod slow_consumers;
 mod slow_scripts;
 mod streams;
 mod syncs;

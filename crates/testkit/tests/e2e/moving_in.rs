@@ -40,9 +40,19 @@ fn addresses<'s>(servers: impl IntoIterator<Item = &'s Server>) -> String {
 
 /// What the import prints, as an error if it fails.
 fn import(up: &Up, from: &str, proxies: &[&Server]) -> Result<String, String> {
+    import_with(up, from, proxies, &[])
+}
+
+fn import_with(
+    up: &Up,
+    from: &str,
+    proxies: &[&Server],
+    options: &[&str],
+) -> Result<String, String> {
     let output = Command::new(holdfast())
         .args(["cluster", "import", &format!("127.0.0.1:{}", up.port), "--from", from])
         .args(["--proxy", &addresses(proxies.iter().copied())])
+        .args(options)
         .output()
         .expect("it runs");
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -88,12 +98,14 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
     for (from, proxy, why) in [
         (addresses(&servers[..1]), &proxies[0], "give --from its file"),
         (file.display().to_string(), &other, "do not place keys as"),
+        (file.display().to_string(), &proxies[0], "it has keys in db0, and only db3 is imported"),
     ] {
         assert!(import(&up, &from, &[proxy]).expect_err("keys would be missed").contains(why));
     }
     let (said, rounds) = std::thread::scope(|scope| {
         let worker = scope.spawn(|| work(proxies[1].client(), &stop));
-        let said = import(&up, &file.to_string_lossy(), &proxies.each_ref());
+        let options = ["--ignore-other-databases"];
+        let said = import_with(&up, &file.to_string_lossy(), &proxies.each_ref(), &options);
         stop.store(true, Relaxed);
         (said.expect("it moves"), worker.join().expect("all replies are right"))
     });
@@ -134,6 +146,16 @@ fn groups_behind_another_proxy_move_once_nothing_is_in_the_way() {
     assert!(said.contains(r#"key "a": BUSYKEY"#), "{said}");
     assert_eq!(client.line("INCR a"), ":2");
     (0..3).for_each(|node| assert_eq!(up.say(node, &["flushall"]).trim(), "OK"));
+    let evict = |limit| ["config", "set", "maxmemory-policy", "allkeys-lru", "maxmemory", limit];
+    (0..3).for_each(|node| assert_eq!(up.say(node, &evict("16mb")).trim(), "OK"));
+    let (value, keys) = ("x".repeat(1 << 20), || (0..64).map(|n| format!("large{n}")));
+    keys().for_each(|key| assert_eq!(client.call(&["SET", &key, &value]), "+OK"));
+    let said = import(&up, &groups, &[&ours]).expect_err("keys would be missing");
+    assert!(said.contains("it has evicted keys during the import"), "{said}");
+    keys().for_each(|key| assert_eq!(client.call(&["DEL", &key]), ":1"));
+    for words in [&evict("0")[..], &["flushall"]] {
+        (0..3).for_each(|node| assert_eq!(up.say(node, words).trim(), "OK"));
+    }
     import(&up, &groups, &[&ours]).expect("it moves");
     drop(servers);
     assert_eq!([client.line("MGET a b c d"), client.line("FCALL f 1 a")], ["[2 2 3 4]", ":7"]);

@@ -10,7 +10,7 @@ use testkit::client::{Client, requests};
 use testkit::server::{Home, Program, Server, free_port, holdfast, until};
 
 /// A proxy with these arguments.
-fn proxy(arguments: &[&str]) -> Server {
+pub(crate) fn proxy(arguments: &[&str]) -> Server {
     Server::run(Home::new(), |_, port| {
         let mut command = Command::new(holdfast());
         command.arg("proxy").args(arguments).args(["--port", &port.to_string()]);
@@ -241,6 +241,28 @@ fn the_primary_of_sentinels_has_one_address() {
     assert_eq!(watched.servers[new].client().line("GET a"), "2");
 }
 
+#[test]
+fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
+    let watched = Watched::start([Program::Holdfast; 3], 60_000);
+    for wrong in [watched.servers[1].port, free_port()] {
+        let stale = Server::run(Home::new(), |home, port| {
+            let text = format!("port {port}\nsentinel monitor db 127.0.0.1 {wrong} 9\n");
+            std::fs::write(home.file("sentinel.conf"), text).expect("a file");
+            let mut command = Command::new(holdfast());
+            command.arg("sentinel").arg(home.file("sentinel.conf"));
+            command
+        });
+        let sentinels = [stale.port, watched.sentinels[0].port];
+        let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
+        let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
+        until("clients reach the primary", || {
+            let mut client = proxy.client();
+            client.send(&requests(["SET a 1"]));
+            (client.rest_or_reply() == "+OK").then_some(())
+        });
+    }
+}
+
 /// The settings of a pool of one server.
 fn settings_of(server: &Server, port: u16) -> String {
     let server = server.port;
@@ -249,7 +271,7 @@ fn settings_of(server: &Server, port: u16) -> String {
 }
 
 /// A pool of one server.
-fn pool_of(server: &Server) -> Server {
+pub(crate) fn pool_of(server: &Server) -> Server {
     Server::run(Home::new(), |home, port| {
         let text = settings_of(server, port);
         std::fs::write(home.file("nutcracker.yml"), text).expect("a file");

@@ -16,6 +16,7 @@ pub(super) struct Plan {
     pub(super) servers: Vec<Place>,
     pub(super) login: Option<Credentials>,
     pub(super) db: u32,
+    pub(super) ignore_other_databases: bool,
     /// None: each server's keys are all its own.
     ring: Option<Ring>,
     pub(super) proxies: Vec<Place>,
@@ -35,6 +36,7 @@ impl Plan {
             servers: Vec::new(),
             login: credentials(access.from_user.clone(), access.from_password.clone()),
             db: db.parse().map_err(|_| format!("[ERR] The proxies name a database '{db}'."))?,
+            ignore_other_databases: options.transfer.ignore_other_databases,
             ring: None,
             proxies,
             proxy_login,

@@ -40,6 +40,7 @@ impl<'p> Source<'p> {
     pub(super) fn open(plan: &'p Plan, index: usize, target: Target) -> Result<Self, String> {
         let mut server = connect(plan, index)?;
         server.as_primary("master_repl_offset")?;
+        check_databases(plan, &mut server).map_err(|why| format!("[ERR] {why}"))?;
         let size = server.say(&["DBSIZE"])?.parse().map_err(|why| server.blame(why))?;
         let settings = snapshot::settings().map_err(|why| why.to_string())?;
         Ok(Source { plan, index, server, size, settings, changes: Arc::default(), target })
@@ -84,6 +85,7 @@ impl<'p> Source<'p> {
             let libraries = payload::functions(&dump).map_err(|why| self.server.blame(why))?;
             libraries.iter().try_for_each(|text| self.target.load_library(text))?;
         }
+        check_databases(self.plan, &mut self.server)?;
         self.target.secure()?;
         // Keys go on expiring. One that has changed and is there was written.
         let keys = self.changed()?;
@@ -117,7 +119,8 @@ impl<'p> Source<'p> {
                 existing += usize::from(self.copy_next(key)?);
             }
         }
-        self.target.flush().map(|()| existing)
+        self.target.flush()?;
+        self.target.check_evictions().map(|()| existing)
     }
 
     fn copy_next(&mut self, key: &[u8]) -> Result<bool, String> {
@@ -135,6 +138,21 @@ impl<'p> Source<'p> {
         let value = payload::decode(&dump, &self.settings).map_err(|why| wrong(why.to_string()))?;
         self.target.restore(key, &value, life, true).map(|()| true)
     }
+}
+
+/// Fails if the server has keys that the import would leave behind: a cluster has one database.
+fn check_databases(plan: &Plan, server: &mut Peer) -> Result<(), String> {
+    let (info, own) = (server.say(&["INFO", "keyspace"])?, format!("db{}", plan.db));
+    let databases = info.lines().filter_map(|line| Some(line.split_once(":keys=")?.0));
+    let others: Vec<&str> = databases.filter(|name| *name != own).collect();
+    if others.is_empty() || plan.ignore_other_databases {
+        return Ok(());
+    }
+    Err(server.blame(format!(
+        "it has keys in {}, and only {own} is imported.\n*** Move them to {own}, or leave them \
+         behind with --ignore-other-databases.",
+        others.join(", ")
+    )))
 }
 
 fn connect(plan: &Plan, index: usize) -> Result<Peer, String> {

@@ -61,11 +61,13 @@ impl<'p> Switch<'p> {
     /// Decides it, and lets the proxies go.
     pub(super) fn commit(&mut self, Held(proxies): Held) -> Result<(), String> {
         let Marks { ticket, moved } = &self.marks;
+        let unswitched = |why| format!("[ERR] {why}\n*** The pool's servers go on serving.");
+        self.target.check_evictions().map_err(unswitched)?;
         let unknown = |why| format!("[ERR] {why}\n*** The proxies switch if key {moved} exists.");
         match self.target.owner(ticket).say(&["RENAME", ticket, moved]) {
             Err(why) if why.contains("no such key") => {
                 let why = "A proxy was started again, or has not waited any longer";
-                return Err(format!("[ERR] {why}.\n*** The pool's servers go on serving."));
+                return Err(unswitched(format!("{why}.")));
             }
             renamed => renamed.and_then(|_| self.target.secure()).map_err(unknown)?,
         }

@@ -39,6 +39,8 @@ struct Primary {
     requests: Vec<u8>,
     /// The key of each of them.
     keys: Vec<Vec<u8>>,
+    /// `evicted_keys` before the import.
+    evicted: u64,
 }
 
 impl Target {
@@ -48,8 +50,10 @@ impl Target {
         let mut target = Target { primaries: Vec::new(), owners: vec![0; SLOTS] };
         for (index, node) in picture.primaries().enumerate() {
             let (host, port) = node.address();
-            let peer = Peer::open(&Place::Tcp(client::Target { host, port }), login.as_ref())?;
-            target.primaries.push(Primary { peer, requests: Vec::new(), keys: Vec::new() });
+            let mut peer = Peer::open(&Place::Tcp(client::Target { host, port }), login.as_ref())?;
+            let evicted = evicted_keys(&mut peer)?;
+            let (requests, keys) = (Vec::new(), Vec::new());
+            target.primaries.push(Primary { peer, requests, keys, evicted });
             node.slots.iter().for_each(|slot| target.owners[usize::from(slot)] = index);
         }
         Ok(target)
@@ -97,6 +101,20 @@ impl Target {
         self.primaries.iter_mut().try_for_each(|primary| primary.peer.say(&words).map(drop))
     }
 
+    /// Fails if a node has evicted keys since the import began.
+    pub(super) fn check_evictions(&mut self) -> Result<(), String> {
+        for Primary { peer, evicted, .. } in &mut self.primaries {
+            let now = evicted_keys(peer)?;
+            if now != *evicted {
+                return Err(peer.blame(format!(
+                    "it has evicted keys during the import (evicted_keys was {evicted}, is {now})\
+                     .\n*** Raise its maxmemory, empty the cluster and import again."
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Makes sure that the primaries are still the same, and that their replicas have all.
     pub(super) fn secure(&mut self) -> Result<(), String> {
         for Primary { peer, .. } in &mut self.primaries {
@@ -108,6 +126,12 @@ impl Target {
         }
         Ok(())
     }
+}
+
+fn evicted_keys(node: &mut Peer) -> Result<u64, String> {
+    let info = node.say(&["INFO", "stats"])?;
+    let count = info.lines().find_map(|line| line.strip_prefix("evicted_keys:")?.parse().ok());
+    count.ok_or_else(|| node.blame("its INFO has no evicted_keys"))
 }
 
 impl Primary {

@@ -236,6 +236,7 @@ impl Node {
         let micros = (seconds.clamp(0.0, LONGEST_SLEEP) * 1e6) as u64;
         visit.out.act(Action::Stall { span: Span::micros(micros) });
         visit.ticks = visit.ticks.wrapping_sub(self.statistics.ticks(micros));
+        visit.read_at = visit.read_at.wrapping_sub(self.statistics.ticks(micros));
         Reply::new(visit.buffer, session.protocol).ok();
     }
 
@@ -243,7 +244,8 @@ impl Node {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let count = words.first().and_then(|count| number::parse_u64(count));
         let size = words.get(2).map_or(Some(0), |size| number::parse_u64(size));
-        let (Some(count), Some(size)) = (count, size.filter(|size| *size <= self.config.max_bulk))
+        let (Some(count), Some(size)) =
+            (count, size.filter(|size| *size <= self.config.admission.max_bulk))
         else {
             return reply.error("ERR value is out of range, must be positive");
         };

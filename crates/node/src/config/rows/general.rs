@@ -23,7 +23,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Enum(&["no", "yes", "local"]),
         "no",
         Access::Fixed,
-        slot!(process.debug_command),
+        slot!(admission.debug_command),
     ),
     ignored("enable-module-command", Kind::Enum(&["no", "yes", "local"]), "no", Access::Fixed),
     obeyed(
@@ -31,7 +31,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Enum(&["no", "yes", "local"]),
         "no",
         Access::Fixed,
-        slot!(process.protected_configs),
+        slot!(admission.protected_configs),
     ),
     ignored("hz", Kind::Within(1, 500), "10", Access::Mutable),
     obeyed(

@@ -13,7 +13,7 @@ pub(super) const ROWS: &[Row] = &[
     ),
     refused("aclfile", Kind::Bytes, "", Access::Fixed, "access control lists are not built yet"),
     ignored("acllog-max-len", Kind::Int(0, i64::MAX), "128", Access::Mutable),
-    obeyed("requirepass", Kind::Bytes, "", Access::Mutable, slot!(requirepass)),
+    obeyed("requirepass", Kind::Bytes, "", Access::Mutable, slot!(admission.password)),
     ignored("tls-auth-clients", Kind::Enum(&["no", "yes", "optional"]), "yes", Access::Mutable),
     ignored("tls-ca-cert-dir", Kind::Bytes, "", Access::Mutable),
     ignored("tls-ca-cert-file", Kind::Bytes, "", Access::Mutable),

@@ -56,7 +56,7 @@ impl Chain {
             FileOp::Open { path, .. } => format!("open {path}"),
             FileOp::Replace { path, .. } => format!("write {path}"),
             FileOp::Rename { from, to } => format!("move {from} to {to}"),
-            FileOp::Link { from, to } => format!("link {from} to {to}"),
+            FileOp::Copy { from, to } => format!("copy {from} to {to}"),
             FileOp::Remove { path } => format!("remove {path}"),
             FileOp::MakeFolder { path } => format!("make the folder {path}"),
             other => format!("{other:?}"),

@@ -28,7 +28,7 @@ enum Stage {
     Single(Ticket),
     /// Neither is there that. Is there an increment that nothing names?
     Stray(Ticket),
-    /// That file is put into the folder.
+    /// Such files are moved aside.
     Moving(Chain, Manifest),
 }
 
@@ -52,6 +52,8 @@ pub(super) enum Found {
     Nothing,
     /// These files.
     Parts(Manifest),
+    /// The single file of Redis before 7, outside the folder, and the manifest that will name it.
+    Single(Manifest),
     Failed(String),
 }
 
@@ -113,18 +115,12 @@ impl Finding {
             }
             (Stage::Inside(_, manifest), Err(error)) if error.kind == FileErrorKind::NotFound => {
                 // The manifest is written before the file is moved.
-                let manifest = std::mem::take(manifest);
-                self.adopt(manifest, config, out)
+                Found::Single(std::mem::take(manifest))
             }
             (Stage::Single(_), Ok(_)) => {
                 out.file(FileOp::Close { file });
-                let (name, folder) = (config.filename.clone(), &config.folder);
-                out.log(
-                    Level::Notice,
-                    format_args!("Moving the append-only file {name} into the folder {folder}"),
-                );
-                let base = Some(Part { name, seq: 1 });
-                self.adopt(Manifest { base, ..Manifest::default() }, config, out)
+                let base = Some(Part { name: config.filename.clone(), seq: 1 });
+                Found::Single(Manifest { base, ..Manifest::default() })
             }
             (Stage::Single(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
                 self.look_for_stray(config, out)
@@ -191,16 +187,6 @@ impl Finding {
         );
         let ops = parts.map(|from| FileOp::Rename { to: format!("{from}.lost"), from });
         self.stage = Stage::Moving(Chain::new(ops, out).leniently(), Manifest::default());
-        Found::Going
-    }
-
-    fn adopt(&mut self, manifest: Manifest, config: &config::Aof, out: &mut Out) -> Found {
-        let ops = [
-            FileOp::MakeFolder { path: config.folder.clone() },
-            config.write_manifest(&manifest),
-            FileOp::Rename { from: config.filename.clone(), to: config.path(&config.filename) },
-        ];
-        self.stage = Stage::Moving(Chain::new(ops, out), manifest);
         Found::Going
     }
 }

@@ -12,6 +12,7 @@
 mod chain;
 mod finding;
 pub(crate) mod place;
+mod pressure;
 mod recent;
 mod report;
 mod rewrite;
@@ -26,6 +27,7 @@ use finding::{Finding, Found};
 use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, Now, OpenMode, Out, Ticket,
 };
+use pressure::Pressure;
 use recent::Recent;
 pub(crate) use rewrite::Progress;
 use rewrite::{Rewrite, Rewrites};
@@ -57,6 +59,7 @@ pub(crate) struct Aof {
     size_after_rewrite: u64,
     /// The manifest may have been replaced since this was last taken.
     manifest_touched: bool,
+    pressure: Pressure,
 }
 
 #[derive(Default)]
@@ -67,6 +70,8 @@ enum Stage {
     Finding(Finding),
     /// Its parts, or a dump, are being loaded.
     Loading,
+    /// The single file of Redis before 7 is being loaded. It is moved only if that succeeds.
+    LoadingSingle,
     /// Its end is made ready to be written to.
     Opening(Chain, FileId),
     On,
@@ -150,7 +155,10 @@ impl Aof {
 
     /// Whether it is not known yet which data there is, or not possible yet to write.
     pub(crate) fn is_starting(&self) -> bool {
-        matches!(self.stage, Stage::Finding(_) | Stage::Loading | Stage::Opening(..))
+        matches!(
+            self.stage,
+            Stage::Finding(_) | Stage::Loading | Stage::LoadingSingle | Stage::Opening(..)
+        )
     }
 
     /// Whether changes are written.
@@ -175,8 +183,8 @@ impl Aof {
             let preamble = config.preamble || dump.is_some();
             let to = config.path(self.manifest.add_base(&config.filename, preamble));
             ops.push(match dump {
-                // Not copied: the next dump is another file under the old name.
-                Some(from) => FileOp::Link { from, to },
+                // A hard link would change with a backup that is copied over the dump.
+                Some(from) => FileOp::Copy { from, to },
                 None => FileOp::Replace { path: to, data: empty },
             });
         }
@@ -185,6 +193,13 @@ impl Aof {
             ops.push(FileOp::Open { file, path, mode: OpenMode::Append });
             ops.push(FileOp::Truncate { file, len: whole });
             ops.push(FileOp::Close { file });
+        }
+        if let Stage::LoadingSingle = self.stage {
+            let (from, folder) = (config.filename.clone(), &config.folder);
+            let text = format_args!("Moving the append-only file {from} into the folder {folder}");
+            out.log(Level::Notice, text);
+            ops.push(config.write_manifest(&found));
+            ops.push(FileOp::Rename { to: config.path(&from), from });
         }
         // The process before may have been killed: what could be read need not be on the disk.
         for part in found.parts() {
@@ -245,13 +260,17 @@ impl Aof {
                 Found::Failed(why) => Deed::Fail(why),
                 Found::Nothing => self.load(Manifest::default(), config),
                 Found::Parts(manifest) => self.load(manifest, config),
+                Found::Single(manifest) => {
+                    (self.stage, self.manifest) = (Stage::LoadingSingle, manifest);
+                    Deed::Load(vec![config.filename.clone()])
+                }
             },
             Stage::Surveying(finding, aim) => {
                 let aim = *aim;
                 match finding.step(ticket, result, config, out) {
                     Found::Foreign => return Deed::Foreign,
                     Found::Going => return Deed::Wait,
-                    Found::Parts(manifest) => self.manifest = manifest,
+                    Found::Parts(manifest) | Found::Single(manifest) => self.manifest = manifest,
                     // A damaged one names nothing that could be kept.
                     Found::Nothing | Found::Failed(_) => {}
                 }
@@ -284,7 +303,7 @@ impl Aof {
                 self.manifest_touched |= !matches!(deed, Deed::Foreign);
                 deed
             }
-            Stage::Off | Stage::Loading => Deed::Foreign,
+            Stage::Off | Stage::Loading | Stage::LoadingSingle => Deed::Foreign,
         }
     }
 
@@ -366,6 +385,19 @@ impl Aof {
         let batch = self.writer.as_ref().map_or(0, Writer::next);
         self.recent.note(key, batch);
         batch
+    }
+
+    /// Takes commands of a replica that are for the file but not in the replication stream.
+    pub(crate) fn write_local(&mut self, commands: &[u8]) {
+        self.writer.iter_mut().for_each(|writer| writer.write_local(commands));
+    }
+
+    /// Hands those over before the replication stream continues, to keep their place in it.
+    #[inline]
+    pub(crate) fn flush_local(&mut self, stream: &Stream, out: &mut Out) {
+        if let Some(writer) = self.writer.as_mut().filter(|writer| writer.has_local()) {
+            writer.write(stream, None, out);
+        }
     }
 
     /// Whether who reads may have to wait.
@@ -481,6 +513,8 @@ impl Aof {
         writer.write(stream, config.timestamps.then(|| now.wall.secs()), out);
         let policy = if saving && config.rests_on_rewrite { Policy::No } else { config.policy() };
         self.strict = policy == Policy::Always;
+        let is_late = policy == Policy::EverySecond && writer.sync_is_late(now.mono);
+        self.pressure.delayed_syncs += u64::from(is_late);
         writer.sync(policy, now.mono, out);
         if let Stage::On = self.stage {
             self.safe = self.safe.max(writer.safe(policy));

@@ -32,8 +32,8 @@ impl Aof {
         field("aof_current_size", &self.size());
         field("aof_base_size", &self.size_after_rewrite);
         field("aof_pending_rewrite", &u8::from(progress == Progress::Scheduled));
-        field("aof_buffer_length", &0);
+        field("aof_buffer_length", &self.buffered());
         field("aof_pending_bio_fsync", &u8::from(syncing));
-        field("aof_delayed_fsync", &0);
+        field("aof_delayed_fsync", &self.pressure.delayed_syncs);
     }
 }

@@ -14,8 +14,8 @@ struct Trial {
     conn: ConnId,
     changes: Vec<Change>,
     chain: Chain,
-    /// A file that is made to see whether one can be.
-    path: String,
+    /// A file that is made to see whether one can be; none if the directory is changed.
+    path: Option<String>,
 }
 
 /// The end of one.
@@ -23,6 +23,8 @@ pub(crate) struct Tried {
     /// Who wants these settings.
     pub(crate) conn: ConnId,
     pub(crate) changes: Vec<Change>,
+    /// It has changed the directory, or has failed to.
+    pub(crate) is_for_dir: bool,
     /// Why there can be no file.
     pub(crate) failed: Option<String>,
 }
@@ -38,7 +40,14 @@ impl Trials {
         let path = config.path(&format!("temp-{}.incr", config.filename));
         let folder = FileOp::MakeFolder { path: config.folder.clone() };
         let chain = Chain::new([folder, make_increment(path.clone())], out);
-        self.0.push(Trial { conn, changes, chain, path });
+        self.0.push(Trial { conn, changes, chain, path: Some(path) });
+    }
+
+    /// Changes the working directory for a client that wants these settings.
+    pub(crate) fn enter(&mut self, asked: (ConnId, Vec<Change>), path: String, out: &mut Out) {
+        let (conn, changes) = asked;
+        let chain = Chain::new([FileOp::EnterFolder { path }], out);
+        self.0.push(Trial { conn, changes, chain, path: None });
     }
 
     /// Takes the end of a file operation: the trial that has ended with it, if one has.
@@ -54,13 +63,18 @@ impl Trials {
         let failed = match step {
             Step::Foreign | Step::Going => return None,
             Step::Done(_) => None,
+            // For a directory Redis gives the system's words alone.
+            Step::Failed(_) if self.0[at].path.is_none() => {
+                result.as_ref().err().map(FileError::to_string)
+            }
             Step::Failed(why) => Some(why),
         };
         let Trial { conn, changes, path, .. } = self.0.remove(at);
-        if failed.is_none() {
+        let is_for_dir = path.is_none();
+        if let Some(path) = path.filter(|_| failed.is_none()) {
             out.file(FileOp::Remove { path });
         }
-        Some(Tried { conn, changes, failed })
+        Some(Tried { conn, changes, is_for_dir, failed })
     }
 
     /// Whose connection is over hears nothing; what it wanted still happens.

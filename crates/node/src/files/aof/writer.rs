@@ -30,18 +30,28 @@ pub(super) struct Writer {
     handed: u64,
     written: u64,
     synced: Mark,
-    /// Under way, in order; the last one of a batch has its number.
-    appends: VecDeque<(Ticket, Option<u64>)>,
+    /// Under way, in order, with their lengths; the last one of a batch has its number.
+    appends: VecDeque<(Ticket, Option<u64>, usize)>,
     sync: Option<Sync>,
     /// An increment that is complete, and where it ends. It has to reach the disk first.
     retired: Option<(FileId, Mark)>,
-    /// What is for the file at hand, as long as that has not happened: a power cut could take the
-    /// end of the one and leave what follows in the other.
-    held: Vec<Held>,
+    buffer: Buffer,
     /// Another file is wanted: with this batch on the disk there is little left to wait for.
     turning: Option<u64>,
     /// When the last sync began.
     since: Instant,
+}
+
+/// What the kernel does not have yet.
+#[derive(Default)]
+struct Buffer {
+    /// What is for the current file while a retired one is not on disk: a power cut could take the
+    /// end of the one and leave what follows in the other.
+    held: Vec<Held>,
+    /// Commands that are for the file but not in the replication stream.
+    local: Vec<u8>,
+    /// The length of `held` and of the appends under way.
+    bytes: usize,
 }
 
 /// Bytes that wait to be handed over, and the batch that ends with them.
@@ -51,6 +61,8 @@ struct Sync {
     ticket: Ticket,
     upto: Mark,
     file: FileId,
+    /// It has been counted in `aof_delayed_fsync`.
+    is_late: bool,
 }
 
 /// The end of a batch, and the position of the stream there.
@@ -95,7 +107,7 @@ impl Writer {
             appends: VecDeque::new(),
             sync: None,
             retired: None,
-            held: Vec::new(),
+            buffer: Buffer::default(),
             turning: None,
             since: now,
         }
@@ -138,7 +150,28 @@ impl Writer {
 
     /// Whether the stream has become longer.
     pub(super) fn is_behind(&self, stream: &Stream) -> bool {
-        self.position != stream.end()
+        self.position != stream.end() || self.has_local()
+    }
+
+    /// Whether commands of [`Writer::write_local`] have yet to be handed over.
+    pub(super) fn has_local(&self) -> bool {
+        !self.buffer.local.is_empty()
+    }
+
+    /// Takes commands of a replica that its primary did not send. The next batch ends with them.
+    pub(super) fn write_local(&mut self, commands: &[u8]) {
+        self.buffer.local.extend_from_slice(commands);
+    }
+
+    /// Bytes that the kernel does not have yet.
+    pub(super) fn buffered(&self) -> usize {
+        self.buffer.bytes + self.buffer.local.len()
+    }
+
+    /// Whether the running sync has taken two seconds; true once for each such sync.
+    pub(super) fn sync_is_late(&mut self, now: Instant) -> bool {
+        let is_late = now.since(self.since) >= Span::secs(2);
+        self.sync.as_mut().is_some_and(|it| is_late && !std::mem::replace(&mut it.is_late, true))
     }
 
     /// Bytes in the increment at hand.
@@ -158,7 +191,7 @@ impl Writer {
 
     /// Whether the system has everything handed over.
     pub(super) fn is_written(&self) -> bool {
-        self.appends.is_empty() && self.held.is_empty()
+        self.appends.is_empty() && self.buffer.held.is_empty()
     }
 
     /// Whether everything handed over is on the disk.
@@ -175,7 +208,7 @@ impl Writer {
     /// the time.
     pub(super) fn write(&mut self, stream: &Stream, second: Option<u64>, out: &mut Out) {
         self.pass_over(stream);
-        if stream.backlog().is_none() || stream.end() == self.position {
+        if stream.backlog().is_none() || !self.is_behind(stream) {
             return;
         }
         let mut head = Vec::new();
@@ -204,11 +237,29 @@ impl Writer {
                 self.append(Arc::from(line.as_bytes()), out);
             }
         }
-        let held = self.held.last_mut().map(|(_, _, batch)| batch);
-        if let Some(batch) = held.or(self.appends.back_mut().map(|(_, batch)| batch)) {
+        if self.has_local() {
+            self.append_local(stream, out);
+        }
+        let held = self.buffer.held.last_mut().map(|(_, _, batch)| batch);
+        if let Some(batch) = held.or(self.appends.back_mut().map(|(_, batch, _)| batch)) {
             self.handed += 1;
             *batch = Some(self.handed);
         }
+    }
+
+    /// Local commands are one transaction with the line that restores the replication offset, so
+    /// that a torn file never counts their bytes as a part of the replication stream.
+    #[cold]
+    fn append_local(&mut self, stream: &Stream, out: &mut Out) {
+        let (mut bytes, db) = (Vec::new(), stream.followed_db());
+        encode(&["MULTI"], &mut bytes);
+        bytes.append(&mut self.buffer.local);
+        encode(&["SELECT", &db.to_string()], &mut bytes);
+        if stream.was_placed() {
+            bytes.extend_from_slice(place::line(stream, self.position, db).as_bytes());
+        }
+        encode(&["EXEC"], &mut bytes);
+        self.append(Arc::from(bytes), out);
     }
 
     /// Hands over what the stream has up to the next messages, or to its end.
@@ -246,19 +297,22 @@ impl Writer {
     }
 
     fn append_part(&mut self, data: Arc<[u8]>, range: Range<usize>, out: &mut Out) {
-        self.size += range.len() as u64;
+        let len = range.len();
+        self.size += len as u64;
+        self.buffer.bytes += len;
         if self.retired.is_some() {
-            return self.held.push((data, range, None));
+            return self.buffer.held.push((data, range, None));
         }
         let ticket = out.file(FileOp::Append { file: self.file, data, range });
-        self.appends.push_back((ticket, None));
+        self.appends.push_back((ticket, None, len));
     }
 
     /// What was held back is handed over.
     fn release(&mut self, out: &mut Out) {
-        for (data, range, batch) in std::mem::take(&mut self.held) {
+        for (data, range, batch) in std::mem::take(&mut self.buffer.held) {
+            let len = range.len();
             let ticket = out.file(FileOp::Append { file: self.file, data, range });
-            self.appends.push_back((ticket, batch));
+            self.appends.push_back((ticket, batch, len));
         }
     }
 
@@ -277,7 +331,8 @@ impl Writer {
             None if due && self.synced.batch < self.handed => (self.file, self.end()),
             None => return,
         };
-        self.sync = Some(Sync { ticket: out.file(FileOp::Sync { file }), upto, file });
+        self.sync =
+            Some(Sync { ticket: out.file(FileOp::Sync { file }), upto, file, is_late: false });
         self.since = now;
     }
 
@@ -311,12 +366,14 @@ impl Writer {
             }
             return Ended::Done;
         }
-        let Some((_, batch)) = self.appends.pop_front_if(|(append, _)| *append == ticket) else {
+        let Some((_, batch, len)) = self.appends.pop_front_if(|(append, ..)| *append == ticket)
+        else {
             return Ended::Foreign;
         };
         if let Err(error) = result {
             return Ended::Failed(error.to_string());
         }
+        self.buffer.bytes -= len;
         self.written = batch.unwrap_or(self.written);
         Ended::Done
     }

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use machine::Span;
 
 /// Every directive that a pool may have.
-pub(super) const KEYS: [&str; 19] = [
+pub(super) const KEYS: [&str; 20] = [
     "listen",
     "hash",
     "hash_tag",
@@ -28,6 +28,7 @@ pub(super) const KEYS: [&str; 19] = [
     "server_failure_limit",
     "servers",
     "cluster",
+    "filter_commands",
 ];
 
 /// The pool of a section, and whether its servers are Redis's.
@@ -163,7 +164,8 @@ impl<'a> Said<'a> {
             return Err(self.lacks("directive \"listen\" is missing"));
         };
         let backlog = self.number("backlog")?.unwrap_or(512);
-        Ok(Listen { place, mode, backlog, reuseport: self.flag("reuseport")? })
+        let (reuseport, filter_commands) = (self.flag("reuseport")?, self.flag("filter_commands")?);
+        Ok(Listen { place, mode, backlog, reuseport, filter_commands })
     }
 
     fn servers(&self) -> Result<Vec<Server>, Wrong> {

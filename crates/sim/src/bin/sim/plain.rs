@@ -56,10 +56,10 @@ impl Deployment {
 fn relay(nodes: Vec<Target>) -> Relay {
     let on = ListenOn::Tcp(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), ENTRY));
     let servers = Servers::Cluster(Seeds { nodes, credentials: None });
-    let front = Front { listen: vec![(on, true)], backlog: 511, strangers: true, servers };
+    let front = Front::new(vec![(on, true)], 511, servers);
     Relay::new(RelaySetup {
         fronts: vec![front],
-        clients: 100,
+        files: 1000,
         version: "",
         statistics: None,
         host: String::new(),

@@ -4,7 +4,7 @@ use cluster::mail::ToNode;
 use cluster::topology::{Lease, Topology};
 use cluster::{Cluster, NodeId};
 use machine::{Address, Event, Instant, Machine, Now, Out};
-use node::config::{Aof, Config, Process, Repl};
+use node::config::{Admission, Aof, Config, Repl};
 use node::{Node, Stages};
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, Ipv4Addr};
@@ -154,7 +154,7 @@ impl Settings {
             // As `up` has it.
             repl: Repl { diskless_delay: 0, ..Repl::default() },
             // Clients are on other hosts, and nobody has a password.
-            process: Process { protected_mode: false, ..Process::default() },
+            admission: Admission { protected_mode: false, ..Admission::default() },
             ..Config::default()
         }
     }
@@ -168,6 +168,7 @@ impl Settings {
         told: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
         let node = Node::new(node::Setup {
+            proxy: None,
             config: self.config(),
             secret: u128::from(seed).to_le_bytes(),
             run_id: format!("{seed:040x}"),

@@ -25,6 +25,8 @@ pub(in crate::rdb) struct Fields {
     text: Text,
     /// A compressed string's bytes.
     packed: Vec<u8>,
+    /// Streams whose stored length was not the number of their entries.
+    pub(in crate::rdb) miscounted_streams: u64,
 }
 
 /// How far a string has come.
@@ -47,7 +49,15 @@ pub(super) const STEP: usize = 64 * 1024;
 impl Fields {
     pub(in crate::rdb) fn new(limits: Limits) -> Self {
         let text = Text::Start;
-        Fields { limits, small: [0; 16], have: 0, in_length: false, text, packed: Vec::new() }
+        Fields {
+            limits,
+            small: [0; 16],
+            have: 0,
+            in_length: false,
+            text,
+            packed: Vec::new(),
+            miscounted_streams: 0,
+        }
     }
 
     /// Bytes of memory held for an unfinished field.

@@ -261,6 +261,11 @@ enum Step {
 }
 
 impl Reader {
+    /// How many streams had a wrong length, which was recomputed, since this was last asked.
+    pub fn take_miscounted_streams(&mut self) -> u64 {
+        std::mem::take(&mut self.fields.miscounted_streams)
+    }
+
     /// One that has read nothing.
     pub fn new(settings: Settings) -> Self {
         Reader {

@@ -118,6 +118,10 @@ impl Arriving {
                 let Some(()) = taken else { return Ok(None) };
                 self.taken += 1;
             }
+            // Redis has written wrong lengths for trimmed streams. The entries count.
+            let is_summary = matches!(self.record, Record::Summary);
+            let is_miscounted = is_summary && self.numbers[0] != self.stream.log.len() as u64;
+            fields.miscounted_streams += u64::from(is_miscounted);
             let next = self.take().and_then(|()| self.following());
             match next.map_err(|fault| fault.of_type(self.code))? {
                 Some(record) => (self.record, self.taken) = (record, 0),
@@ -140,13 +144,13 @@ impl Arriving {
                 let base = self.texts[0][..].try_into().map_err(|_| Fault::Form)?;
                 stream_node::read(Id::from_bytes(base), &self.texts[1], log).ok_or(Fault::Form)?;
             }
-            Record::Summary if numbers[0] != log.len() as u64 || id(1) < log.last_id => {
+            Record::Summary if id(1) < log.last_id => {
                 return Err(Fault::Summary);
             }
             Record::Summary => {
-                (log.last_id, log.added, self.left[0]) = (id(1), numbers[0], announced);
+                (log.last_id, log.added, self.left[0]) = (id(1), log.len() as u64, announced);
                 if self.code != code::STREAM {
-                    (log.max_deleted, log.added) = (id(5), numbers[7]);
+                    (log.max_deleted, log.added) = (id(5), numbers[7].max(log.len() as u64));
                 }
             }
             Record::Group => {

@@ -53,6 +53,7 @@ pub(super) fn server(text: &[u8], file: bool, seed: u64) -> Box<dyn Machine> {
         run_id: format!("{seed:040x}"),
         // Outside a cluster it writes to nobody.
         control: Address(u32::MAX),
+        proxy: None,
         stages: Stages::ALL,
     }))
 }
@@ -74,8 +75,7 @@ fn place(config: &Config, seed: u64) -> Place {
         backlog: config.process.tcp_backlog,
         port: config.port,
         source: None,
-        password: Vec::new(),
-        clients: config.clients.most,
+        admission: config.admission.clone(),
         clients_with_proxy: None,
         run_id: format!("{seed:040x}"),
         version: node::REDIS_VERSION,

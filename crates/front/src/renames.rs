@@ -1,11 +1,10 @@
 //! `rename-command`: commands under other names, or none.
 
-use super::Refusal;
 use std::collections::BTreeMap;
 use wire::command::{self, Command, CommandId};
 
 /// What names mean that are not what they were.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Renames {
     /// By name in small letters; none: a command that is known under another name, or no more.
     names: BTreeMap<Vec<u8>, Option<CommandId>>,
@@ -16,7 +15,7 @@ impl Renames {
     ///
     /// # Errors
     /// Redis's words when there is no such command, or the new name is taken.
-    pub fn add(&mut self, old: &[u8], new: &[u8]) -> Result<(), Refusal> {
+    pub fn add(&mut self, old: &[u8], new: &[u8]) -> Result<(), String> {
         let row = self.find(old);
         let row = row.ok_or_else(|| String::from("No such command in rename-command"))?;
         if old.eq_ignore_ascii_case(new) {
@@ -46,6 +45,29 @@ impl Renames {
         }
     }
 
+    /// The name under which a command is available; its usual one if it is disabled.
+    pub fn name_of(&self, id: CommandId) -> Vec<u8> {
+        let renamed = self.names.iter().find(|(_, renamed)| **renamed == Some(id));
+        let usual = || command::get(id).name.to_ascii_uppercase().into_bytes();
+        renamed.map_or_else(usual, |(name, _)| name.clone())
+    }
+
+    /// The new name of the command that a request calls by its usual one, if it has one.
+    #[inline]
+    pub fn new_name(&self, args: &[&[u8]]) -> Option<Vec<u8>> {
+        if self.names.is_empty() {
+            return None;
+        }
+        let id = command::lookup(args.first()?)?.id;
+        self.names.iter().find(|(_, renamed)| **renamed == Some(id)).map(|(name, _)| name.clone())
+    }
+
+    /// Appends a request for a server that has these names.
+    pub fn encode(&self, id: CommandId, args: &[&[u8]], into: &mut Vec<u8>) {
+        let name = self.name_of(id);
+        wire::request::encode(&[&[&name[..]], args].concat(), into);
+    }
+
     /// Whether this is a command's new name.
     #[inline]
     pub fn is_new(&self, name: &[u8]) -> bool {
@@ -71,6 +93,8 @@ mod tests {
         assert_eq!(found(&renames, "fetch"), Some("get"));
         assert_eq!(found(&renames, "set"), None);
         assert_eq!(found(&renames, "GET"), Some("del"));
+        assert_eq!(renames.name_of(CommandId::Get), b"fetch");
+        assert_eq!(renames.name_of(CommandId::Ping), b"PING");
         assert!(renames.is_new(b"FETCH") && renames.is_new(b"get") && !renames.is_new(b"set"));
     }
 }

@@ -1,0 +1,36 @@
+//! Keeps the proxy at `cluster-proxy-port` up to date with this node's settings and slot map.
+//!
+//! The proxy could send CLUSTER SLOTS, but that command may be renamed or disabled.
+
+use super::nodes;
+use crate::config::Config;
+use client::SlotMap;
+use cluster::Topology;
+use machine::{Address, Out};
+use wire::reply::{Protocol, Reply};
+
+pub(crate) struct ProxyFeed {
+    address: Address,
+    /// The slot map that was sent last.
+    sent: Vec<u8>,
+}
+
+impl ProxyFeed {
+    pub(super) fn new(address: Address) -> Self {
+        ProxyFeed { address, sent: Vec::new() }
+    }
+
+    pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
+        out.mail(self.address, Box::new(config.admission.clone()));
+    }
+
+    /// Sends the slot map if it has changed.
+    pub(crate) fn send_slots(&mut self, topology: &Topology, config: &Config, out: &mut Out) {
+        let (mut map, endpoint) = (Vec::new(), &config.cluster.announce.endpoint);
+        nodes::slots(topology, endpoint, &mut Reply::new(&mut map, Protocol::Resp2));
+        if map != self.sent {
+            self.sent.clone_from(&map);
+            out.mail(self.address, Box::new(SlotMap(map)));
+        }
+    }
+}

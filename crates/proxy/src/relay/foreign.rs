@@ -1,0 +1,167 @@
+//! Commands that are not in the command table: those of modules or newer servers, and renamed ones.
+//!
+//! Guessing their keys would put data where it is not found again, and a renamed MONITOR would take
+//! over a shared connection. So a server is asked once, by COMMAND INFO.
+
+use super::behind::Behind;
+use super::dispatch::{Sending, filtered};
+use super::join::is_error;
+use super::line::Place;
+use super::link::{Expected, Whom};
+use super::own::Alone;
+use super::{Relay, Visit};
+use front::{admission, gate};
+use machine::{Now, Out};
+use wire::command::{self, Command, CommandId};
+use wire::value::{self, Value};
+
+/// How to handle such a command.
+#[derive(Clone, Copy)]
+pub(super) enum Foreign {
+    /// As this one, whose new name it is.
+    Renamed(&'static Command),
+    /// By the key at this position.
+    Keyed { key: usize, writes: bool, blocks: bool },
+    /// It has no key at a fixed position. Only a cluster can redirect it to the right node.
+    Keyless,
+    /// It may block, or change the state of its connection or of one server.
+    Unsupported,
+}
+
+impl Foreign {
+    /// Reads the reply to COMMAND INFO for one name; `None` if the server has no such command.
+    fn read(reply: &[u8]) -> Option<Self> {
+        let (Value::Array(commands), _) = value::decode(reply).ok()?? else { return None };
+        let Value::Array(fields) = commands.first()? else { return None };
+        let [name, _, Value::Array(flags) | Value::Set(flags), Value::Integer(key), ..] =
+            &fields[..]
+        else {
+            return None;
+        };
+        if let Some(row) = command::lookup(name.as_bytes()?) {
+            return Some(Foreign::Renamed(row));
+        }
+        let has = |flag: &str| flags.iter().any(|it| it.as_bytes() == Some(flag.as_bytes()));
+        Some(match usize::try_from(*key) {
+            _ if has("admin") || has("pubsub") => Foreign::Unsupported,
+            Ok(key @ 1..) => {
+                Foreign::Keyed { key, writes: !has("readonly"), blocks: has("blocking") }
+            }
+            _ if has("blocking") => Foreign::Unsupported,
+            _ => Foreign::Keyless,
+        })
+    }
+}
+
+impl Relay {
+    /// The command that a name stands for behind a front, if it is in the table.
+    pub(super) fn command_named(&self, front: u16, name: &[u8]) -> Option<&'static Command> {
+        self.admission(front).renames.find(name).or_else(|| {
+            match self.foreign.get(&(front, name.to_ascii_lowercase()))? {
+                Foreign::Renamed(row) => Some(row),
+                _ => None,
+            }
+        })
+    }
+
+    /// Takes in a request with an unknown command; false: it has to wait.
+    #[cold]
+    pub(super) fn unknown(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
+        let (front, session) = (visit.client.front, &mut *visit.session);
+        if admission::reject_http(args[0], session, visit.out) {
+            return true;
+        }
+        let known = self.foreign.get(&(front, args[0].to_ascii_lowercase())).copied();
+        // A name in the table is unknown only if `rename-command` has taken it away.
+        let refusal = if command::lookup(args[0]).is_some() {
+            front::unknown_command(args)
+        } else if !session.is_authenticated() {
+            admission::NOAUTH.into()
+        } else if let Some(Foreign::Renamed(row)) = known {
+            return self.other(Some(row), args, raw, visit);
+        } else if session.closed & (gate::QUEUED | gate::UNSUBSCRIBED) != 0 {
+            front::unknown_command(args)
+        } else if args[0].eq_ignore_ascii_case(b"proxy") {
+            self.proxy_command(args, visit);
+            return true;
+        } else if self.is_filtered(None, visit) {
+            filtered(args[0])
+        } else if let Some(foreign) = known {
+            return self.route_foreign(foreign, args, raw, visit);
+        } else {
+            return self.look_up(args, visit);
+        };
+        visit.spoil(&refusal);
+        true
+    }
+
+    fn route_foreign(
+        &mut self,
+        foreign: Foreign,
+        args: &[&[u8]],
+        raw: &[u8],
+        visit: &mut Visit<'_>,
+    ) -> bool {
+        let behind = &self.behind[usize::from(visit.client.front)];
+        let word = |at: usize| args.get(at).copied().unwrap_or_default();
+        match foreign {
+            Foreign::Keyed { key, writes, blocks: true } => {
+                let spot = behind.spot(word(key), visit.client.line.birth).unwrap_or(0);
+                self.pass_alone(&Sending { spot, writes, request: raw }, Alone::Blocks, visit)
+            }
+            Foreign::Keyed { key, writes, .. } => self.of_key(word(key), writes, raw, visit),
+            Foreign::Keyless if matches!(behind, Behind::Cluster(_)) => {
+                self.of_key(word(1), true, raw, visit)
+            }
+            _ => {
+                let name = String::from_utf8_lossy(args[0]).to_ascii_uppercase();
+                let why = "it has no key that selects a server";
+                visit.refuse(&format!("ERR {name} is not possible through a proxy: {why}"));
+                true
+            }
+        }
+    }
+
+    /// Asks a server about a command. The client keeps its request meanwhile.
+    fn look_up(&mut self, args: &[&[u8]], visit: &mut Visit<'_>) -> bool {
+        if !visit.is_answered() {
+            return false;
+        }
+        let (front, spot) = (visit.client.front, self.any(visit));
+        let Some((server, _)) = self.behind[usize::from(front)].owner(spot) else {
+            return self.defer(visit);
+        };
+        visit.hold(args);
+        visit.client.waits = true;
+        let mut request = Vec::new();
+        let name = &args[0][..args[0].len().min(1024)];
+        self.admission(front).renames.encode(CommandId::Command, &[b"INFO", name], &mut request);
+        let (conn, birth) = (visit.session.conn, visit.client.line.birth);
+        let place = Place { conn, birth, number: visit.client.line.expect(), part: 0 };
+        let sending = Sending { spot, writes: false, request: &request };
+        let expected = Expected::new(Whom::Lookup(place), &sending, visit.now.mono);
+        self.send_to(server, visit.client.login, expected, &request, visit.out);
+        true
+    }
+
+    /// A server has answered COMMAND INFO: the client's request is taken in again, or rejected.
+    #[cold]
+    pub(super) fn looked_up(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(client) = self.client_of(place.conn, place.birth) else { return };
+        let Some(held) = client.held.take() else { return };
+        if let Some(foreign) = Foreign::read(reply) {
+            let key = (client.front, held[0].to_ascii_lowercase());
+            client.held = Some(held);
+            client.line.take_back();
+            self.foreign.insert(key, foreign);
+            return self.resume(place.conn, now, out);
+        }
+        if is_error(reply) && !reply.starts_with(b"-ERR unknown") {
+            return self.deliver(place, reply, now, out);
+        }
+        let (args, mut error): (Vec<_>, _) = (held.iter().map(|it| &it[..]).collect(), Vec::new());
+        wire::reply::Reply::new(&mut error, wire::reply::Protocol::Resp2)
+            .error(&front::unknown_command(&args));
+        self.deliver(place, &error, now, out);
+    }
+}

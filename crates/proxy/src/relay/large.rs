@@ -1,0 +1,112 @@
+//! Large requests and replies.
+//!
+//! A server closes the connection of a request that exceeds `proto-max-bulk-len` or
+//! `client-query-buffer-limit`. So a request that could do so gets a connection to itself, and only
+//! its sender fails. A large value is passed on in the buffer that it was read into.
+
+use super::dispatch::Sending;
+use super::line::Place;
+use super::link::{Expected, Whom};
+use super::links::LinkId;
+use super::login::LoginId;
+use super::{Relay, Visit};
+use machine::{Now, Out};
+use std::sync::Arc;
+use wire::number;
+
+/// The lowest value of both limits, in bytes.
+pub(super) const LARGE: usize = 1 << 20;
+/// A reply that announces more than this is not allocated in advance.
+const MAX_ANNOUNCED: usize = u32::MAX as usize;
+
+impl Visit<'_> {
+    /// Takes in a request that goes over another connection than the client's other ones, and so
+    /// must not be in flight together with them. False: it has to wait.
+    #[cold]
+    pub(super) fn in_isolation(&mut self, take: impl FnOnce(&mut Self) -> bool) -> bool {
+        let is_taken = self.is_answered() && take(self);
+        self.client.waits |= !self.client.line.is_empty();
+        is_taken
+    }
+}
+
+impl Relay {
+    /// Takes in a large request without copying it, as [`Relay::request`] does. `None`: it is not
+    /// simply about one key.
+    pub(super) fn request_uncopied(
+        &mut self,
+        words: &[Arc<[u8]>],
+        args: &[&[u8]],
+        visit: &mut Visit<'_>,
+    ) -> Option<bool> {
+        let row = self.admission(visit.client.front).renames.find(args[0]);
+        let (key, writes) = self.only_key(row, args, visit).filter(|_| self.has_files())?;
+        let send = |relay: &mut Self, spot, visit: &mut Visit<'_>| {
+            let (conn, birth, now) = (visit.session.conn, visit.client.line.birth, visit.now.mono);
+            let place = Place { conn, birth, number: visit.client.line.expect(), part: 0 };
+            let sending = Sending { spot, writes, request: &[] };
+            let mut expected = Expected::new(Whom::Client(place), &sending, now);
+            expected.words = Some(Arc::new(words.to_vec()));
+            relay.send((visit.client.front, visit.client.login), expected, &[], now, visit.out);
+        };
+        Some(visit.in_isolation(|visit| self.route_by(key, visit, send)))
+    }
+
+    /// A connection for one large request. It is released when that is answered.
+    #[cold]
+    pub(super) fn borrow_link(&mut self, server: u32, login: LoginId, out: &mut Out) -> LinkId {
+        let id = self.links.take_idle(server, login).unwrap_or_else(|| {
+            self.links.open((server, &self.servers[server as usize].0), login, out)
+        });
+        // Its reply must not take the fast path.
+        self.links.get_mut(id).into_iter().for_each(|link| link.proven = false);
+        id
+    }
+
+    /// The reply that begins with `bytes` is incomplete. If it is a large string, asks the driver
+    /// for the rest of it in one piece, and returns the length of its first line.
+    #[cold]
+    pub(super) fn want_large_reply(&mut self, id: LinkId, bytes: &[u8], out: &mut Out) -> usize {
+        let digits = bytes.strip_prefix(b"$").and_then(|rest| {
+            rest[..memchr::memchr(b'\n', &rest[..rest.len().min(24)])?].strip_suffix(b"\r")
+        });
+        let len = digits.and_then(number::parse_usize);
+        let len = len.filter(|len| (LARGE..=MAX_ANNOUNCED).contains(len));
+        let (Some(digits), Some(len), Some(link)) = (digits, len, self.links.get_mut(id)) else {
+            return 0;
+        };
+        link.extent = wire::extent::Extent::default();
+        out.want(len + 2);
+        digits.len() + 3
+    }
+
+    /// The rest of a large string has arrived, with its line end.
+    #[cold]
+    pub(super) fn large_reply(&mut self, id: LinkId, body: Arc<[u8]>, now: Now, out: &mut Out) {
+        let Some(link) = self.links.get_mut(id) else { return };
+        link.heard = now.mono;
+        let len = body.len() - 2;
+        let header = format!("${len}\r\n").into_bytes();
+        let place = match link.expected.front() {
+            Some(Expected { whom: Whom::Client(place), passed: 0, .. }) if !link.streams => *place,
+            _ => return self.copied_reply(id, &[&header[..], &body].concat(), now, out),
+        };
+        let client = self.client_of(place.conn, place.birth);
+        if !client.is_some_and(|client| client.line.is_next(place)) || self.retries.has(place.conn)
+        {
+            return self.copied_reply(id, &[&header[..], &body].concat(), now, out);
+        }
+        if let Some(link) = self.links.get_mut(id) {
+            link.traffic.reply_bytes += (header.len() + len) as u64;
+        }
+        out.queue(place.conn, &header);
+        out.chunk(place.conn, body, 0..len);
+        // The line end takes the usual way, and completes the request.
+        self.copied_reply(id, b"\r\n", now, out);
+    }
+
+    fn copied_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
+        self.reply(id, reply, now, out);
+        self.pen.put_down(out);
+    }
+}

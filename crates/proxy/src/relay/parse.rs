@@ -1,0 +1,63 @@
+//! Reads a request again that is kept as bytes. Only redirects and retries need that.
+
+use super::Relay;
+use wire::command::{self, Command, CommandId, flag};
+use wire::value::{self, Value};
+
+/// What is known about a request, which may be a whole transaction.
+#[derive(Default)]
+pub(super) struct Parsed {
+    pub(super) keys: Vec<Vec<u8>>,
+    /// It is EVAL or FCALL, whose errors can have any text.
+    pub(super) is_script: bool,
+    /// It changes keys without naming them, as FLUSHALL does.
+    pub(super) writes_all: bool,
+}
+
+impl Relay {
+    pub(super) fn parse(&self, front: u16, mut bytes: &[u8]) -> Parsed {
+        use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
+        let (mut parsed, mut in_transaction) = (Parsed::default(), false);
+        while let Some(words) = next_request(&mut bytes) {
+            let Some(row) = words.first().and_then(|name| self.command_named(front, name)) else {
+                parsed.keys.extend(words.into_iter().nth(1));
+                continue;
+            };
+            let row = subcommand(row, &words);
+            in_transaction |= row.id == CommandId::Multi;
+            let is_script = matches!(row.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
+            // In a transaction its error is an element of the reply.
+            parsed.is_script |= is_script && !in_transaction;
+            parsed.writes_all |= row.keys.is_empty() && row.flags.has(flag::WRITE);
+            let keys = command::key_positions(row, &words);
+            parsed.keys.extend(keys.iter().map(|key| words[key.index].clone()));
+        }
+        parsed
+    }
+
+    /// Whether a request is a transaction.
+    pub(super) fn is_transaction(&self, front: u16, mut bytes: &[u8]) -> bool {
+        let first = next_request(&mut bytes).and_then(|words| words.into_iter().next());
+        let row = first.and_then(|name| self.command_named(front, &name));
+        row.is_some_and(|row| row.id == CommandId::Multi)
+    }
+}
+
+fn subcommand(row: &'static Command, words: &[Vec<u8>]) -> &'static Command {
+    words.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row)
+}
+
+/// Takes the first request off `bytes`, in either form.
+fn next_request(bytes: &mut &[u8]) -> Option<Vec<Vec<u8>>> {
+    if *bytes.first()? != b'*' {
+        let (line, rest) = bytes.split_at(memchr::memchr(b'\n', bytes)? + 1);
+        *bytes = rest;
+        return wire::words::split(line.trim_ascii_end()).ok();
+    }
+    let (Value::Array(words), len) = value::decode(bytes).ok()?? else { return None };
+    *bytes = &bytes[len..];
+    words
+        .into_iter()
+        .map(|word| if let Value::Bulk(word) = word { Some(word) } else { None })
+        .collect()
+}

@@ -1,0 +1,241 @@
+//! Requests that wait to be sent again, in their client's order.
+//!
+//! A node may reject one pipelined request, recover, and execute the next. To keep the order of
+//! requests for a key:
+//! - nothing is sent again before the client's other requests on that connection are answered;
+//! - if one of those has read the same key, its reply is discarded and it is sent again too;
+//! - if it has written the key, the client gets the rejection of the earlier one;
+//! - the first request is retried alone, and the others once it has succeeded.
+
+use super::Relay;
+use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
+use super::line::Place;
+use super::link::{Expected, Whom};
+use super::links::LinkId;
+use super::login::LoginId;
+use machine::{ConnId, Instant, Now, Out, Span};
+use std::collections::BTreeMap;
+
+/// How often a queue checks whether the requests that it waits for are answered.
+const POLL: Span = Span::millis(1);
+
+/// A request that has to be sent again.
+pub(super) struct Retry {
+    pub(super) front: u16,
+    pub(super) login: LoginId,
+    pub(super) expected: Expected,
+    pub(super) bytes: Vec<u8>,
+}
+
+/// Why it has to be.
+pub(super) enum Cause {
+    /// It had no server, or lost it.
+    Unanswered,
+    /// It belongs to the owner of its slot, or with ASKING to this server.
+    Redirected(Option<u32>),
+    /// This error may pass.
+    Rejected(Vec<u8>),
+    /// A script ended with this error, which may be its own.
+    Unverified(Vec<u8>),
+}
+
+struct Entry {
+    place: Place,
+    retry: Retry,
+    cause: Cause,
+}
+
+impl Entry {
+    /// Whether its last attempt was too late for another.
+    fn has_expired(&self) -> bool {
+        let Expected { since, sent, .. } = self.retry.expected;
+        since + PATIENCE <= sent && !matches!(self.cause, Cause::Unverified(_))
+    }
+}
+
+/// The requests of one client.
+#[derive(Default)]
+struct Queue {
+    entries: Vec<Entry>,
+    /// The request that was retried alone and has no reply yet.
+    in_flight: Option<Place>,
+    /// That request has been answered, so the others are sent together.
+    is_released: bool,
+    /// Connections, and how many requests each has to answer before anything is retried.
+    barriers: BTreeMap<LinkId, u64>,
+    due: Option<Instant>,
+}
+
+/// See the module's documentation.
+#[derive(Default)]
+pub(super) struct Retries {
+    queues: BTreeMap<ConnId, Queue>,
+    /// No queue is due before this time.
+    next: Option<Instant>,
+}
+
+impl Retries {
+    pub(super) fn next(&self) -> Option<Instant> {
+        self.next
+    }
+
+    #[inline]
+    pub(super) fn has(&self, conn: ConnId) -> bool {
+        !self.queues.is_empty() && self.queues.contains_key(&conn)
+    }
+
+    /// Whether an earlier request of the same client is being retried.
+    pub(super) fn precedes(&self, place: Place) -> bool {
+        let Some(queue) = self.queues.get(&place.conn) else { return false };
+        let first = queue.entries.first().map(|entry| entry.place);
+        queue.in_flight.into_iter().chain(first).any(|other| other.is_before(place))
+    }
+
+    pub(super) fn forget(&mut self, conn: ConnId) {
+        self.queues.remove(&conn);
+    }
+
+    /// A request has got its reply.
+    pub(super) fn answered(&mut self, place: Place, now: Instant) {
+        if let Some(queue) = self.queues.get_mut(&place.conn)
+            && queue.in_flight.take_if(|in_flight| *in_flight == place).is_some()
+        {
+            queue.is_released = true;
+            self.schedule(place.conn, now);
+        }
+    }
+
+    /// Nothing of this client is retried until `link` has answered so many requests in all.
+    pub(super) fn add_barrier(&mut self, conn: ConnId, link: LinkId, requests: u64) {
+        if let Some(queue) = self.queues.get_mut(&conn) {
+            queue.barriers.insert(link, requests);
+        }
+    }
+
+    /// Takes out a script whose error was to be verified, with that error.
+    pub(super) fn take_unverified(
+        &mut self,
+        place: Place,
+        now: Instant,
+    ) -> Option<(Retry, Vec<u8>)> {
+        let entries = &mut self.queues.get_mut(&place.conn)?.entries;
+        let is_it = |it: &Entry| it.place == place && matches!(it.cause, Cause::Unverified(_));
+        let Entry { retry, cause, .. } = entries.remove(entries.iter().position(is_it)?);
+        self.schedule(place.conn, now);
+        if let Cause::Unverified(error) = cause { Some((retry, error)) } else { None }
+    }
+
+    fn schedule(&mut self, conn: ConnId, at: Instant) {
+        if let Some(queue) = self.queues.get_mut(&conn) {
+            queue.due = Some(at);
+            self.next = Some(self.next.map_or(at, |next| next.min(at)));
+        }
+    }
+}
+
+impl Relay {
+    /// Keeps a request until it can be sent again.
+    #[cold]
+    pub(super) fn retry_later(&mut self, retry: Retry, cause: Cause, now: Instant, out: &mut Out) {
+        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(retry.front)]
+            && matches!(cause, Cause::Unanswered | Cause::Rejected(_))
+        {
+            cluster.doubt(now);
+        }
+        let place = match retry.expected.whom {
+            Whom::Client(place) => place,
+            Whom::Move(front) => return self.verdict(front, ABSENT, now, out),
+            _ => return,
+        };
+        let is_hasty = matches!(cause, Cause::Redirected(_)) && retry.expected.is_hasty();
+        let queue = self.retries.queues.entry(place.conn).or_default();
+        queue.in_flight.take_if(|in_flight| *in_flight == place);
+        let at = queue.entries.partition_point(|entry| !place.is_before(entry.place));
+        queue.entries.insert(at, Entry { place, retry, cause });
+        if at == 0 || queue.due.is_none() {
+            queue.is_released &= at > 0;
+            self.retries.schedule(place.conn, if is_hasty { now } else { now + PAUSE });
+        }
+    }
+
+    /// A server has executed a request while earlier ones of its client wait for a retry. Returns
+    /// whether it is a read that has to be repeated after them.
+    #[cold]
+    pub(super) fn has_overtaken(
+        &mut self,
+        (place, expected): (Place, &Expected),
+        bytes: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) -> bool {
+        let Some(queue) = self.retries.queues.get(&place.conn) else { return false };
+        let earlier = queue.entries.iter().take_while(|entry| entry.place.is_before(place));
+        let mut rejected =
+            earlier.filter(|entry| matches!(entry.cause, Cause::Rejected(_))).peekable();
+        let Some(first) = rejected.peek() else { return false };
+        let later = self.parse(first.retry.front, bytes);
+        let conflicts = |entry: &&Entry| {
+            let Retry { front, expected: own, bytes, .. } = &entry.retry;
+            let shares_key = || {
+                let earlier = self.parse(*front, bytes);
+                earlier.writes_all || earlier.keys.iter().any(|key| later.keys.contains(key))
+            };
+            (own.writes || expected.writes) && (later.writes_all || shares_key())
+        };
+        if !expected.writes {
+            return rejected.any(|entry| conflicts(&entry));
+        }
+        let overtaken: Vec<Place> = rejected.filter(conflicts).map(|entry| entry.place).collect();
+        let Some(queue) = self.retries.queues.get_mut(&place.conn) else { return false };
+        let overtaken = queue.entries.extract_if(.., |entry| overtaken.contains(&entry.place));
+        for Entry { place, cause, .. } in overtaken.collect::<Vec<_>>() {
+            if let Cause::Rejected(error) = cause {
+                self.deliver(place, &error, now, out);
+            }
+        }
+        false
+    }
+
+    /// Retries what is due.
+    pub(super) fn run_retries(&mut self, now: Now, out: &mut Out) {
+        if self.retries.next.take_if(|next| *next <= now.mono).is_none() {
+            return;
+        }
+        let is_due = |(conn, queue): (&ConnId, &mut Queue)| {
+            queue.due.take_if(|due| *due <= now.mono).map(|_| *conn)
+        };
+        for conn in self.retries.queues.iter_mut().filter_map(is_due).collect::<Vec<_>>() {
+            self.run_queue(conn, now, out);
+        }
+        self.retries.next = self.retries.queues.values().filter_map(|queue| queue.due).min();
+    }
+
+    fn run_queue(&mut self, conn: ConnId, now: Now, out: &mut Out) {
+        let Some(queue) = self.retries.queues.get_mut(&conn) else { return };
+        let links = &self.links;
+        queue.barriers.retain(|link, count| links.answered(*link).is_some_and(|it| it < *count));
+        if !queue.barriers.is_empty() {
+            return self.retries.schedule(conn, now.mono + POLL);
+        }
+        if queue.in_flight.is_some() {
+            return;
+        }
+        let expired: Vec<Entry> = queue.entries.extract_if(.., |it| it.has_expired()).collect();
+        let is_verified = |entry: &&Entry| !matches!(entry.cause, Cause::Unverified(_));
+        let ready = queue.entries.iter().take_while(is_verified).count();
+        let all = std::mem::take(&mut queue.is_released) || !expired.is_empty();
+        let sent: Vec<Entry> =
+            queue.entries.drain(..if all { ready } else { ready.min(1) }).collect();
+        queue.in_flight = sent.last().map(|entry| entry.place);
+        if queue.entries.is_empty() {
+            self.retries.forget(conn);
+        }
+        for Entry { retry, cause, .. } in sent {
+            let importer = if let Cause::Redirected(importer) = cause { importer } else { None };
+            self.resend(retry, importer, now.mono, out);
+        }
+        for entry in expired {
+            self.deliver(entry.place, ABSENT, now, out);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Requests that a node rejects or redirects, and errors that only look like that.
+
+use crate::rig::Rig;
+
+const LOADING: &str = "-LOADING Redis is loading the dataset in memory";
+
+#[test]
+fn a_script_that_returns_a_redirect_runs_once() {
+    for error in ["-ASK 15495 :1", "-MOVED 15495 :3", "-CLUSTERDOWN The cluster is down"] {
+        for script in ["EVAL x 1 a", "FCALL f 0"] {
+            let mut rig = Rig::cluster();
+            let client = rig.client();
+            rig.answers(1, script, error);
+            assert_eq!(rig.ask(&client, &format!("{script}; GET a")), format!("{error}; 1"));
+            assert_eq!((rig.heard(1, script), rig.heard(3, "")), (1, 0), "{script}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_script_follows_the_redirect_of_its_keys_and_is_not_overtaken() {
+    for redirect in ["-MOVED 15495 :2", "-ASK 15495 :2"] {
+        let mut rig = Rig::cluster();
+        let client = rig.client();
+        rig.answers(1, "EVAL", "-MOVED 15495 :3");
+        ["EXISTS a", "SET"].into_iter().for_each(|head| rig.answers(1, head, redirect));
+        assert_eq!(rig.ask(&client, "EVAL x 1 a; SET a 1"), "2; 2");
+        assert_eq!(rig.log(2, &["EVAL", "SET"]), ["EVAL x 1 a", "SET a 1"]);
+        assert_eq!(rig.heard(3, ""), 0);
+    }
+}
+
+#[test]
+fn a_rejected_write_is_not_repeated_after_a_later_write_of_its_key() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    ["SET a 1", "SET {a}other"].into_iter().for_each(|head| rig.answers(1, head, LOADING));
+    assert_eq!(rig.ask(&client, "SET a 1; SET {a}other 1; SET a 2"), LOADING);
+    rig.answers(1, "SET {a}other", "+OK");
+    assert_eq!(rig.after(100, &client), "OK; 1");
+    assert_eq!(rig.heard(1, "SET a 1"), 1);
+}
+
+#[test]
+fn a_read_that_has_overtaken_a_rejected_write_is_repeated() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "SET", "-CLUSTERDOWN The cluster is down and only accepts read commands");
+    rig.answers(1, "GET", "+old");
+    assert_eq!(rig.ask(&client, "SET a new; GET a"), "");
+    rig.answers(1, "SET", "+OK");
+    rig.answers(1, "GET", "+new");
+    assert_eq!(rig.after(100, &client), "OK; new");
+}
+
+#[test]
+fn only_the_first_rejected_request_is_retried_until_it_succeeds() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "SET", LOADING);
+    assert_eq!(rig.ask(&client, "SET a 1; SET a 2; SET a 3"), "");
+    assert!(rig.heard(1, "SET a 1") > 5 && rig.heard(1, "SET a 2") == 1);
+    rig.answers(1, "SET", "+OK");
+    assert_eq!(rig.after(100, &client), "OK; OK; OK");
+    assert!(rig.log(1, &["SET"]).ends_with(&["SET a 1", "SET a 2", "SET a 3"].map(String::from)));
+}
+
+#[test]
+fn all_requests_of_a_pipeline_time_out_together() {
+    let mut rig = Rig::cluster();
+    let client = rig.client();
+    rig.answers(1, "SET", LOADING);
+    let replies = rig.ask(&client, &["SET a 1"; 20].join("; ")) + &rig.after(5000, &client);
+    assert_eq!(replies.matches("-CLUSTERDOWN").count(), 20);
+}
+
+#[test]
+fn clients_beyond_the_file_descriptors_are_refused_and_others_are_served() {
+    let mut rig = Rig::cluster();
+    rig.answers(1, "BLPOP", "");
+    let clients: Vec<_> = (0..12).map(|_| rig.client()).collect();
+    let replies: Vec<_> = clients.iter().map(|it| rig.ask(it, "GET a; BLPOP a 0")).collect();
+    assert_eq!(replies[0], "1");
+    assert_eq!(replies[11], "1; -ERR max number of clients reached");
+}

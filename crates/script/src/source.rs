@@ -1,0 +1,38 @@
+//! Compiles the text of a script, of a library or of `loadstring`.
+
+use crate::library::plain;
+use crate::translate::{SyntaxError, translate};
+use mlua::chunk::{Chunk, ChunkMode};
+use mlua::{Function, Lua};
+
+/// Compiles a text under a chunk name; `prepare` sets further options. Only text is accepted,
+/// because the machine trusts bytecode.
+///
+/// A text that is not Lua 5.1 is compiled as Luau, whose extensions earlier releases accepted.
+pub(crate) fn compile(
+    lua: &Lua,
+    (text, name): (&[u8], &str),
+    prepare: impl for<'a> FnOnce(Chunk<'a>) -> Chunk<'a>,
+) -> Result<Function, String> {
+    let load = |text: &[u8]| {
+        prepare(lua.load(text).set_name(name).set_mode(ChunkMode::Text)).into_function()
+    };
+    match translate(text) {
+        Ok(translated) => load(&translated).map_err(|error| plain(&error)),
+        Err(SyntaxError { line, message }) => {
+            // Luau would take a zero byte for the end of the text.
+            let function = if text.contains(&0) { None } else { load(text).ok() };
+            function.ok_or_else(|| format!("{}:{line}: {message}", shown(name)))
+        }
+    }
+}
+
+/// A chunk name as errors show it.
+fn shown(name: &str) -> String {
+    if let Some(name) = name.strip_prefix(['@', '=']) {
+        return name.into();
+    }
+    let start: String = name.chars().take_while(|it| !matches!(it, '\r' | '\n')).take(63).collect();
+    let more = if start.len() < name.len() { "..." } else { "" };
+    format!("[string \"{start}{more}\"]")
+}
