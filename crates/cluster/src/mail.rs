@@ -68,7 +68,7 @@ pub enum ToNode {
     Forwarded {
         /// The size of the messages that were put on the links since the last report.
         bytes: u64,
-        /// The bytes that are queued on all links.
+        /// The memory that the send buffers of all links take, at most.
         queued: u64,
     },
     /// The answer to [`ToCluster::Command`], RESP-encoded (protocol 2 and 3 agree on it, but for

@@ -88,7 +88,7 @@ impl Cluster {
         if bytes < REPORT_STEP && reported == 0 {
             return;
         }
-        let current: u64 = self.links.iter().map(|(conn, _)| out.queued(conn) as u64).sum();
+        let current: u64 = self.links.iter().map(|(conn, _)| buffer_memory(conn, out)).sum();
         let flow = &mut self.links.flow;
         if now.since(flow.since) >= PERIOD {
             (flow.peaks, flow.since) = ([flow.peaks[1], 0], now);
@@ -100,4 +100,11 @@ impl Cluster {
             self.tell(ToNode::Forwarded { bytes, queued }, out);
         }
     }
+}
+
+/// An upper bound of the memory that a link's send buffer takes: the allocator rounds each of its
+/// pieces up by as much as a quarter. Too low a value would evict keys.
+fn buffer_memory(conn: ConnId, out: &Out) -> u64 {
+    let capacity = out.exclusive(conn) as u64;
+    if out.queued(conn) == 0 { 0 } else { capacity + capacity / 4 }
 }

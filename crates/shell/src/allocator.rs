@@ -14,6 +14,7 @@
 //! of the layout that was handed to it when allocating.
 
 mod ahead;
+mod counters;
 
 pub use ahead::{counted, excluded, keep_memory_ready};
 

@@ -9,6 +9,7 @@
 //! from `next` on have been handed to nobody; the hooks do not allocate, and wait neither on the
 //! machine's thread nor where jemalloc holds a lock that allocating takes.
 
+use super::counters::{CounterList, Counters};
 use crate::courtesy::{MachineThread, Pauses, give_way};
 use std::cell::RefCell;
 use std::ffi::{c_uint, c_void};
@@ -54,44 +55,14 @@ static WANTED: AtomicBool = AtomicBool::new(false);
 static JOINED: AtomicBool = AtomicBool::new(false);
 static PURGE: AtomicBool = AtomicBool::new(false);
 /// Of the machine's thread first, and of all others that live long and allocate.
-static COUNTERS: [OnceLock<Counters>; 8] = [const { OnceLock::new() }; 8];
+static COUNTERS: CounterList = CounterList::new();
 /// Of the one among them whose memory is not the server's.
 static EXCLUDED: OnceLock<Counters> = OnceLock::new();
-
-/// Bytes that a thread has ever allocated, and freed: jemalloc's own counters.
-#[derive(Clone, Copy)]
-struct Counters {
-    allocated: *const AtomicU64,
-    freed: *const AtomicU64,
-}
-
-// SAFETY: they point into the state of a thread that lives as long as the program: see
-// `counted`. It writes whole words, which are read as such.
-unsafe impl Send for Counters {}
-// SAFETY: as above.
-unsafe impl Sync for Counters {}
-
-impl Counters {
-    /// Those of the calling thread.
-    fn of_this_thread() -> Option<Self> {
-        Some(Counters {
-            allocated: read_setting::<*const AtomicU64>(c"thread.allocatedp")?,
-            freed: read_setting::<*const AtomicU64>(c"thread.deallocatedp")?,
-        })
-    }
-
-    /// Bytes allocated and not freed; less than nothing when others' are freed here.
-    fn held(&self) -> i64 {
-        // SAFETY: see above.
-        let (allocated, freed) = unsafe { (&*self.allocated, &*self.freed) };
-        allocated.load(Relaxed).wrapping_sub(freed.load(Relaxed)) as i64
-    }
-}
 
 /// What the counted threads have allocated and not freed.
 #[inline]
 fn held() -> i64 {
-    COUNTERS.iter().filter_map(OnceLock::get).map(Counters::held).sum()
+    COUNTERS.iter().map(Counters::held).sum()
 }
 
 /// Bytes handed out: what the counted threads have allocated and not freed, and what else there is
@@ -132,8 +103,8 @@ pub(super) fn purge() {
 /// Does a thread's work, counting what it allocates and frees if the machine's thread is counted.
 /// Such a thread does not end before the program: its counters are still read.
 pub fn counted<T>(work: impl FnOnce() -> T) -> T {
-    let counters = COUNTERS[0].get().and_then(|_| Counters::of_this_thread());
-    let counted = counters.is_some_and(|own| COUNTERS.iter().any(|slot| slot.set(own).is_ok()));
+    let counters = COUNTERS.iter().next().and_then(|_| Counters::of_this_thread());
+    let counted = counters.map(|own| COUNTERS.push(own)).is_some();
     if counted {
         JOINED.store(true, Relaxed);
         want_report();
@@ -150,11 +121,7 @@ pub fn counted<T>(work: impl FnOnce() -> T) -> T {
 /// As [`counted`], for the one thread whose memory must not count towards `maxmemory`.
 pub fn excluded<T>(work: impl FnOnce() -> T) -> T {
     counted(|| {
-        let own = Counters::of_this_thread();
-        let is_counted = |own: &Counters| {
-            COUNTERS.iter().filter_map(OnceLock::get).any(|it| it.allocated == own.allocated)
-        };
-        if let Some(own) = own.filter(is_counted) {
+        if let Some(own) = COUNTERS.iter().next().and_then(|_| Counters::of_this_thread()) {
             EXCLUDED.get_or_init(|| own);
         }
         work()
@@ -203,13 +170,26 @@ impl Beyond {
 
 /// Adds up anew; what no counters tell of.
 fn make_report() -> Option<i64> {
-    let before = held();
+    let totals = || {
+        let all = COUNTERS.iter().map(Counters::totals);
+        all.fold([0u64; 2], |sum, one| [sum[0].wrapping_add(one[0]), sum[1].wrapping_add(one[1])])
+    };
+    let before = totals();
     let [allocated, active, kept] = super::measure();
-    // The figures are of some moment between the two.
-    let held = before.midpoint(held());
+    let after = totals();
     REPORT[0].store(active, Relaxed);
     REPORT[1].store(kept, Relaxed);
-    (allocated > 0).then(|| allocated as i64 - held)
+    (allocated > 0).then(|| nearest_possible(BASE.load(Relaxed), allocated, before, after))
+}
+
+/// Of the values that a measurement allows for the memory beyond the counters, the nearest to
+/// `believed`.
+///
+/// Jemalloc has found `allocated` at some moment between two readings of [`Counters::totals`]. On a
+/// busy host these can be seconds and hundreds of megabytes apart, so no one moment may be assumed.
+fn nearest_possible(believed: i64, allocated: u64, before: [u64; 2], after: [u64; 2]) -> i64 {
+    let beyond = |taken: u64, freed: u64| allocated.wrapping_sub(taken.wrapping_sub(freed)) as i64;
+    believed.max(beyond(after[0], before[1])).min(beyond(before[0], after[1]))
 }
 
 /// Address space that extents are cut from.
@@ -235,7 +215,7 @@ pub fn keep_memory_ready() -> bool {
     // SAFETY: jemalloc gives a pointer to hooks that live as long as the program.
     let before = *BEFORE.get_or_init(|| unsafe { *before });
     if let Some(counters) = Counters::of_this_thread() {
-        COUNTERS[0].get_or_init(|| counters);
+        COUNTERS.push(counters);
         // While no other thread allocates, a report is exact.
         if let Some(beyond) = make_report() {
             BASE.store(beyond, Relaxed);
@@ -292,7 +272,7 @@ fn limit_growth(arena: c_uint) {
 }
 
 /// A setting of jemalloc's; `T` must be its type.
-fn read_setting<T>(name: &std::ffi::CStr) -> Option<T> {
+pub(super) fn read_setting<T>(name: &std::ffi::CStr) -> Option<T> {
     let mut value = std::mem::MaybeUninit::<T>::uninit();
     let mut len = size_of::<T>();
     // SAFETY: the buffer has the length that is said, and jemalloc refuses another one.
@@ -518,6 +498,15 @@ fn touch_ahead(machine: MachineThread) -> Touching {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_interrupted_measurement_does_not_move_the_belief() {
+        // 300 MB come and go between the readings, and jemalloc is asked at the peak.
+        let (before, after) = ([5000, 1000], [300_005_000, 300_001_000]);
+        assert_eq!(nearest_possible(700, 300_004_700, before, after), 700);
+        assert_eq!(nearest_possible(700, 4900, before, before), 900);
+        assert_eq!(nearest_possible(NEVER, 4900, before, before), 900);
+    }
 
     #[test]
     fn reports_that_miss_either_way_change_nothing_and_agreeing_ones_do() {

@@ -61,7 +61,7 @@ fn the_link_to_a_cluster_node_is_closed() {
     let up = Up::patient();
     let mut client = Client::connect(up.port);
     populate(&mut client);
-    let limits = "maxmemory 100mb maxmemory-policy allkeys-lru cluster-link-sendbuf-limit 150mb";
+    let limits = "maxmemory 20mb maxmemory-policy allkeys-lru cluster-link-sendbuf-limit 150mb";
     assert_eq!(client.line(&format!("CONFIG SET {limits}")), "+OK");
     let peer = up.pid(up.replica_of(1));
     kill_process(peer, Signal::STOP).expect("a signal");
@@ -70,5 +70,5 @@ fn the_link_to_a_cluster_node_is_closed() {
     until("a link was closed", || {
         (!client.line("CLUSTER INFO").contains("links_buffer_limit_exceeded:0")).then_some(())
     });
-    assert_eq!(client.line("DBSIZE"), ":100");
+    assert_eq!(client.line("DBSIZE"), ":100", "{}", client.line("INFO"));
 }
