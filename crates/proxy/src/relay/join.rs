@@ -94,7 +94,10 @@ impl Join {
             (How::OneSucceeds, _) => good.or(error).cloned(),
             (_, Some(error)) => Some(error.clone()),
             (How::Alike, _) => good.cloned(),
-            (How::Sum, _) => self.numbers().map(|all| integer(all.iter().sum())),
+            (How::Sum, _) => self
+                .numbers()
+                .and_then(|all| all.into_iter().try_fold(0, i64::checked_add))
+                .map(integer),
             (How::Least, _) => self.numbers().and_then(|all| all.into_iter().min()).map(integer),
             (How::And, _) => self.all_true(),
             (How::Lists, _) => self.lists(),
@@ -104,7 +107,7 @@ impl Join {
                 let null = |part: &&Vec<u8>| matches!(&part[..], b"$-1\r\n" | b"_\r\n");
                 self.parts.iter().find(|part| !null(part)).or(self.parts.first()).cloned()
             }
-            (How::Info, _) => self.parts.first().map(|part| alone(part)),
+            (How::Info, _) => self.parts.first().and_then(|part| alone(part)),
             (How::Walk(walk), _) => self.parts.first().and_then(|part| portion(part, *walk)),
         };
         whole.unwrap_or_else(|| b"-ERR The servers behind this proxy do not agree\r\n".to_vec())
@@ -191,15 +194,14 @@ fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     Some(all)
 }
 
-/// INFO of a node, as a server by itself would say it.
-fn alone(reply: &[u8]) -> Vec<u8> {
-    let Some(end) = memchr::memchr(b'\n', reply) else { return reply.to_vec() };
-    let text = String::from_utf8_lossy(&reply[end + 1..reply.len() - 2]);
-    let text = text
+/// INFO of a node, as a server by itself would say it. `None` if the reply is not a string.
+fn alone(reply: &[u8]) -> Option<Vec<u8>> {
+    let kind = reply.first().filter(|kind| b"$=".contains(kind))?;
+    let text = reply[memchr::memchr(b'\n', reply)? + 1..].strip_suffix(b"\r\n")?;
+    let text = String::from_utf8_lossy(text)
         .replace("redis_mode:cluster\r\n", "redis_mode:standalone\r\n")
         .replace("cluster_enabled:1\r\n", "cluster_enabled:0\r\n");
-    [format!("{}{}\r\n", char::from(reply[0]), text.len()).as_bytes(), text.as_bytes(), b"\r\n"]
-        .concat()
+    Some(format!("{}{}\r\n{text}\r\n", char::from(*kind), text.len()).into_bytes())
 }
 
 fn portion(reply: &[u8], walk: Walk) -> Option<Vec<u8>> {
@@ -268,6 +270,15 @@ mod tests {
     fn info_tells_of_a_server_by_itself() {
         let said = alone(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
         let text = "redis_mode:standalone\r\ncluster_enabled:0\r\n";
-        assert_eq!(said, format!("${}\r\n{text}\r\n", text.len()).into_bytes());
+        assert_eq!(said, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));
+    }
+
+    #[test]
+    fn replies_of_the_wrong_type_or_size_give_an_error() {
+        let error = "-ERR The servers behind this proxy do not agree\r\n";
+        for reply in ["+OK\r\n", "$-1\r\n", "*1\r\n:1\r\n"] {
+            joins(How::Info, &[reply], error);
+        }
+        joins(How::Sum, &[":9223372036854775807\r\n", ":1\r\n"], error);
     }
 }
