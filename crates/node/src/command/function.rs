@@ -20,6 +20,8 @@ impl Node {
         args: &[&[u8]],
         visit: &mut Visit<'_>,
     ) {
+        let shown = (&*session, args);
+        self.monitors.tell(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
         match self.prepare_function(id, session, args, visit) {
             Ok((callee, keys, rules)) => {
                 let row = command::get(id);
