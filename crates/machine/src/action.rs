@@ -12,6 +12,19 @@ use core::ops::Range;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Ticket(pub u64);
 
+impl Ticket {
+    const TAG_SHIFT: u32 = 56;
+
+    pub(crate) fn tagged(self, tag: u8) -> Self {
+        Ticket(self.0 | u64::from(tag) << Self::TAG_SHIFT)
+    }
+
+    /// The tag given to [`Out::tagged_file`](crate::Out::tagged_file); 0 for any other ticket.
+    pub fn tag(self) -> u8 {
+        (self.0 >> Self::TAG_SHIFT) as u8
+    }
+}
+
 /// Names a listener or an attempt to connect; chosen by the machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Token(pub u64);

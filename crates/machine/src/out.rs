@@ -298,7 +298,12 @@ impl Out {
 
     /// Asks for a file operation.
     pub fn file(&mut self, op: FileOp) -> Ticket {
-        let ticket = self.ticket();
+        self.tagged_file(0, op)
+    }
+
+    /// As [`Out::file`], with a tag by which the machine routes the completion: [`Ticket::tag`].
+    pub fn tagged_file(&mut self, tag: u8, op: FileOp) -> Ticket {
+        let ticket = self.ticket().tagged(tag);
         self.act(Action::File { ticket, op });
         ticket
     }

@@ -16,6 +16,7 @@ mod command;
 pub mod config;
 mod data;
 mod ending;
+mod file_owner;
 mod files;
 mod following;
 mod handover;

@@ -5,6 +5,7 @@ use crate::clustering::Clustering;
 use crate::config::{Allowed, Config, Rewriting};
 use crate::data::Store;
 use crate::ending::Ending;
+use crate::file_owner::FileOwner;
 use crate::files::{FileIds, Files};
 use crate::following::Following;
 use crate::handover::Handover;
@@ -323,37 +324,7 @@ impl Node {
         if self.migrations.owns(conn) {
             return self.migrations.closed(conn, &self.data.keyspace, now, out);
         }
-        // Whoever gets the connection's number next must not get its answers.
-        let mut session = self.sessions.close(conn);
-        if let Some(session) = &mut session {
-            self.serving.log_loss(session, out);
-            self.end_transaction(session);
-            self.subscriptions.leave(session);
-            self.tracking.end(session);
-        }
-        if self.scripting.is_of(conn)
-            && let Some(run) = self.scripting.paused_mut()
-        {
-            // What it has begun ends all the same.
-            run.orphan = session;
-        }
-        self.pause.forget(conn);
-        self.waits.forget(conn);
-        self.blocking.forget(conn);
-        self.migrations.forget(conn);
-        self.limits.forget(conn);
-        self.listings.forget(conn);
-        self.monitors.forget(conn);
-        self.files.forget(conn);
-        self.ending.forget(conn);
-        self.rewriting.forget(conn);
-        self.listeners.forget(conn);
-        self.oom.forget(conn);
-        self.snapshot.forget_slowed(conn);
-        if let Some(clustering) = &mut self.clustering {
-            clustering.forget(conn);
-        }
-        self.replica_closed(conn, now, out);
+        self.client_closed(conn, now, out);
     }
 
     /// Closes the gates that the state of the node asks for. Whoever changes that state need not
@@ -449,7 +420,7 @@ impl Node {
         }
     }
 
-    /// Whoever asked for it takes the end of a file operation.
+    /// Hands the completion of a file operation to the part that has submitted it.
     fn file_done(
         &mut self,
         ticket: Ticket,
@@ -457,17 +428,25 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        self.rewrite_step(ticket, &result, out);
-        self.oom_step(ticket, &result, out);
-        self.trial_step(ticket, &result, out);
-        self.load_step(ticket, &result, now, out);
-        self.aof_step(ticket, &result, now, out);
-        self.recovery_step(ticket, &result, now, out);
-        self.save_step(ticket, &result, now, out);
-        self.incoming_step(ticket, &result, now, out);
-        if let Some(bytes) = self.serving.file_step(ticket, &result, out) {
-            self.statistics.traffic.repl_output += bytes;
-            self.advance_files(now, out);
+        let result = &result;
+        match FileOwner::of(ticket) {
+            FileOwner::Unawaited => {}
+            FileOwner::ConfigRewrite => self.rewrite_step(ticket, result, out),
+            FileOwner::OomScore => self.oom_step(ticket, result, out),
+            FileOwner::DirectoryTrial => self.trial_step(ticket, result, out),
+            FileOwner::Loading => self.load_step(ticket, result, now, out),
+            FileOwner::Aof => self.aof_step(ticket, result, now, out),
+            FileOwner::Recovery => self.recovery_step(ticket, result, now, out),
+            FileOwner::Rescue => self.rescue.step(ticket, result, out),
+            FileOwner::EmptyDump => self.emptied_step(ticket, result, now, out),
+            FileOwner::Snapshot => self.save_step(ticket, result, now, out),
+            FileOwner::IncomingSync => self.incoming_step(ticket, result, now, out),
+            FileOwner::OutgoingSync => {
+                if let Some(bytes) = self.serving.file_step(ticket, result, out) {
+                    self.statistics.traffic.repl_output += bytes;
+                    self.advance_files(now, out);
+                }
+            }
         }
     }
 
@@ -553,25 +532,6 @@ impl Machine for Node {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let link = self.following.deadline(&self.config).filter(|_| !self.holds_link());
-        let due = [
-            link,
-            self.waits.deadline(),
-            self.snapshot.deadline(),
-            self.files.deadline(&self.config),
-            self.following.snapshot_deadline(&self.config.rdb),
-            self.recovery
-                .deadline()
-                .filter(|_| !self.files.is_loading() && !self.recovery.is_closing()),
-            self.pause.deadline(),
-            self.scripting.deadline(self.config.clients.busy_after),
-            self.migrations.deadline(),
-            self.blocking.deadline(),
-            self.handover.deadline(),
-            self.ending.deadline(),
-        ];
-        let cron = !self.switches.no_cron && self.scripting.paused().is_none();
-        let cron = cron.then_some(self.next_cron);
-        due.into_iter().flatten().chain(cron).min()
+        self.next_deadline()
     }
 }

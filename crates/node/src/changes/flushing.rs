@@ -1,6 +1,7 @@
 //! FLUSHALL where there are save points: an empty dump takes the place of the last one before
 //! anybody hears of it, since what was removed must not come back.
 
+use crate::file_owner::FileOwner;
 use crate::node::Node;
 use crate::recovery::DataFile;
 use front::{Awaited, Session};
@@ -32,7 +33,7 @@ impl Node {
         }
         let data = self.flushed_dump(now);
         let path = self.config.dbfilename.clone();
-        let ticket = out.file(FileOp::Replace { path, data });
+        let ticket = FileOwner::EmptyDump.submit(FileOp::Replace { path, data }, out);
         self.recovery.file_replaced(DataFile::Rdb, &self.config, out);
         self.files.empty_dumps().add(ticket, conn);
         Some(ticket)
@@ -58,15 +59,15 @@ impl Node {
         true
     }
 
-    /// Takes the end of a file operation, if it made the dump empty.
-    pub(super) fn emptied_step(
+    /// The empty dump has been written, or has failed.
+    pub(crate) fn emptied_step(
         &mut self,
         ticket: Ticket,
         result: &Result<FileOutput, FileError>,
         now: Now,
         out: &mut Out,
-    ) -> bool {
-        let Some((conn, changes)) = self.files.empty_dumps().done(ticket) else { return false };
+    ) {
+        let Some((conn, changes)) = self.files.empty_dumps().done(ticket) else { return };
         match result {
             Ok(_) => {
                 self.data.changes = self.data.changes.saturating_sub(changes);
@@ -83,6 +84,5 @@ impl Node {
             // Redis says so, too, whatever became of the dump.
             self.sessions.answer_late(conn, Awaited::Save, b"+OK\r\n", out);
         }
-        true
     }
 }

@@ -1,5 +1,6 @@
 //! A file becomes our data: the saved state at the start, or a snapshot from our primary.
 
+use crate::file_owner::FileOwner;
 use crate::files::{Fault, Loaded, Loading, Origin, Refused, Source};
 use crate::following::{Applying, Spot};
 use crate::node::Node;
@@ -160,10 +161,10 @@ impl Node {
         // A primary that keeps no dump would load this one at its next start.
         let is_unwanted = self.recovery.copies_without_dump() && !self.config.is_persistent();
         if self.config.keeps_no_files() || is_unwanted {
-            out.file(FileOp::Remove { path });
+            FileOwner::Unawaited.submit(FileOp::Remove { path }, out);
         } else {
             let to = self.config.dbfilename.clone();
-            out.file(FileOp::Rename { from: path, to });
+            FileOwner::Unawaited.submit(FileOp::Rename { from: path, to }, out);
             self.recovery.sync_file_kept(&self.config, out);
         }
         self.settle_in(settled, now, out);

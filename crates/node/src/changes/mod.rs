@@ -13,6 +13,7 @@ mod busy;
 mod commit;
 mod ending;
 mod flushing;
+mod hooks;
 pub(crate) mod link;
 mod loading;
 mod mail;

@@ -143,7 +143,6 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        self.rescue.step(ticket, result, out);
         if !self.recovery.file_step(ticket, result, out) {
             return;
         }

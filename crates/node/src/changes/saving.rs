@@ -138,9 +138,6 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        if self.emptied_step(ticket, result, now, out) {
-            return;
-        }
         let keyspace = &mut self.data.keyspace;
         let outcome = self.snapshot.file_step(ticket, result, keyspace, now.mono, out);
         self.snapshot_over(outcome, now, out);

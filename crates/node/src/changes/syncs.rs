@@ -1,5 +1,6 @@
 //! Snapshots: from our primary, which replace the data, and to our replicas.
 
+use crate::file_owner::FileOwner;
 use crate::files::{Origin, Source};
 use crate::following::{Incoming, Settled, Switched};
 use crate::node::Node;
@@ -300,7 +301,7 @@ impl Node {
         if self.config.keeps_no_files() {
             out.log(Level::Notice, format_args!("Removing the RDB file used to feed replicas"));
             let path = self.config.dbfilename.clone();
-            out.file(machine::FileOp::Remove { path });
+            FileOwner::Unawaited.submit(machine::FileOp::Remove { path }, out);
         }
     }
 

@@ -1,6 +1,7 @@
 //! CONFIG REWRITE's way to the file: read it, close it, replace it as a whole.
 
 use super::{Config, Extent, rewrite};
+use crate::file_owner::FileOwner;
 use machine::{
     ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket,
 };
@@ -58,7 +59,8 @@ impl Rewriting {
 
     fn open(&mut self, wish: Wish, file: FileId, out: &mut Out) {
         let Wish { conns, path, extent } = wish;
-        let ticket = out.file(FileOp::Open { file, path, mode: OpenMode::Read });
+        let ticket =
+            FileOwner::ConfigRewrite.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
         self.step = Some(Step { conns, file, extent, ticket, stage: Stage::Open });
     }
 
@@ -78,20 +80,20 @@ impl Rewriting {
                 // A little more: a file that grew meanwhile would be cut off otherwise.
                 let len = *len as usize + (64 << 10);
                 step.stage = Stage::Read;
-                step.ticket = out.file(FileOp::Read { file, len });
+                step.ticket = FileOwner::ConfigRewrite.submit(FileOp::Read { file, len }, out);
                 self.step = Some(step);
                 return None;
             }
             // Somebody removed it: a new one takes its place.
             (Stage::Open, Err(error)) if error.kind == FileErrorKind::NotFound => Vec::new(),
             (Stage::Read, Ok(FileOutput::Bytes(bytes))) => {
-                out.file(FileOp::Close { file });
+                FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
                 bytes.clone()
             }
             (Stage::Replace, Ok(_)) => return Some(self.end(step, Ok(()), out)),
             (stage, Err(error)) => {
                 if stage == Stage::Read {
-                    out.file(FileOp::Close { file });
+                    FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
                 }
                 return Some(self.end(step, Err(&error.text), out));
             }
@@ -100,7 +102,8 @@ impl Rewriting {
         let settings = settings();
         let data = rewrite(&settings, &text, step.extent);
         step.stage = Stage::Replace;
-        step.ticket = out.file(FileOp::Replace { path: settings.process.source.path, data });
+        step.ticket = FileOwner::ConfigRewrite
+            .submit(FileOp::Replace { path: settings.process.source.path, data }, out);
         self.step = Some(step);
         None
     }

@@ -8,6 +8,7 @@ use super::fault::{Fault, Refused};
 use super::parsing::{Chunk, Parsed, Parsing};
 use super::replay::{End, Replay};
 use crate::config::Rdb;
+use crate::file_owner::FileOwner;
 use crate::following::Applying;
 use machine::{
     FileError, FileErrorKind, FileId, FileOp, FileOutput, Instant, Letter, Level, OpenMode, Out,
@@ -138,7 +139,7 @@ impl Loading {
         Loading {
             source,
             file,
-            tickets: VecDeque::from([(out.file(op), 0)]),
+            tickets: VecDeque::from([(FileOwner::Loading.submit(op, out), 0)]),
             pace: (1, CHUNK),
             part: Part { path, format, before: 0, read: false },
             parts,
@@ -198,7 +199,10 @@ impl Loading {
         };
         let (ahead, len) = self.pace;
         while self.tickets.len() + waiting < ahead {
-            self.tickets.push_back((out.file(FileOp::Read { file: self.file, len }), len));
+            self.tickets.push_back((
+                FileOwner::Loading.submit(FileOp::Read { file: self.file, len }, out),
+                len,
+            ));
         }
     }
 
@@ -408,7 +412,7 @@ impl Loading {
             let (before, format) = (self.sizes.read, Format::Unknown);
             self.part = Part { path: path.clone(), format, before, read: false };
             let op = FileOp::Open { file: self.file, path, mode: OpenMode::Read };
-            self.tickets = VecDeque::from([(out.file(op), 0)]);
+            self.tickets = VecDeque::from([(FileOwner::Loading.submit(op, out), 0)]);
             return Loaded::Going;
         }
         let (loaded, expired) = (self.loader.keys_loaded(), self.loader.keys_expired());
@@ -428,7 +432,7 @@ impl Loading {
 
     /// Nothing more is read.
     pub(crate) fn close(&self, out: &mut Out) {
-        out.file(FileOp::Close { file: self.file });
+        FileOwner::Loading.submit(FileOp::Close { file: self.file }, out);
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::Following;
 use crate::config::Rdb;
+use crate::file_owner::FileOwner;
 use crate::files::Origin;
 use machine::{FileError, FileId, FileOp, FileOutput, Instant, OpenMode, Out, Ticket};
 use replication::Offer;
@@ -76,7 +77,7 @@ impl Incoming {
         out: &mut Out,
     ) -> Self {
         let open = FileOp::Open { file, path: path.clone(), mode: OpenMode::Create };
-        let pending = BTreeSet::from([out.file(open)]);
+        let pending = BTreeSet::from([FileOwner::IncomingSync.submit(open, out)]);
         Incoming::new(offer, settings, Sink::File { file, path, switched: false, pending })
     }
 
@@ -125,10 +126,12 @@ impl Incoming {
         let Sink::File { file, pending, .. } = &mut self.sink else { return };
         let data: Arc<[u8]> = Arc::from(part);
         let range = 0..data.len();
-        pending.insert(out.file(FileOp::Append { file: *file, data, range }));
+        pending.insert(
+            FileOwner::IncomingSync.submit(FileOp::Append { file: *file, data, range }, out),
+        );
         if end {
             // The file will be `dbfilename`: it must not be torn by a crash after that.
-            pending.insert(out.file(FileOp::Sync { file: *file }));
+            pending.insert(FileOwner::IncomingSync.submit(FileOp::Sync { file: *file }, out));
         }
     }
 }
@@ -232,7 +235,7 @@ impl Following {
                 Some(Switched::Data(Box::new(aside.keyspace), loaded, settled))
             }
             Sink::File { file, path, pending, .. } => {
-                out.file(FileOp::Close { file });
+                FileOwner::IncomingSync.submit(FileOp::Close { file }, out);
                 let load = path.clone();
                 incoming.sink = Sink::File { file, path, switched: true, pending };
                 self.incoming = Some(incoming);
@@ -264,9 +267,9 @@ impl Following {
         match incoming.sink {
             Sink::File { file, path, switched, .. } => {
                 if !switched {
-                    out.file(FileOp::Close { file });
+                    FileOwner::IncomingSync.submit(FileOp::Close { file }, out);
                 }
-                out.file(FileOp::Remove { path });
+                FileOwner::IncomingSync.submit(FileOp::Remove { path }, out);
             }
             Sink::Memory(aside) => {
                 // Freeing what had come may take long; another thread has the time.

@@ -4,6 +4,7 @@
 //! goes back to. It follows the role: who can be replaced goes first.
 
 use crate::config::{Change, Config};
+use crate::file_owner::FileOwner;
 use crate::files::FileIds;
 use machine::{ConnId, FileError, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use std::collections::VecDeque;
@@ -107,9 +108,10 @@ impl Oom {
                 (OpenMode::Append, FileOp::Append { file, range: 0..data.len(), data })
             }
         };
-        let opening = out.file(FileOp::Open { file, path: String::from(PATH), mode });
-        let using = out.file(operation);
-        out.file(FileOp::Close { file });
+        let opening =
+            FileOwner::OomScore.submit(FileOp::Open { file, path: String::from(PATH), mode }, out);
+        let using = FileOwner::OomScore.submit(operation, out);
+        FileOwner::OomScore.submit(FileOp::Close { file }, out);
         let (reads, last) = (score.is_none(), rule.mode == "no");
         self.step = Some(Step { wish, reads, last, opening, using, failed: None });
         None

@@ -5,6 +5,7 @@
 
 use super::record::{DataFile, FileVersion, Record, Stamp};
 use crate::config::Config;
+use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use restart::Shutdown;
 
@@ -68,14 +69,14 @@ impl Disk {
         let open = FileOp::Open { file, path: self.path.clone(), mode: OpenMode::Read };
         self.request(open, Operation::Open, out);
         self.request(FileOp::Read { file, len: MAX_LEN }, Operation::Read, out);
-        out.file(FileOp::Close { file });
+        FileOwner::Recovery.submit(FileOp::Close { file }, out);
         for file in DataFile::ALL {
             self.request(stat(file, config), Operation::FirstStat(file), out);
         }
     }
 
     fn request(&mut self, op: FileOp, operation: Operation, out: &mut Out) {
-        self.pending.push((out.file(op), operation));
+        self.pending.push((FileOwner::Recovery.submit(op, out), operation));
     }
 
     /// The name of the record.
@@ -118,6 +119,7 @@ impl Disk {
 
     /// The record must not call the AOF complete before this sync has succeeded.
     pub(super) fn await_aof_sync(&mut self, ticket: Ticket) {
+        debug_assert_eq!(FileOwner::of(ticket), FileOwner::Recovery);
         self.pending.push((ticket, Operation::SyncAof));
     }
 
@@ -145,7 +147,7 @@ impl Disk {
         self.request(FileOp::Replace { path: self.path.clone(), data }, Operation::Write, out);
         self.written = Some(self.record.clone());
         if old != self.path {
-            out.file(FileOp::Remove { path: old });
+            FileOwner::Recovery.submit(FileOp::Remove { path: old }, out);
         }
     }
 
@@ -236,8 +238,8 @@ impl Disk {
         // A stale record could pass a crash off as a clean shutdown. An empty one means a crash,
         // and truncating needs no free space.
         if let Some(file) = self.file {
-            out.file(FileOp::Open { file, path, mode: OpenMode::Create });
-            out.file(FileOp::Close { file });
+            FileOwner::Recovery.submit(FileOp::Open { file, path, mode: OpenMode::Create }, out);
+            FileOwner::Recovery.submit(FileOp::Close { file }, out);
         }
     }
 }

@@ -6,6 +6,7 @@
 //! | `dump-kept-<time>.rdb` | what the operator had put in place; never removed |
 
 use crate::config::Config;
+use crate::file_owner::FileOwner;
 use machine::{FileError, FileOp, FileOutput, Level, Now, Out, Ticket};
 
 /// How many files of discarded writes are kept.
@@ -49,7 +50,8 @@ impl Rescue {
     /// Gives the dump a second name, so that replacing it does not destroy it.
     pub(crate) fn keep_dump(&mut self, config: &Config, now: Now, out: &mut Out) {
         let to = kept(config, now);
-        let ticket = out.file(FileOp::Link { from: config.dbfilename.clone(), to: to.clone() });
+        let ticket = FileOwner::Rescue
+            .submit(FileOp::Link { from: config.dbfilename.clone(), to: to.clone() }, out);
         self.naming.push((ticket, to, "the RDB file found at startup"));
     }
 
@@ -98,10 +100,14 @@ impl Rescue {
         };
         for number in (1..DISCARDED_FILES).rev() {
             let (from, to) = (discarded(config, number), discarded(config, number + 1));
-            out.file(FileOp::Rename { from, to });
+            FileOwner::Rescue.submit(FileOp::Rename { from, to }, out);
         }
         let to = discarded(config, 1);
-        self.naming.push((out.file(FileOp::Rename { from: path, to: to.clone() }), to, what));
+        self.naming.push((
+            FileOwner::Rescue.submit(FileOp::Rename { from: path, to: to.clone() }, out),
+            to,
+            what,
+        ));
         Some(purpose)
     }
 

@@ -1,5 +1,6 @@
 //! A snapshot that is sent to a replica from its file.
 
+use crate::file_owner::FileOwner;
 use machine::{ConnId, FileError, FileId, FileOp, FileOutput, OpenMode, Out, Ticket};
 use std::sync::Arc;
 
@@ -39,7 +40,9 @@ pub(super) enum Step {
 impl Filings {
     /// Begins to send a file.
     pub(super) fn send(&mut self, conn: ConnId, file: FileId, path: String, out: &mut Out) {
-        let ticket = Some(out.file(FileOp::Open { file, path, mode: OpenMode::Read }));
+        let ticket = Some(
+            FileOwner::OutgoingSync.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out),
+        );
         self.filings.push(Filing { conn, file, ticket, left: None });
         self.made = true;
     }
@@ -82,12 +85,12 @@ impl Filings {
             let idle = filing.ticket.is_none();
             match filing.left {
                 Some(0) if idle => {
-                    out.file(FileOp::Close { file: filing.file });
+                    FileOwner::OutgoingSync.submit(FileOp::Close { file: filing.file }, out);
                     sent.push(filing.conn);
                 }
                 Some(_) if idle && out.queued(filing.conn) < AHEAD => {
                     let read = FileOp::Read { file: filing.file, len: CHUNK };
-                    filing.ticket = Some(out.file(read));
+                    filing.ticket = Some(FileOwner::OutgoingSync.submit(read, out));
                 }
                 Some(_) if idle => out.tell_drained(filing.conn),
                 _ => {}
@@ -102,7 +105,8 @@ impl Filings {
         let Some(at) = self.filings.iter().position(|filing| filing.conn == conn) else {
             return false;
         };
-        out.file(FileOp::Close { file: self.filings.swap_remove(at).file });
+        FileOwner::OutgoingSync
+            .submit(FileOp::Close { file: self.filings.swap_remove(at).file }, out);
         true
     }
 

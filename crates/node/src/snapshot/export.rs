@@ -10,6 +10,7 @@
 use super::form::{Encoder, Form};
 use super::pages::Pages;
 use crate::config::Rdb;
+use crate::file_owner::FileOwner;
 use machine::{
     ConnId, FileError, FileId, FileOp, FileOutput, Instant, Letter, OpenMode, Out, Span, Ticket,
 };
@@ -161,7 +162,7 @@ impl Export {
     ) -> Self {
         let open = FileOp::Open { file, path: temporary.clone(), mode: OpenMode::Create };
         // If that fails, its reason is the one to be told.
-        let appends = VecDeque::from([(out.file(open), 0)]);
+        let appends = VecDeque::from([(FileOwner::Snapshot.submit(open, out), 0)]);
         let sink = Sink::File(FileSink {
             file,
             temporary,
@@ -410,7 +411,7 @@ impl Sink {
                 Sink::File(sink) => {
                     sink.waiting += page.len;
                     let op = FileOp::Append { file: sink.file, data: page.bytes, range };
-                    sink.appends.push_back((out.file(op), page.len));
+                    sink.appends.push_back((FileOwner::Snapshot.submit(op, out), page.len));
                     sink.sync_a_share(page.len, out);
                 }
                 Sink::Replicas { conns, sent, pages, .. } => {
@@ -469,13 +470,16 @@ impl FileSink {
         *unsynced += added;
         if *unsynced >= SHARE {
             *unsynced = 0;
-            self.appends.push_back((out.file(FileOp::Sync { file: self.file }), 0));
+            self.appends
+                .push_back((FileOwner::Snapshot.submit(FileOp::Sync { file: self.file }, out), 0));
         }
     }
 
     fn sync_when_written(&mut self, out: &mut Out) {
         if self.appends.is_empty() && self.last.is_none() {
-            self.last = Some(Last::Syncing(out.file(FileOp::Sync { file: self.file })));
+            self.last = Some(Last::Syncing(
+                FileOwner::Snapshot.submit(FileOp::Sync { file: self.file }, out),
+            ));
         }
     }
 
@@ -499,9 +503,11 @@ impl FileSink {
         }
         match self.last {
             Some(Last::Syncing(_)) => {
-                out.file(FileOp::Close { file: self.file });
+                FileOwner::Snapshot.submit(FileOp::Close { file: self.file }, out);
                 let (from, to) = (self.temporary.clone(), self.target.clone());
-                self.last = Some(Last::Renaming(out.file(FileOp::Rename { from, to })));
+                self.last = Some(Last::Renaming(
+                    FileOwner::Snapshot.submit(FileOp::Rename { from, to }, out),
+                ));
             }
             Some(Last::Renaming(_)) => return Progress::Saved,
             None => {
@@ -517,8 +523,8 @@ impl FileSink {
     }
 
     fn abandon(&mut self, out: &mut Out) {
-        out.file(FileOp::Close { file: self.file });
-        out.file(FileOp::Remove { path: self.temporary.clone() });
+        FileOwner::Snapshot.submit(FileOp::Close { file: self.file }, out);
+        FileOwner::Snapshot.submit(FileOp::Remove { path: self.temporary.clone() }, out);
     }
 }
 

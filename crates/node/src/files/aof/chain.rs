@@ -1,10 +1,12 @@
 //! File operations one after another, of which each needs the one before it.
 
+use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileOp, FileOutput, Out, Ticket};
 use std::collections::VecDeque;
 
 /// Operations that are being carried out.
 pub(super) struct Chain {
+    owner: FileOwner,
     ops: VecDeque<FileOp>,
     ticket: Ticket,
     /// What is being done, for who has to say that it failed.
@@ -27,8 +29,13 @@ pub(super) enum Step {
 
 impl Chain {
     /// Begins; there is at least one operation.
-    pub(super) fn new(ops: impl IntoIterator<Item = FileOp>, out: &mut Out) -> Self {
+    pub(super) fn new(
+        owner: FileOwner,
+        ops: impl IntoIterator<Item = FileOp>,
+        out: &mut Out,
+    ) -> Self {
         let mut chain = Chain {
+            owner,
             ops: ops.into_iter().collect(),
             ticket: Ticket(0),
             doing: String::new(),
@@ -61,7 +68,7 @@ impl Chain {
             FileOp::MakeFolder { path } => format!("make the folder {path}"),
             other => format!("{other:?}"),
         };
-        self.ticket = out.file(op);
+        self.ticket = self.owner.submit(op, out);
         true
     }
 

@@ -2,6 +2,7 @@
 
 use super::chain::{Chain, Step};
 use crate::config;
+use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use store::aof::{Flaw, Manifest, Part};
 
@@ -60,7 +61,7 @@ pub(super) enum Found {
 impl Finding {
     pub(super) fn new(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
         let path = config.manifest();
-        let ticket = out.file(FileOp::Open { file, path, mode: OpenMode::Read });
+        let ticket = FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
         Finding { file, stage: Stage::Manifest(ticket), names_only: false }
     }
 
@@ -93,11 +94,11 @@ impl Finding {
                 _,
             ) if *awaited != ticket => Found::Foreign,
             (Stage::Manifest(awaited), Ok(FileOutput::Opened { .. })) => {
-                *awaited = out.file(FileOp::Read { file, len: LONGEST });
+                *awaited = FileOwner::Aof.submit(FileOp::Read { file, len: LONGEST }, out);
                 Found::Going
             }
             (Stage::Manifest(_), Ok(FileOutput::Bytes(bytes))) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
                 match Manifest::parse(bytes) {
                     Ok(manifest) => self.found(manifest, config, out),
                     Err(flaw) => Found::Failed(explain(flaw, config)),
@@ -106,11 +107,12 @@ impl Finding {
             (Stage::Manifest(_), Err(_)) if self.names_only => Found::Nothing,
             (Stage::Manifest(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
                 let (path, mode) = (config.filename.clone(), OpenMode::Read);
-                self.stage = Stage::Single(out.file(FileOp::Open { file, path, mode }));
+                self.stage =
+                    Stage::Single(FileOwner::Aof.submit(FileOp::Open { file, path, mode }, out));
                 Found::Going
             }
             (Stage::Inside(_, manifest), Ok(_)) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
                 Found::Parts(std::mem::take(manifest))
             }
             (Stage::Inside(_, manifest), Err(error)) if error.kind == FileErrorKind::NotFound => {
@@ -118,7 +120,7 @@ impl Finding {
                 Found::Single(std::mem::take(manifest))
             }
             (Stage::Single(_), Ok(_)) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
                 let base = Some(Part { name: config.filename.clone(), seq: 1 });
                 Found::Single(Manifest { base, ..Manifest::default() })
             }
@@ -146,7 +148,8 @@ impl Finding {
             (true, _) => self.look_for_stray(config, out),
             (false, true) => {
                 let (path, mode) = (config.path(&config.filename), OpenMode::Read);
-                let ticket = out.file(FileOp::Open { file: self.file, path, mode });
+                let ticket =
+                    FileOwner::Aof.submit(FileOp::Open { file: self.file, path, mode }, out);
                 self.stage = Stage::Inside(ticket, manifest);
                 Found::Going
             }
@@ -157,7 +160,9 @@ impl Finding {
     /// No manifest names data.
     fn look_for_stray(&mut self, config: &config::Aof, out: &mut Out) -> Found {
         let (file, path) = (self.file, first_parts(config)[0].clone());
-        self.stage = Stage::Stray(out.file(FileOp::Open { file, path, mode: OpenMode::Read }));
+        self.stage = Stage::Stray(
+            FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out),
+        );
         Found::Going
     }
 
@@ -170,7 +175,7 @@ impl Finding {
         out: &mut Out,
     ) -> Found {
         if increment.is_some() {
-            out.file(FileOp::Close { file: self.file });
+            FileOwner::Aof.submit(FileOp::Close { file: self.file }, out);
         }
         if !matches!(increment, Some(FileOutput::Opened { len: 1.. })) {
             return Found::Nothing;
@@ -186,7 +191,8 @@ impl Finding {
             ),
         );
         let ops = parts.map(|from| FileOp::Rename { to: format!("{from}.lost"), from });
-        self.stage = Stage::Moving(Chain::new(ops, out).leniently(), Manifest::default());
+        self.stage =
+            Stage::Moving(Chain::new(FileOwner::Aof, ops, out).leniently(), Manifest::default());
         Found::Going
     }
 }

@@ -21,6 +21,7 @@ mod writer;
 
 use super::{FileIds, Sizes, Torn};
 use crate::config;
+use crate::file_owner::FileOwner;
 use crate::stream::Stream;
 use chain::{Chain, Step};
 use finding::{Finding, Found};
@@ -223,7 +224,7 @@ impl Aof {
         } else {
             config.write_manifest(&self.manifest)
         });
-        self.stage = Stage::Opening(Chain::new(ops, out), file);
+        self.stage = Stage::Opening(Chain::new(FileOwner::Aof, ops, out), file);
     }
 }
 
@@ -324,7 +325,7 @@ impl Aof {
         if result.as_ref().is_err_and(|error| error.kind == FileErrorKind::Denied) {
             return Deed::Fail(why);
         }
-        out.file(FileOp::Close { file });
+        FileOwner::Aof.submit(FileOp::Close { file }, out);
         self.fail(why, out);
         Deed::Serve
     }
@@ -436,25 +437,29 @@ impl Aof {
     pub(crate) fn finish(&mut self, stream: &Stream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
-            writer.finish(stream, out);
+            writer.finish(stream, FileOwner::Unawaited, out);
         }
     }
 
-    /// Writes and syncs everything, if the file holds every write then: the ticket of the sync.
+    /// Writes and syncs everything, if the file holds every write then. The restart record waits
+    /// for the returned ticket.
     pub(crate) fn sync_all(&mut self, stream: &Stream, out: &mut Out) -> Option<Ticket> {
         let on = self.is_on();
-        self.writer.as_mut().filter(|_| on).map(|writer| writer.finish(stream, out))
+        self.writer
+            .as_mut()
+            .filter(|_| on)
+            .map(|writer| writer.finish(stream, FileOwner::Recovery, out))
     }
 
     /// It is not wanted any more. What is there stays.
     pub(crate) fn stop(&mut self, stream: &Stream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
-            writer.finish(stream, out);
+            writer.finish(stream, FileOwner::Unawaited, out);
         }
         self.drop_writer(out);
         match std::mem::take(&mut self.rewrite) {
             Rewrite::Opening(_, file, _) | Rewrite::Ready(Some(file), _) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
             }
             Rewrite::Ending(_, manifest) => self.manifest = manifest,
             _ => {}

@@ -8,6 +8,7 @@ use super::finding::Finding;
 use super::writer::Writer;
 use super::{Aim, Aof, Deed, Stage, make_increment};
 use crate::config;
+use crate::file_owner::FileOwner;
 use crate::files::FileIds;
 use crate::stream::Stream;
 use machine::{
@@ -161,7 +162,7 @@ impl Aof {
     pub(super) fn renounce_increment(&mut self, out: &mut Out) {
         match std::mem::take(&mut self.rewrite) {
             Rewrite::Opening(_, file, manifest) | Rewrite::Ready(Some(file), manifest) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
                 self.manifest = manifest;
             }
             Rewrite::Ready(None, _) => {}
@@ -175,7 +176,7 @@ impl Aof {
         if let Stage::Off = self.stage {
             self.rewrite = Rewrite::None;
             // If that fails, so does what needs it.
-            out.file(FileOp::MakeFolder { path: config.folder.clone() });
+            FileOwner::Aof.submit(FileOp::MakeFolder { path: config.folder.clone() }, out);
             let finding = Finding::names(ids.next(), config, out);
             self.stage = Stage::Surveying(finding, Aim::Base);
             return;
@@ -195,7 +196,7 @@ impl Aof {
         if let Stage::On = self.stage {
             ops.push(config.write_manifest(&manifest));
         }
-        self.rewrite = Rewrite::Opening(Chain::new(ops, out), file, manifest);
+        self.rewrite = Rewrite::Opening(Chain::new(FileOwner::Aof, ops, out), file, manifest);
     }
 
     /// The new base is written.
@@ -208,7 +209,7 @@ impl Aof {
             FileOp::Close { file },
             config.write_manifest(&next),
         ];
-        self.rewrite = Rewrite::Ending(Chain::new(ops, out), next);
+        self.rewrite = Rewrite::Ending(Chain::new(FileOwner::Aof, ops, out), next);
     }
 
     /// The manifest names the new base: what that replaces can go. Whatever becomes of this, the
@@ -221,7 +222,8 @@ impl Aof {
             ops.push(FileOp::Remove { path: config.path(&part.name) });
         }
         ops.push(config.write_manifest(&next));
-        self.rewrite = Rewrite::Clearing(Chain::new(ops, out).leniently(), next, size);
+        self.rewrite =
+            Rewrite::Clearing(Chain::new(FileOwner::Aof, ops, out).leniently(), next, size);
     }
 
     /// The new base could not be written, or is not wanted.
@@ -296,7 +298,7 @@ impl Aof {
                 self.rewrite = Rewrite::Ready(Some(file), manifest);
             }
             (Rewrite::Opening(chain, file, manifest), Step::Failed(why)) => {
-                out.file(FileOp::Close { file });
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
                 if chain.is_at_end() {
                     // The manifest may be there all the same. The increment is, and stays empty.
                     self.manifest = manifest;

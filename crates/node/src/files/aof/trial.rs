@@ -4,6 +4,7 @@
 use super::chain::{Chain, Step};
 use super::make_increment;
 use crate::config::{self, Change};
+use crate::file_owner::FileOwner;
 use machine::{ConnId, FileError, FileOp, FileOutput, Out, Ticket};
 
 /// Those under way.
@@ -39,14 +40,15 @@ impl Trials {
     ) {
         let path = config.path(&format!("temp-{}.incr", config.filename));
         let folder = FileOp::MakeFolder { path: config.folder.clone() };
-        let chain = Chain::new([folder, make_increment(path.clone())], out);
+        let chain =
+            Chain::new(FileOwner::DirectoryTrial, [folder, make_increment(path.clone())], out);
         self.0.push(Trial { conn, changes, chain, path: Some(path) });
     }
 
     /// Changes the working directory for a client that wants these settings.
     pub(crate) fn enter(&mut self, asked: (ConnId, Vec<Change>), path: String, out: &mut Out) {
         let (conn, changes) = asked;
-        let chain = Chain::new([FileOp::EnterFolder { path }], out);
+        let chain = Chain::new(FileOwner::DirectoryTrial, [FileOp::EnterFolder { path }], out);
         self.0.push(Trial { conn, changes, chain, path: None });
     }
 
@@ -72,7 +74,7 @@ impl Trials {
         let Trial { conn, changes, path, .. } = self.0.remove(at);
         let is_for_dir = path.is_none();
         if let Some(path) = path.filter(|_| failed.is_none()) {
-            out.file(FileOp::Remove { path });
+            FileOwner::DirectoryTrial.submit(FileOp::Remove { path }, out);
         }
         Some(Tried { conn, changes, is_for_dir, failed })
     }

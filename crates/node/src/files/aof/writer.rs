@@ -4,6 +4,7 @@
 //! wait until the system has it, or the disk, as `appendfsync` says.
 
 use super::place;
+use crate::file_owner::FileOwner;
 use crate::stream::Stream;
 use machine::{FileError, FileId, FileOp, FileOutput, Instant, Out, Span, Ticket};
 use replication::{Piece, ReplicationId};
@@ -125,7 +126,7 @@ impl Writer {
     pub(super) fn close(self, out: &mut Out) {
         let retired = self.retired.map(|(file, _)| file);
         for file in retired.into_iter().chain([self.file]) {
-            out.file(FileOp::Close { file });
+            FileOwner::Aof.submit(FileOp::Close { file }, out);
         }
     }
 
@@ -303,7 +304,7 @@ impl Writer {
         if self.retired.is_some() {
             return self.buffer.held.push((data, range, None));
         }
-        let ticket = out.file(FileOp::Append { file: self.file, data, range });
+        let ticket = FileOwner::Aof.submit(FileOp::Append { file: self.file, data, range }, out);
         self.appends.push_back((ticket, None, len));
     }
 
@@ -311,7 +312,8 @@ impl Writer {
     fn release(&mut self, out: &mut Out) {
         for (data, range, batch) in std::mem::take(&mut self.buffer.held) {
             let len = range.len();
-            let ticket = out.file(FileOp::Append { file: self.file, data, range });
+            let ticket =
+                FileOwner::Aof.submit(FileOp::Append { file: self.file, data, range }, out);
             self.appends.push_back((ticket, batch, len));
         }
     }
@@ -331,19 +333,24 @@ impl Writer {
             None if due && self.synced.batch < self.handed => (self.file, self.end()),
             None => return,
         };
-        self.sync =
-            Some(Sync { ticket: out.file(FileOp::Sync { file }), upto, file, is_late: false });
+        self.sync = Some(Sync {
+            ticket: FileOwner::Aof.submit(FileOp::Sync { file }, out),
+            upto,
+            file,
+            is_late: false,
+        });
         self.since = now;
     }
 
-    /// Everything is to be on the disk, since the process ends. The ticket of the last sync.
-    pub(super) fn finish(&mut self, stream: &Stream, out: &mut Out) -> Ticket {
+    /// Everything is to be on the disk, since the process ends. Returns the ticket of the last
+    /// sync, whose completion goes to `owner`.
+    pub(super) fn finish(&mut self, stream: &Stream, owner: FileOwner, out: &mut Out) -> Ticket {
         self.write(stream, None, out);
         if let Some((file, _)) = self.retired {
-            out.file(FileOp::Sync { file });
+            FileOwner::Aof.submit(FileOp::Sync { file }, out);
         }
         self.release(out);
-        out.file(FileOp::Sync { file: self.file })
+        owner.submit(FileOp::Sync { file: self.file }, out)
     }
 
     /// Takes the end of a file operation.
@@ -361,7 +368,7 @@ impl Writer {
             // A sync that began before the last batch was there does not count.
             let whole = |retired: &mut _| *retired == (sync.file, sync.upto);
             if self.retired.take_if(whole).is_some() {
-                out.file(FileOp::Close { file: sync.file });
+                FileOwner::Aof.submit(FileOp::Close { file: sync.file }, out);
                 self.release(out);
             }
             return Ended::Done;
