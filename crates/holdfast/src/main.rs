@@ -2,37 +2,17 @@
 //!
 //! Started through a link named after one of Redis's programs, it behaves as that program.
 
-mod atoi;
-mod bench;
-mod check;
-mod check_aof;
-mod check_rdb;
-mod cli;
-mod client;
-mod cluster;
-mod connection;
-mod control;
-mod data;
-mod example;
-mod forwarding;
+mod addresses;
 mod install;
-mod local;
-mod nutcracker;
-mod pipe;
+mod panics;
 mod process;
-mod relay;
-mod sentinel;
+mod proxy;
 mod server;
-mod settings;
-mod snapshot;
-mod supervisor;
-mod syslog;
-mod topology;
-mod up;
-mod uri;
-mod watched;
 
 use clap::{Parser, Subcommand};
+use consistency::{check, example};
+use launcher::{local, up};
+use std::error::Error;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -98,7 +78,7 @@ enum Tool {
     /// Raise counters in a cluster, or under Sentinels: is an acknowledged write ever lost?
     Check(check::Options),
     /// One address for a whole cluster: holdfast proxy --cluster HOST:PORT
-    Proxy(relay::Options),
+    Proxy(proxy::Options),
     /// Write numbers into a cluster, for ever, and read them back
     Example(example::Options),
     /// Servers of a cluster in this folder, in the background: holdfast local start
@@ -120,7 +100,7 @@ enum Tool {
 }
 
 fn main() -> ExitCode {
-    pipe::end_by_panics();
+    panics::end_by_panics();
     let words: Vec<OsString> = std::env::args_os().collect();
     let program = words.first().and_then(|word| Path::new(word).file_name()?.to_str());
     // Started again by itself, under a title instead of arguments.
@@ -128,11 +108,11 @@ fn main() -> ExitCode {
         return server::main(&[]);
     }
     if program == Some("nutcracker") {
-        return nutcracker::main(&words[1..]);
+        return proxy::nutcracker::main(&words[1..]);
     }
     if let Some((tool, args)) = redis_tool(program, &words) {
         if !matches!(tool, "server" | "sentinel") {
-            pipe::end_quietly();
+            panics::end_quietly();
         }
         return run(tool, &args);
     }
@@ -144,29 +124,29 @@ fn main() -> ExitCode {
         }
     };
     if args.get(1).is_none_or(|word| word != "up") {
-        pipe::end_quietly();
+        panics::end_quietly();
     }
     match (program, args.get(1).map(String::as_str)) {
         (Some("create-cluster"), _) => return local::main("create-cluster", &args[1..]),
-        (Some("redis-trib.rb" | "redis-trib"), _) => return cluster::main(&args[1..]),
+        (Some("redis-trib.rb" | "redis-trib"), _) => return cluster_manager::main(&args[1..]),
         (_, Some("local")) => return local::main("holdfast local", &args[2..]),
-        (_, Some("cluster")) => return cluster::main(&args[2..]),
+        (_, Some("cluster")) => return cluster_manager::main(&args[2..]),
         _ => {}
     }
-    let result = match Cli::parse().command {
+    let result: Result<bool, Box<dyn Error>> = match Cli::parse().command {
         Tool::Server { args } => return run("server", &bytes(args)),
         Tool::Sentinel { args } => return run("sentinel", &bytes(args)),
         Tool::Cli { args } => return run("cli", &bytes(args)),
         Tool::Bench { args } => return run("bench", &bytes(args)),
         Tool::CheckRdb { args } => return run("check-rdb", &bytes(args)),
         Tool::CheckAof { args } => return run("check-aof", &bytes(args)),
-        Tool::Up(options) => up::run(&options).map(|()| true),
-        Tool::Install(options) => install::run(&options).map(|()| true),
+        Tool::Up(options) => up::run(&options).map(|()| true).map_err(Box::from),
+        Tool::Install(options) => install::run(&options).map(|()| true).map_err(Box::from),
         Tool::Check(options) => check::run(&options),
-        Tool::Proxy(options) => relay::run(&options),
+        Tool::Proxy(options) => proxy::run(&options).map_err(Box::from),
         Tool::Example(options) => example::run(&options).map(|()| true),
         Tool::Local { args } => return local::main("holdfast local", &args),
-        Tool::Cluster { args } => return cluster::main(&args),
+        Tool::Cluster { args } => return cluster_manager::main(&args),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -204,10 +184,21 @@ fn run(tool: &str, args: &[Vec<u8>]) -> ExitCode {
     match tool {
         "server" => server::main(args),
         "sentinel" => server::main(&[args, &[Vec::from("--sentinel")]].concat()),
-        "cli" => cli::main(args),
-        "bench" => bench::main(args),
-        "check-rdb" => check_rdb::main(args),
-        _ => check_aof::main(args),
+        "cli" => cli::cluster_arguments(args).map_or_else(|| cli::main(args), manage_cluster),
+        "bench" => benchmark::main(args),
+        "check-rdb" => file_check::rdb::main(args),
+        _ => file_check::aof::main(args),
+    }
+}
+
+/// `redis-cli --cluster`.
+fn manage_cluster(args: Vec<Vec<u8>>) -> ExitCode {
+    match args.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>() {
+        Ok(args) => cluster_manager::main(&args),
+        Err(_) => {
+            eprintln!("The arguments of --cluster are text: UTF-8");
+            ExitCode::FAILURE
+        }
     }
 }
 

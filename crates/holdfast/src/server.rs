@@ -1,9 +1,16 @@
 //! `holdfast server`: the arguments of redis-server, and the driver that runs the node.
 
-use crate::data::Data;
-use crate::process::{self, PidFile};
-use crate::settings::path_of;
-use crate::{control, relay, sentinel, settings, supervisor, syslog};
+mod build_flags;
+mod control;
+mod data;
+mod sentinel;
+mod settings;
+mod supervisor;
+mod syslog;
+
+use crate::process::{self, PidFile, path_of};
+use crate::proxy::embedded;
+use data::Data;
 use machine::Level;
 use node::config::{self, Config};
 use node::{Node, Setup, Stages};
@@ -35,7 +42,7 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if matches!(first, "-v" | "--version") {
-        println!("Redis server v={} (Holdfast {})", node::REDIS_VERSION, node::VERSION);
+        println!("Redis server v={} (Holdfast {})", wire::REDIS_VERSION, wire::VERSION);
         return ExitCode::SUCCESS;
     }
     if matches!(first, "-h" | "--help") {
@@ -191,10 +198,13 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     shell::crash::log_at(logs.file())?;
     shell::crash::report(config.process.crash_log)?;
     let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
+    for notice in build_flags::notices() {
+        log()?(Level::Notice, &notice);
+    }
     let mut data = Data::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config);
     let files = allow_clients(&mut config, &mut log()?)?;
-    let proxy_files = relay::embedded::reserve_files(&mut config, &mut log()?)?;
+    let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
     // Without it, the system makes clients wait for the room at some time.
     let _ = shell::make_room_for_files(files + proxy_files.unwrap_or(0));
     let mut secret = [0; 16];
@@ -221,7 +231,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     }
     let keepalive = config.clients.keepalive;
     let proxy = match proxy_files {
-        Some(files) => relay::embedded::start(&config, files, post.clone(), log()?).map(Some),
+        Some(files) => embedded::start(&config, files, post.clone(), log()?).map(Some),
         None => Ok(None),
     };
     let proxy = proxy.inspect_err(warn)?;

@@ -39,8 +39,4 @@ mod waiting;
 pub use node::{Node, Setup};
 pub use stages::Stages;
 
-/// The version of Redis whose behaviour clients find here.
-pub const REDIS_VERSION: &str = "7.2.4";
-
-/// The version of Holdfast.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+use wire::{REDIS_VERSION, VERSION};

@@ -8,6 +8,7 @@
 //! connections in rounds, then the deadline), `TurnEnd`, write. Where reading takes longer than
 //! half a millisecond, there is a `TurnEnd` in between. Other threads move bytes (files, look-ups,
 //! offloaded jobs) and report through one channel; they never touch a machine.
+#![allow(unsafe_code)]
 
 mod accept;
 mod actions;

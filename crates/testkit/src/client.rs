@@ -1,18 +1,28 @@
 //! A client that can also misbehave: it sends any bytes and shows replies as text.
 
+use crate::connection::{Connection, field};
 use crate::server::PATIENCE;
-use crate::steadily;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::ops::{Deref, DerefMut};
 use std::time::{Duration, Instant};
-use wire::value::{Value, decode};
+use wire::value::Value;
 
-/// One connection.
-pub struct Client {
-    /// The connection itself, for tests that work on it.
-    pub stream: TcpStream,
-    input: Vec<u8>,
-    at: usize,
+/// A connection that panics at any failure.
+pub struct Client(Connection);
+
+impl Deref for Client {
+    type Target = Connection;
+
+    fn deref(&self) -> &Connection {
+        &self.0
+    }
+}
+
+impl DerefMut for Client {
+    fn deref_mut(&mut self) -> &mut Connection {
+        &mut self.0
+    }
 }
 
 impl Client {
@@ -23,10 +33,7 @@ impl Client {
 
     /// Uses a connection that exists.
     pub fn over(stream: TcpStream) -> Self {
-        stream.set_nodelay(true).expect("an option of the socket");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a timeout");
-        Client { stream, input: Vec::new(), at: 0 }
+        Client(Connection::over(stream, PATIENCE).expect("socket options"))
     }
 
     /// Sends bytes as they are.
@@ -67,9 +74,8 @@ impl Client {
     /// Fields of INFO as of one moment.
     pub fn infos<const N: usize>(&mut self, fields: [&str; N]) -> [String; N] {
         let text = self.call(&["INFO", "everything"]);
-        fields.map(|field| {
-            let line = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-            line.unwrap_or_else(|| panic!("INFO has no {field}:\n{text}")).to_owned()
+        fields.map(|name| {
+            field(&text, name).unwrap_or_else(|| panic!("INFO has no {name}:\n{text}")).to_owned()
         })
     }
 
@@ -80,31 +86,12 @@ impl Client {
 
     /// Reads one reply; `None` once the connection is closed.
     pub fn try_read(&mut self) -> Option<Value> {
-        loop {
-            let decoded = decode(&self.input[self.at..]).expect("a reply of the protocol");
-            if let Some((value, len)) = decoded {
-                self.at += len;
-                if self.at == self.input.len() {
-                    self.input.clear();
-                    self.at = 0;
-                }
-                return Some(value);
-            }
-            let len = self.input.len();
-            // A growing step keeps the copies of large replies few.
-            let step = (len / 4).max(64 << 10);
-            self.input.resize(len + step, 0);
-            let got = match steadily(|| self.stream.read(&mut self.input[len..])) {
-                Ok(got) => got,
-                Err(error) if error.kind() == ErrorKind::ConnectionReset => 0,
-                Err(error) => panic!("reading a reply: {error}"),
-            };
-            self.input.truncate(len + got);
-            if got == 0 {
-                assert_eq!(len, self.at, "closed within a reply");
-                return None;
-            }
-        }
+        self.0.try_reply().expect("a reply")
+    }
+
+    /// Reads one reply, as it was sent.
+    pub fn read_raw(&mut self) -> Vec<u8> {
+        self.0.raw_reply().expect("a reply").expect("an open connection").to_vec()
     }
 
     /// The next reply, or nothing if the server has closed.
@@ -114,9 +101,7 @@ impl Client {
 
     /// All that the server sends until it closes.
     pub fn rest(&mut self) -> String {
-        let mut bytes = self.input.split_off(self.at);
-        self.input.clear();
-        self.at = 0;
+        let mut bytes = self.0.take_unread();
         if let Err(error) = self.stream.read_to_end(&mut bytes) {
             assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}");
         }

@@ -1,16 +1,21 @@
 //! What tests of whole programs share, whoever runs them.
 //!
-//! A program is started as its users start it, and every wait for it is bounded. The end-to-end
-//! tests are those of this crate: they take a `holdfast` that was built before.
+//! A program is started as its users start it, and every wait for it is bounded.
 
 pub mod client;
+pub mod connection;
+pub mod cores;
 mod kept;
+pub mod measured;
 pub mod npm;
+pub mod peers;
 pub mod pip;
+pub mod ports;
 mod pty;
 mod relay;
 mod script;
 pub mod server;
+pub mod tree;
 
 pub use pty::Pty;
 pub use relay::Relay;

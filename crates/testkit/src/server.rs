@@ -1,9 +1,9 @@
 //! Starts a server as its users do, in a folder of its own, and ends it.
 
 use crate::client::Client;
+use anyhow::{Context, Result, ensure};
 use std::env;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::LazyLock;
@@ -14,16 +14,15 @@ use tempfile::TempDir;
 /// The most time that anything may take.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The program under test: a built `holdfast`, which the variable `HOLDFAST` names, or the release
-/// build.
+/// The program under test: the one that the variable `HOLDFAST` names, or the one that Cargo has
+/// built with the tests.
 pub fn holdfast() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
-        let built = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/holdfast");
-        let path = PathBuf::from(env::var_os("HOLDFAST").unwrap_or_else(|| built.into()));
+        // A test is PROFILE/deps/NAME.
+        let built = || env::current_exe().expect("the test's path").with_file_name("../holdfast");
+        let path = env::var_os("HOLDFAST").map_or_else(built, PathBuf::from);
         let found = path.canonicalize();
-        let found = found.unwrap_or_else(|error| {
-            panic!("{}: {error}; `cargo build --release` makes it", path.display())
-        });
+        let found = found.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         found.into_os_string().into_string().expect("a path of text")
     });
     &PATH
@@ -109,14 +108,8 @@ impl Home {
     }
 
     /// Starts a program here, without waiting for it.
-    pub fn spawn(&self, mut command: Command) -> Process {
-        let path = self.beside("printed");
-        let file = File::options().create(true).append(true).open(path).expect("a log file");
-        let errors = file.try_clone().expect("the same file again");
-        command.stdin(Stdio::null()).stdout(file).stderr(errors);
-        let program = format!("{command:?}");
-        let child = command.spawn().unwrap_or_else(|error| panic!("{program}: {error}"));
-        Process { child }
+    pub fn spawn(&self, command: Command) -> Process {
+        Process::spawn(command, &self.beside("printed")).expect("it starts")
     }
 }
 
@@ -132,6 +125,19 @@ impl From<Child> for Process {
 }
 
 impl Process {
+    /// Starts a program, whose output is appended to `log`.
+    pub fn spawn(mut command: Command, log: &Path) -> Result<Self> {
+        let file = File::options().create(true).append(true).open(log)?;
+        command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
+        Ok(command.spawn().with_context(|| format!("starting {command:?}"))?.into())
+    }
+
+    /// Ends it with SIGKILL, unless it has ended.
+    pub fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+
     /// Its id.
     pub fn id(&self) -> u32 {
         self.child.id()
@@ -156,9 +162,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.kill();
     }
 }
 
@@ -205,28 +209,23 @@ impl Server {
 
     /// Whatever command starts a server at a port.
     pub fn run(home: Home, command: impl Fn(&Home, u16) -> Command) -> Self {
-        for _ in 0..20 {
-            let port = free_port();
-            let mut process = home.spawn(command(&home, port));
-            let stands = until("the server listens", || {
-                // Another process may have taken the port in between.
-                if process.ended().is_some() {
-                    return Some(false);
-                }
-                (owns(process.id(), port)).then_some(true)
-            });
-            if stands {
-                return Server { process, port, home };
-            }
-            let printed = home.printed();
-            assert!(printed.contains("in use"), "the server ended at once:\n{printed}");
-        }
-        panic!("no free port found");
+        let port = crate::ports::reserve();
+        let mut process = home.spawn(command(&home, port));
+        until("the server listens", || {
+            assert_eq!(process.ended(), None, "the server ended at once:\n{}", home.printed());
+            owns(process.id(), port).then_some(())
+        });
+        Server { process, port, home }
     }
 
     /// A new connection.
     pub fn client(&self) -> Client {
         Client::connect(self.port)
+    }
+
+    /// The ID of its process.
+    pub fn pid(&self) -> u32 {
+        self.process.id()
     }
 
     /// Its process.
@@ -282,27 +281,22 @@ impl Drop for Server {
 
 /// Asks for a result until there is one, for a bounded time.
 pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+    try_until(what, || Ok(ask())).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// As [`until`], where asking may fail.
+pub fn try_until<T>(what: &str, mut ask: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        if let Some(result) = ask() {
-            return result;
+        if let Some(result) = ask().with_context(|| what.to_string())? {
+            return Ok(result);
         }
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        thread::park_timeout(Duration::from_millis(5));
+        ensure!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// A port that nobody has just now, and above which there is room for that of a cluster's bus.
-pub fn free_port() -> u16 {
-    let draw = || {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        listener.local_addr().expect("its address").port()
-    };
-    let mut drawn = std::iter::repeat_with(draw).take(1000);
-    drawn.find(|port| *port <= 55_535).expect("the system gives lower ones, too")
-}
-
-/// Whether a process listens at a port: not another one that was quicker.
+/// Whether a process listens at a port. Connecting would change its statistics.
 fn owns(pid: u32, port: u16) -> bool {
     let addresses = ["0100007F", "00000000"].map(|ip| format!("{ip}:{port:04X}"));
     let table = fs::read_to_string("/proc/net/tcp").expect("the table of sockets");

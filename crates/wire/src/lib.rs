@@ -22,3 +22,9 @@ pub mod value;
 pub mod words;
 
 pub use error::ProtocolError;
+
+/// The version of Redis whose behaviour clients find here.
+pub const REDIS_VERSION: &str = "7.2.4";
+
+/// The version of Holdfast.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");

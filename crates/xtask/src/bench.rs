@@ -5,7 +5,6 @@
 //! throughput.
 
 mod batch;
-mod client;
 mod cluster;
 mod collections;
 mod cpu;
@@ -16,21 +15,16 @@ mod memory;
 mod messages;
 mod options;
 mod peers;
-mod pin;
 mod proxies;
 mod report;
-mod server;
 mod stages;
 
-pub(crate) use client::Client;
 pub(crate) use options::Options;
-pub(crate) use peers::{cached_valkey, on_path};
-pub(crate) use pin::on_server_core;
-pub(crate) use server::{Program, Server};
 
 use std::fs::File;
 
 use anyhow::{Context, Result, bail};
+use testkit::{cores, measured};
 
 /// Other work on the machine takes time on both cores and empties the caches.
 fn warn_if_busy() -> Result<()> {
@@ -54,7 +48,7 @@ fn take_turn() -> Result<File> {
 
 /// Runs the variant of the benchmark that the options ask for.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    pin::check()?;
+    cores::check()?;
     let cases = options.cases();
     if cases.is_empty() && !options.collections {
         bail!("--only names no case; there are: {}", options.case_names());
@@ -88,7 +82,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.instead.latency {
         return latency::run(options, &programs);
     }
-    let mut servers = server::start_all(&programs)?;
+    let mut servers = measured::start_all(&programs)?;
     let figures = measure::rounds(options, &cases, &mut servers)?;
     report::print(&cases, &figures);
     if let Some(path) = &options.json {

@@ -10,9 +10,11 @@ mod suite;
 use anyhow::{Result, bail};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::PathBuf;
+use std::sync::Mutex;
+use std::thread;
 
 use exceptions::Exceptions;
-use suite::{Make, Outcome, Suite};
+use suite::{Make, Outcome, Report, Suite};
 
 /// What to run.
 #[derive(clap::Args)]
@@ -21,9 +23,12 @@ pub(crate) struct Options {
     /// `runtest-cluster`, `sentinel/00-base` for those of `runtest-sentinel`, or `valkey/unit/wait`
     /// for Valkey's; without any, all that must pass
     files: Vec<String>,
-    /// Only the files that are quick
+    /// Only the files that `cargo xtask test` runs
     #[arg(long, conflicts_with = "files")]
     fast: bool,
+    /// How many files run at a time
+    #[arg(long, short, default_value_t = 1)]
+    jobs: usize,
     /// A built `holdfast`
     #[arg(long, value_name = "PATH", default_value = "target/release/holdfast")]
     ours: PathBuf,
@@ -35,7 +40,11 @@ pub(crate) struct Options {
     verbose: bool,
 }
 
-/// Files that are quick, and those that are not.
+/// The files that `cargo xtask test` runs.
+///
+/// Those of `runtest-cluster` start twenty nodes each, those of `runtest-sentinel` five servers and
+/// five Sentinels. In neither list: what Redis has disabled (cluster/20 and 21), what needs ACL
+/// (sentinel/09), and a file without tests (sentinel/04).
 const FAST: &[&str] = &[
     "unit/auth",
     "unit/quit",
@@ -66,87 +75,43 @@ const FAST: &[&str] = &[
     "unit/tracking",
     "unit/cluster/misc",
     "unit/cluster-scripting",
-];
-const SLOW: &[&str] = &[
-    // Scripts that take too long are waited for by the clock.
     "unit/functions",
     "unit/scripting",
     "unit/expire",
     "unit/multi",
     "unit/introspection",
-    "unit/maxmemory",
-    "unit/memefficiency",
     "unit/pause",
     "unit/dump",
-    "unit/type/list-3",
     "unit/type/stream",
     "unit/type/stream-cgroups",
-    "integration/convert-zipmap-hash-on-load",
-    "integration/convert-ziplist-hash-on-load",
-    "integration/convert-ziplist-zset-on-load",
-    "integration/corrupt-dump",
-    "integration/replication",
     "integration/replication-2",
     "integration/replication-3",
     "integration/replication-4",
-    "integration/replication-buffer",
-    "integration/replication-psync",
-    "integration/psync2",
     "integration/psync2-pingoff",
     "integration/psync2-reg",
     "integration/psync2-master-restart",
     "integration/block-repl",
     "integration/failover",
-    "integration/logging",
     "integration/aof",
     "integration/aof-multi-part",
     "integration/rdb",
     "unit/aofrw",
-    "integration/redis-cli",
-    "integration/redis-benchmark",
     "unit/cluster/links",
     "unit/cluster/announced-endpoints",
-    "unit/cluster",
-    // WAITAOF came after Redis 7.0.
-    "valkey/unit/wait",
-    // Groups have changed since.
-    "valkey/unit/type/stream-cgroups",
-];
-/// Those of `runtest-cluster`, twenty nodes each. Left out: what Redis has disabled (20, 21).
-const CLUSTER: &[&str] = &[
     "cluster/00-base",
     "cluster/01-faildet",
     "cluster/02-failover",
-    "cluster/03-failover-loop",
-    "cluster/04-resharding",
-    "cluster/05-slave-selection",
-    "cluster/06-slave-stop-cond",
-    "cluster/07-replica-migration",
     "cluster/08-update-msg",
     "cluster/09-pubsub",
-    "cluster/10-manual-failover",
     "cluster/11-manual-takeover",
-    "cluster/12-replica-migration-2",
-    "cluster/12.1-replica-migration-3",
     "cluster/13-no-failover-option",
-    "cluster/14-consistency-check",
-    "cluster/15-cluster-slots",
     "cluster/16-transactions-on-replica",
-    "cluster/17-diskless-load-swapdb",
     "cluster/18-info",
     "cluster/19-cluster-nodes-slots",
-    "cluster/22-replica-in-sync",
     "cluster/23-multiple-slot-operations",
-    "cluster/24-links",
     "cluster/25-pubsubshard-slot-migration",
     "cluster/26-pubsubshard",
-    "cluster/27-endpoints",
-    "cluster/28-cluster-shards",
     "cluster/29-slot-migration-response",
-];
-/// Those of `runtest-sentinel`, five servers and five Sentinels each. Left out: what needs access
-/// control lists (09), and a file without tests (04).
-const SENTINEL: &[&str] = &[
     "sentinel/00-base",
     "sentinel/01-conf-update",
     "sentinel/02-slaves-reconf",
@@ -157,54 +122,65 @@ const SENTINEL: &[&str] = &[
     "sentinel/08-hostname-conf",
     "sentinel/10-replica-priority",
     "sentinel/11-port-0",
-    "sentinel/12-master-reboot",
     "sentinel/13-info-command",
+];
+/// The others. Valkey's cover WAITAOF and consumer groups, which have changed since Redis 7.0.
+const SLOW: &[&str] = &[
+    "unit/maxmemory",
+    "unit/memefficiency",
+    "unit/type/list-3",
+    "integration/convert-zipmap-hash-on-load",
+    "integration/convert-ziplist-hash-on-load",
+    "integration/convert-ziplist-zset-on-load",
+    "integration/corrupt-dump",
+    "integration/replication",
+    "integration/replication-buffer",
+    "integration/replication-psync",
+    "integration/psync2",
+    "integration/logging",
+    "integration/redis-cli",
+    "integration/redis-benchmark",
+    "unit/cluster",
+    "valkey/unit/wait",
+    "valkey/unit/type/stream-cgroups",
+    "cluster/03-failover-loop",
+    "cluster/04-resharding",
+    "cluster/05-slave-selection",
+    "cluster/06-slave-stop-cond",
+    "cluster/07-replica-migration",
+    "cluster/10-manual-failover",
+    "cluster/12-replica-migration-2",
+    "cluster/12.1-replica-migration-3",
+    "cluster/14-consistency-check",
+    "cluster/15-cluster-slots",
+    "cluster/17-diskless-load-swapdb",
+    "cluster/22-replica-in-sync",
+    "cluster/24-links",
+    // It restarts a primary and expects no failover, which is a race: a replica takes over at once.
+    "cluster/27-endpoints",
+    "cluster/28-cluster-shards",
+    "sentinel/12-master-reboot",
 ];
 
 /// Runs the files and compares with the exceptions.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let mut suites = BTreeMap::new();
     let named: Vec<&str> = options.files.iter().map(String::as_str).collect();
     let files = match (named.is_empty(), options.fast) {
         (false, _) => named,
         (true, true) => FAST.to_vec(),
-        (true, false) => [FAST, SLOW, CLUSTER, SENTINEL].concat(),
+        (true, false) => [FAST, SLOW].concat(),
     };
-    let mut exceptions = Exceptions::read()?;
-    let (mut unexpected, mut passed, mut excused) = (0, 0, 0);
-    for file in files {
-        let make = Make::of(file);
-        let suite = match suites.entry(make) {
-            Entry::Occupied(suite) => suite.into_mut(),
-            Entry::Vacant(place) => place.insert(Suite::obtain(make, &options.ours)?),
-        };
-        let report = suite.run(file, &exceptions.excused(file), options.verbose)?;
-        let mut bad = 0;
-        for (test, outcome) in &report.tests {
-            match (outcome, exceptions.reason(file, test)) {
-                (Outcome::Passed, None) => passed += 1,
-                (Outcome::Passed, Some(_)) if options.shrink => exceptions.remove(file, test),
-                (Outcome::Passed, Some(_)) => {
-                    bad += 1;
-                    println!("  passes, and is still on the list: {test}");
-                }
-                (Outcome::Failed(_), Some(_)) => excused += 1,
-                (Outcome::Failed(why), None) => {
-                    bad += 1;
-                    println!("  FAILED {test}\n         {why}");
-                }
-            }
-        }
-        if let Some(why) = &report.aborted
-            && exceptions.reason(file, "*").is_none()
-        {
-            bad += 1;
-            println!("  ENDED EARLY: {why}");
-        }
-        let count = report.tests.len();
-        println!("{file}: {count} tests in {:.0?}, {bad} unexpected", report.took);
-        unexpected += bad;
-    }
+    let files = Mutex::new(files.into_iter());
+    let tally = Tally { exceptions: Exceptions::read()?, passed: 0, excused: 0, unexpected: 0 };
+    let tally = Mutex::new(tally);
+    let next = || files.lock().expect("no panic").next();
+    thread::scope(|scope| {
+        let tally = &tally;
+        let spawn = |_| scope.spawn(move || work(next, tally, options));
+        let workers: Vec<_> = (0..options.jobs.max(1)).map(spawn).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().expect("no panic"))
+    })?;
+    let Tally { exceptions, passed, excused, unexpected } = tally.into_inner().expect("no panic");
     if options.shrink {
         exceptions.write()?;
     }
@@ -213,4 +189,61 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         bail!("{unexpected} outcomes differ from what is expected");
     }
     Ok(())
+}
+
+/// Runs one file after the other, in copies of the suites that no other worker uses.
+fn work<'f>(
+    next: impl Fn() -> Option<&'f str>,
+    tally: &Mutex<Tally>,
+    options: &Options,
+) -> Result<()> {
+    let mut suites = BTreeMap::new();
+    while let Some(file) = next() {
+        let make = Make::of(file);
+        let suite = match suites.entry(make) {
+            Entry::Occupied(suite) => suite.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Suite::obtain(make, &options.ours)?),
+        };
+        let excused = tally.lock().expect("no panic").exceptions.excused(file);
+        let report = suite.run(file, &excused, options.verbose)?;
+        tally.lock().expect("no panic").add(file, &report, options.shrink);
+    }
+    Ok(())
+}
+
+/// The outcomes so far.
+struct Tally {
+    exceptions: Exceptions,
+    passed: usize,
+    excused: usize,
+    unexpected: usize,
+}
+
+impl Tally {
+    /// Counts and prints the outcomes of a file.
+    fn add(&mut self, file: &str, report: &Report, shrink: bool) {
+        let mut unexpected = Vec::new();
+        for (test, outcome) in &report.tests {
+            match (outcome, self.exceptions.reason(file, test)) {
+                (Outcome::Passed, None) => self.passed += 1,
+                (Outcome::Passed, Some(_)) if shrink => self.exceptions.remove(file, test),
+                (Outcome::Passed, Some(_)) => {
+                    unexpected.push(format!("passes, and is still on the list: {test}"));
+                }
+                (Outcome::Failed(_), Some(_)) => self.excused += 1,
+                (Outcome::Failed(why), None) => {
+                    unexpected.push(format!("FAILED {test}\n         {why}"));
+                }
+            }
+        }
+        if let Some(why) = &report.aborted
+            && self.exceptions.reason(file, "*").is_none()
+        {
+            unexpected.push(format!("ENDED EARLY: {why}"));
+        }
+        let (count, took) = (report.tests.len(), report.took);
+        println!("{file}: {count} tests in {took:.0?}, {} unexpected", unexpected.len());
+        unexpected.iter().for_each(|line| println!("  {line}"));
+        self.unexpected += unexpected.len();
+    }
 }

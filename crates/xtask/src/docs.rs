@@ -1,8 +1,8 @@
 //! `cargo xtask docs`: writes the pages that are made from tables.
 
-use crate::tree;
 use anyhow::{Result, ensure};
 use std::process::Command;
+use testkit::tree;
 
 /// Writes `docs/config.md`.
 pub(crate) fn run() -> Result<()> {

@@ -6,13 +6,8 @@
 mod bench;
 mod conformance;
 mod docs;
-mod lan;
-mod scenes;
-mod soak;
 mod test;
 mod tidy;
-mod tree;
-mod twemproxy;
 
 use std::process::ExitCode;
 
@@ -33,10 +28,6 @@ enum Task {
     Conformance(conformance::Options),
     /// Write the pages that are made from tables
     Docs,
-    /// Replay what the classic tutorials type; REAL=1 compares with Redis
-    Scenes(scenes::Options),
-    /// Watch one figure over a long run
-    Soak(soak::Options),
     /// Run everything a change must pass, up to the first red
     Test,
     /// Check the house rules: edges, budgets, bans, words
@@ -48,8 +39,6 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::Conformance(options) => conformance::run(&options),
         Task::Docs => docs::run(),
-        Task::Scenes(options) => scenes::run(&options),
-        Task::Soak(options) => soak::run(&options),
         Task::Test => test::run(),
         Task::Tidy(options) => tidy::run(&options),
     };

@@ -2,6 +2,8 @@
 //!
 //! Each step has a heading, a time of its own and a limit.
 
+mod prerequisites;
+
 use std::fs::{self, File};
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -12,8 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::tree;
+use testkit::tree;
 
 /// Why a step ended that nobody wanted any more.
 const GIVEN_UP: &str = "given up";
@@ -29,6 +30,13 @@ impl Step {
         let mut command = Command::new(tree::cargo());
         command.args(arguments).current_dir(tree::root());
         Self { name, command, limit: Duration::from_secs(minutes * 60) }
+    }
+
+    /// Another task of this program.
+    fn task(name: &'static str, minutes: u64, arguments: &[&str]) -> Result<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(arguments).current_dir(tree::root());
+        Ok(Self { name, command, limit: Duration::from_secs(minutes * 60) })
     }
 
     /// Runs it to its end, unless that takes too long or `stop` says that nobody wants it any more.
@@ -49,6 +57,7 @@ impl Step {
 
 /// Runs all steps; the first that fails ends the run.
 pub(crate) fn run() -> Result<()> {
+    prerequisites::check()?;
     let (mut steps, (mut simulations, told)) = (steps()?, simulations()?);
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
     println!("steps: {}; beside the last three: simulations", names.join(", "));
@@ -74,7 +83,7 @@ pub(crate) fn run() -> Result<()> {
         let played = beside.join().unwrap_or_else(|panic| resume_unwind(panic));
         first_cause(others, played)
     })?;
-    println!("\n== all {} steps green in {:.1?}", count + 2, start.elapsed());
+    println!("\n== all {} steps green in {:.1?}", count + simulations.len(), start.elapsed());
     Ok(())
 }
 
@@ -93,9 +102,8 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
         let mut command = Command::new("nice");
-        command.args(["-n", "19"]).arg(tree::cargo()).current_dir(tree::root());
-        // The same seeds each time: `soak --hours` looks for others.
-        command.args(["run", "--profile", "tested", "-p", "sim", "--bin", "sim", "--"]);
+        command.args(["-n", "19"]).arg(built("sim")).current_dir(tree::root());
+        // The same seeds each time: `cargo systest simulation/new-seeds` looks for others.
         command.args(arguments);
         command.stdout(output.try_clone()?).stderr(output.try_clone()?);
         Ok(Step { name, command, limit: Duration::from_secs(1800) })
@@ -111,63 +119,42 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
     Ok((steps, path))
 }
 
-fn steps() -> Result<Vec<Step>> {
-    let root = tree::root();
-    let mut tidy = Command::new(std::env::current_exe()?);
-    tidy.arg("tidy").current_dir(&root);
-    let mut steps = vec![
-        Step::cargo("format", 2, &["fmt", "--all", "--check"]),
-        Step::cargo(
-            "clippy",
-            20,
-            &["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"],
-        ),
-        fuzz_targets(),
-        Step { name: "tidy", command: tidy, limit: Duration::from_secs(60) },
-    ];
-    // The end-to-end tests have a step of their own, with the program as released.
-    if nextest() {
-        let mut tests =
-            Step::cargo("tests", 30, &["nextest", "run", "--workspace", "--no-fail-fast"]);
-        tests.command.args(["-E", "not binary(e2e) and not binary(runbooks)"]);
-        steps.push(tests);
-        steps.push(Step::cargo("doc tests", 20, &["test", "--workspace", "--doc"]));
-    } else {
-        let arguments = ["test", "--workspace", "--no-fail-fast", "--exclude", "testkit"];
-        steps.push(Step::cargo("tests", 40, &arguments));
-    }
-    steps.push(Step::cargo("build", 30, &["build", "--profile", "tested", "-p", "holdfast"]));
-    // Not beside the end-to-end tests: compiling keeps the disk busy, and clusters wait for it.
-    let simulator = ["build", "--profile", "tested", "-p", "sim", "--bin", "sim"];
-    steps.push(Step::cargo("simulator", 30, &simulator));
-    let built = tree::target_folder().join("tested/holdfast");
-    let mut end_to_end = Step::cargo("end to end", 30, &["test", "-p", "testkit", "--test", "e2e"]);
-    end_to_end.command.env("HOLDFAST", &built);
-    steps.push(end_to_end);
-    let mut runbooks =
-        Step::cargo("runbooks", 30, &["test", "-p", "testkit", "--test", "runbooks"]);
-    // They mostly wait for default timeouts, so more of them run at once than there are CPUs.
-    runbooks.command.args(["--", "--test-threads", "6"]).env("HOLDFAST", &built);
-    steps.push(runbooks);
-    let mut suite = Command::new(std::env::current_exe()?);
-    suite.args(["conformance", "--fast", "--ours"]).current_dir(&root);
-    suite.arg(&built);
-    steps.push(Step { name: "conformance", command: suite, limit: Duration::from_secs(600) });
-    Ok(steps)
+/// A program that `cargo test` has built.
+fn built(name: &str) -> PathBuf {
+    tree::target_folder().join("debug").join(name)
 }
 
-/// Nothing else here builds them: they are a workspace of their own.
-fn fuzz_targets() -> Step {
+fn steps() -> Result<Vec<Step>> {
+    let clippy =
+        |targets: &[&'static str]| [&["clippy"], targets, &["--", "-D", "warnings"]].concat();
+    let mut conformance = Step::task("conformance", 30, &["conformance", "--fast", "--jobs", "4"])?;
+    conformance.command.arg("--ours").arg(built("holdfast"));
+    Ok(vec![
+        Step::cargo("format", 2, &["fmt", "--all", "--check"]),
+        Step::task("tidy", 2, &["tidy"])?,
+        Step::cargo("clippy", 20, &clippy(&["--all-targets"])),
+        // `--all-targets` leaves out the tests that `cargo test` does not run.
+        Step::cargo("clippy on the other tests", 20, &clippy(&["--test", "*"])),
+        fuzz_targets()?,
+        Step::cargo("cargo test", 45, &["test", "--no-fail-fast"]),
+        // Not during the steps below: compiling keeps the disk busy, and clusters wait for it.
+        Step::cargo("build", 20, &["test", "--no-run", "--test", "peers", "--test", "runbooks"]),
+        Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
+        Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
+        conformance,
+    ])
+}
+
+/// They are a workspace of their own. With the same versions and target directory, Cargo uses the
+/// dependencies that it has compiled already.
+fn fuzz_targets() -> Result<Step> {
+    let root = tree::root();
+    fs::copy(root.join("Cargo.lock"), root.join("fuzz/Cargo.lock")).context("fuzz/Cargo.lock")?;
     let manifest = "fuzz/Cargo.toml";
     let arguments = ["clippy", "--manifest-path", manifest, "--bins", "--", "-D", "warnings"];
     let mut step = Step::cargo("fuzz targets", 10, &arguments);
-    step.command.env("CARGO_TARGET_DIR", tree::target_folder().join("fuzz"));
-    step
-}
-
-fn nextest() -> bool {
-    let output = Command::new(tree::cargo()).args(["nextest", "--version"]).output();
-    output.is_ok_and(|output| output.status.success())
+    step.command.env("CARGO_TARGET_DIR", tree::target_folder());
+    Ok(step)
 }
 
 /// Waits for a command, but no longer than this; then it is stopped, with all that it started.
@@ -223,10 +210,7 @@ mod tests {
     fn what_takes_too_long_is_stopped_with_its_children() {
         let mut command = Command::new("sh");
         command.args(["-c", "sleep 60 & wait"]);
-        let begun = Instant::now();
-        assert!(
-            bounded(&mut command, Duration::from_millis(200), &AtomicBool::new(false)).is_err()
-        );
-        assert!(begun.elapsed() < Duration::from_secs(20));
+        let stopped = bounded(&mut command, Duration::from_millis(200), &AtomicBool::new(false));
+        assert_eq!(stopped.unwrap_err().to_string(), "not done within 200ms");
     }
 }

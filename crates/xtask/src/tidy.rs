@@ -1,13 +1,11 @@
 //! `cargo xtask tidy`: the house rules that a program can check.
 //!
-//! It also runs as a test. What the rules forgive is listed in `tidy-exceptions.txt`, which may
-//! only shrink.
+//! What the rules forgive is listed in `tidy-exceptions.txt`, which may only shrink.
 
 mod bans;
 mod built;
 mod docs;
 mod edges;
-mod hashers;
 mod house;
 mod pages;
 mod ratchet;
@@ -23,7 +21,7 @@ use anyhow::{Context, Result, bail};
 use self::source::Source;
 
 /// How `cargo xtask tidy` is run.
-#[derive(clap::Args, Default)]
+#[derive(clap::Args)]
 pub(crate) struct Options {
     /// Lower and remove exceptions that are no longer needed, in the list itself
     #[arg(long)]
@@ -56,14 +54,13 @@ impl Finding {
 /// Checks every file of the tree and fails if a rule is broken beyond its exceptions.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let sources = sources()?;
-    let mut findings = edges::check(&sources);
+    let mut findings = edges::check()?;
     for source in &sources {
         words::check(source, &mut findings);
         if source.path.ends_with(".rs") {
             docs::check(source, &mut findings);
             size::check(source, &mut findings);
             bans::check(source, &mut findings);
-            hashers::check(source, &mut findings);
         }
     }
     house::check(&sources, &mut findings);
@@ -84,7 +81,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// The text files of the tree: those that Git has or would take.
 fn sources() -> Result<Vec<Source>> {
-    let root = crate::tree::root();
+    let root = testkit::tree::root();
     let output = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
         .current_dir(&root)
@@ -106,12 +103,4 @@ fn sources() -> Result<Vec<Source>> {
         }
     }
     Ok(sources)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_tree_is_tidy() {
-        assert!(super::run(&super::Options::default()).is_ok(), "see the complaints above");
-    }
 }

@@ -1,10 +1,10 @@
 //! The control plane on virtual time: three primaries and three replicas, and what befalls them.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 mod checkers;
 mod handoff;
 mod leases;
 mod moving;
-mod real;
 mod rig;
 mod scenarios;
 mod seams;

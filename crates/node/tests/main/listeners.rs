@@ -81,7 +81,7 @@ fn messages_are_no_data() {
 
 /// Command lines of all kinds, from the table that says which events follow from them.
 fn lines() -> Vec<&'static str> {
-    let table = include_str!("../../../store/tests/events.txt");
+    let table = include_str!("../../../store/tests/main/events.txt");
     let lines = table.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let more = [
         "FLUSHALL",

@@ -1,4 +1,5 @@
 //! Whole servers on virtual time: clients, replication, and what faults do.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 mod blocking;
 mod busy;

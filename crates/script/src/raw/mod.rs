@@ -8,6 +8,7 @@
 //!   tables unwind like a panic; so whatever is raised here is raised from `extern "C-unwind"`
 //!   functions, and everything else runs within [`mlua::Lua::exec_raw`], which catches it.
 //! - A value on a stack keeps its bytes in place. They are borrowed no longer than it stands there.
+#![allow(unsafe_code)]
 
 mod answer;
 mod build;

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-use super::client::Client;
 use super::measure::{self, Figures};
 use super::options::{Case, Options};
 use super::peers;
 use super::report;
-use super::server::{self, Program};
+use testkit::connection::Connection;
+use testkit::measured;
+use testkit::measured::Program;
 
 /// The most that cluster mode may use per command, as a multiple of what it uses without.
 const TARGET: f64 = 1.15;
@@ -23,7 +24,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let mut clustered = Program { name: "in a cluster".into(), ..alone.clone() };
     let more = ["--cluster-enabled", "yes", "--cluster-port", "{bus}"];
     clustered.command.extend(more.map(str::to_string));
-    let mut servers = server::start_all(&[alone, clustered])?;
+    let mut servers = measured::start_all(&[alone, clustered])?;
     own_all_slots(servers[1].port)?;
     let figures = measure::rounds(options, cases, &mut servers)?;
     let missed = print(cases, &figures);
@@ -34,10 +35,10 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
 }
 
 fn own_all_slots(port: u16) -> Result<()> {
-    let mut client = Client::connect(port)?;
-    client.ask("CLUSTER ADDSLOTSRANGE 0 16383")?;
+    let mut client = Connection::open(port)?;
+    client.query("CLUSTER ADDSLOTSRANGE 0 16383")?;
     let deadline = Instant::now() + Duration::from_secs(10);
-    while !client.ask("CLUSTER INFO")?.contains("cluster_state:ok") {
+    while !client.query("CLUSTER INFO")?.contains("cluster_state:ok") {
         if Instant::now() > deadline {
             bail!("the cluster of one node does not become ok");
         }

@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::options::Options;
-use super::server::{self, Program, Server};
-use super::{Client, cpu, report};
+use super::{cpu, report};
+use testkit::connection::Connection;
+use testkit::measured;
+use testkit::measured::{Program, Server};
 
 /// A server that says nothing for so long has failed.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -312,7 +314,7 @@ fn whole(bytes: &[u8], at: usize) -> Result<Option<usize>> {
 pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
     let only = options.only.as_deref().unwrap_or_default();
     let cases: Vec<&Case> = CASES.iter().filter(|case| case.name.contains(only)).collect();
-    let servers = server::start_all(programs)?;
+    let servers = measured::start_all(programs)?;
     let mut links = Vec::new();
     for server in &servers {
         let mut one = Links::connect(server.port, options.shape.connections)?;
@@ -406,7 +408,7 @@ pub(crate) fn memory(options: &Options, programs: &[Program]) -> Result<()> {
     let mut missed = Vec::new();
     let only = options.only.as_deref().unwrap_or_default();
     for (name, words, count) in FILLS.into_iter().filter(|fill| fill.0.contains(only)) {
-        let servers = server::start_all(programs)?;
+        let servers = measured::start_all(programs)?;
         let mut figures = Vec::new();
         for server in &servers {
             let mut links = Links::connect(server.port, options.shape.connections)?;
@@ -437,6 +439,6 @@ fn used(server: &Server) -> Result<[i64; 2]> {
     let resident = cpu::resident_bytes(server.pid())? as i64;
     // Our own figure of what other threads use is a moment old.
     std::thread::sleep(Duration::from_millis(300));
-    let used = Client::connect(server.port)?.info("memory", "used_memory")?;
+    let used = Connection::open(server.port)?.info_in("memory", "used_memory")?;
     Ok([resident, used.context("no used_memory")?.parse()?])
 }

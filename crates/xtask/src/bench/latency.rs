@@ -6,24 +6,25 @@ use anyhow::{Context, Result};
 use hdrhistogram::Histogram;
 
 use super::batch::{self, Keys};
-use super::client::Client;
 use super::load::{Load, Work};
 use super::measure::preload;
 use super::options::{Case, Operation, Options};
 use super::report;
-use super::server::{self, Program, Server};
+use testkit::connection::Connection;
+use testkit::measured;
+use testkit::measured::{Program, Server};
 
 /// Prints p50, p99, p99.9 and the maximum of SET for every server.
 pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
     let head = ["server", "", "p50 µs", "p99 µs", "p99.9 µs", "max µs"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
-    for server in server::start_all(programs)? {
+    for server in measured::start_all(programs)? {
         let value = batch::value(options.shape.size);
         let mut load = Load::connect(server.port, options.shape.connections)?;
         preload(&mut load, options.shape.keys, &value)?;
         let rest = sample(options, &value, &mut load)?;
         rows.push(row(&server, "at rest", &rest));
-        let saving = Client::connect(server.port)?.ask("BGSAVE").and_then(|_| {
+        let saving = Connection::open(server.port)?.query("BGSAVE").and_then(|_| {
             // The save may end before the sample does; a bigger --keys makes it last.
             sample(options, &value, &mut load)
         });

@@ -5,12 +5,13 @@
 use anyhow::Result;
 
 use super::batch;
-use super::client::Client;
 use super::load::Load;
 use super::measure::preload;
 use super::options::Options;
-use super::server::{self, Program, Server};
 use super::{cpu, report};
+use testkit::connection::Connection;
+use testkit::measured;
+use testkit::measured::{Program, Server};
 
 const KEYS: u64 = 1_000_000;
 const VALUE_BYTES: usize = 32;
@@ -18,7 +19,7 @@ const VALUE_BYTES: usize = 32;
 /// Loads a million keys of 16 + 32 bytes into every server and prints what each key takes.
 pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
     let mut rows = vec![["server", "RSS B/key", "used_memory B/key"].map(str::to_string).to_vec()];
-    for server in server::start_all(programs)? {
+    for server in measured::start_all(programs)? {
         let mut load = Load::connect(server.port, options.shape.connections)?;
         // One key first: what the connections and the first write need is not the keys' share.
         preload(&mut load, 1, &batch::value(VALUE_BYTES))?;
@@ -41,6 +42,6 @@ pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
 /// Resident bytes, and `used_memory` if the server has an INFO.
 fn usage(server: &Server) -> Result<(u64, Option<u64>)> {
     let resident = cpu::resident_bytes(server.pid())?;
-    let field = Client::connect(server.port)?.info("memory", "used_memory").ok().flatten();
+    let field = Connection::open(server.port)?.info_in("memory", "used_memory").ok().flatten();
     Ok((resident, field.and_then(|text| text.parse().ok())))
 }

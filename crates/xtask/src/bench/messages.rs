@@ -14,7 +14,8 @@ use rustix::fd::OwnedFd;
 use super::cpu;
 use super::options::Options;
 use super::report;
-use super::server::{self, Program, Server};
+use testkit::measured;
+use testkit::measured::{Program, Server};
 
 /// How many listen, how many messages leave together, how often, and how many times a round the
 /// programs take turns at it: where a system call costs most of it, the host's unrest is more than
@@ -41,7 +42,7 @@ pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
     for program in &mut programs {
         program.command.extend(["--maxclients", "11000"].map(str::to_string));
     }
-    let servers = server::start_all(&programs)?;
+    let servers = measured::start_all(&programs)?;
     let mut samples = vec![vec![Vec::new(); servers.len()]; CASES.len()];
     for round in 0..options.shape.rounds {
         eprintln!("round {} of {}", round + 1, options.shape.rounds);

@@ -2,15 +2,14 @@
 //!
 //! The strongest peer is built from Debian's source package and kept in the user's cache.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
 use super::options::Options;
-use super::server::Program;
-
-const BUILD_VALKEY: &str = include_str!("peers.sh");
+use testkit::measured::Program;
+use testkit::peers::{cached_valkey, on_path};
 
 /// Ours first, then the peers that are there, then the floor.
 pub(crate) fn programs(options: &Options) -> Result<Vec<Program>> {
@@ -46,12 +45,12 @@ pub(crate) fn ours(options: &Options) -> Result<Program> {
 }
 
 fn build_ours() -> Result<PathBuf> {
-    let mut cargo = Command::new(crate::tree::cargo());
-    cargo.current_dir(crate::tree::root()).args(["build", "--release", "-p", "holdfast"]);
+    let mut cargo = Command::new(testkit::tree::cargo());
+    cargo.current_dir(testkit::tree::root()).args(["build", "--release", "-p", "holdfast"]);
     if !cargo.status().context("starting cargo")?.success() {
         bail!("holdfast does not build; --ours PATH measures another one");
     }
-    Ok(crate::tree::target_folder().join("release/holdfast"))
+    Ok(testkit::tree::target_folder().join("release/holdfast"))
 }
 
 fn valkey(options: &Options) -> Result<Option<PathBuf>> {
@@ -59,25 +58,4 @@ fn valkey(options: &Options) -> Result<Option<PathBuf>> {
         return Ok(Some(path.canonicalize().with_context(|| format!("{}", path.display()))?));
     }
     cached_valkey(options.build_peers)
-}
-
-/// The Valkey that was built here, or is now if `build` says so.
-pub(crate) fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
-    let home = std::env::var_os("HOME").context("HOME is not set")?;
-    let cache = Path::new(&home).join(".cache/holdfast-peers");
-    let path = cache.join("valkey/valkey-server");
-    if !path.exists() && build {
-        eprintln!("building Valkey in {}", cache.display());
-        let status = Command::new("bash").args(["-c", BUILD_VALKEY, "peers"]).arg(&cache).status();
-        if !status?.success() {
-            bail!("Valkey does not build");
-        }
-    }
-    Ok(path.exists().then_some(path))
-}
-
-/// A program that the shell would find.
-pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file())
 }

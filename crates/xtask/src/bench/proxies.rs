@@ -5,9 +5,11 @@ use anyhow::{Context, Result, bail};
 
 use super::measure::{self, Figures};
 use super::options::{Case, Options};
-use super::peers::{on_path, ours};
+use super::peers::ours;
 use super::report;
-use super::server::{self, Program};
+use testkit::measured;
+use testkit::measured::Program;
+use testkit::peers::on_path;
 
 /// The most that our proxy may use, as a multiple of what nutcracker does: for requests one by one,
 /// and for pipelines.
@@ -17,13 +19,13 @@ const TARGETS: [f64; 2] = [0.8, 0.5];
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let ours = ours(options)?;
     let nutcracker = on_path("nutcracker").context("no nutcracker on the PATH")?;
-    let behind = server::start_all(&[ours.clone(), ours.clone()])?;
+    let behind = measured::start_all(&[ours.clone(), ours.clone()])?;
     let ports = [behind[0].port, behind[1].port];
     let holdfast = format!("{} proxy", ours.command[0]);
     let nutcracker = format!("{} -s {{bus}} -c", nutcracker.display());
     let programs = [("ours", holdfast), ("nutcracker", nutcracker)]
         .map(|(name, command)| proxy(name, &command, ports));
-    let mut proxies = server::start_all(&programs)?;
+    let mut proxies = measured::start_all(&programs)?;
     let cases: Vec<Case> = cases.iter().copied().filter(|case| case.depth <= 16).collect();
     let figures = measure::rounds(options, &cases, &mut proxies)?;
     let missed = print(&cases, &figures);

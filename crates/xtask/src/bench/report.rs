@@ -59,27 +59,20 @@ pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> St
     for (index, case) in cases.iter().enumerate() {
         for figure in figures {
             let sample = figure.median(index);
-            let ratio = |peer| {
-                ratio(figures, figure, peer, index).map_or("null".into(), |r| format!("{r:.4}"))
-            };
-            // No name here needs escaping.
-            objects.push(format!(
-                "  {{\"case\": \"{}\", \"server\": \"{}\", \"keys\": {}, \"size\": {}, \
-                 \"rounds\": {}, \"commands_per_s\": {:.0}, \"cpu_us\": {:.4}, \
-                 \"to_valkey\": {}, \"to_redis\": {}}}",
-                case.name(),
-                figure.server,
-                options.shape.keys,
-                options.shape.size,
-                options.shape.rounds,
-                sample.throughput,
-                sample.cpu,
-                ratio("valkey"),
-                ratio("redis"),
-            ));
+            objects.push(serde_json::json!({
+                "case": case.name(),
+                "server": figure.server,
+                "keys": options.shape.keys,
+                "size": options.shape.size,
+                "rounds": options.shape.rounds,
+                "commands_per_s": sample.throughput.round() as u64,
+                "cpu_us": sample.cpu,
+                "to_valkey": ratio(figures, figure, "valkey", index),
+                "to_redis": ratio(figures, figure, "redis", index),
+            }));
         }
     }
-    format!("[\n{}\n]\n", objects.join(",\n"))
+    format!("{:#}\n", serde_json::Value::Array(objects))
 }
 
 /// Fails if our server misses a target against Valkey.

@@ -8,7 +8,8 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 
 use super::options::{Case, Options};
-use super::{measure, peers, report, server};
+use super::{measure, peers, report};
+use testkit::measured;
 
 /// Measures our server in full and without each of its stages.
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
@@ -20,7 +21,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
         program.environment.push(("HOLDFAST_BENCH_WITHOUT".to_string(), stage));
         programs.push(program);
     }
-    let mut servers = server::start_all(&programs)?;
+    let mut servers = measured::start_all(&programs)?;
     let figures = measure::rounds(options, cases, &mut servers)?;
     let mut rows = vec![vec!["cost in ns per command".to_string()]];
     rows[0].extend(cases.iter().map(|case| case.name()));

@@ -2,7 +2,7 @@
 # form that the rest of the suite has; a test that may fail does not end its file, and some are not run.
 
 set ::redis_base_port $::env(HOLDFAST_PORT)
-set ::sentinel_base_port [expr {$::redis_base_port + 100}]
+set ::sentinel_base_port [expr {$::redis_base_port + 50}]
 set ::may_fail [split $::env(HOLDFAST_MAY_FAIL) "\n"]
 set ::left_out [split $::env(HOLDFAST_LEFT_OUT) "\n"]
 

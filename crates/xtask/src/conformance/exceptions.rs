@@ -4,11 +4,11 @@
 //! keeps the test from being run at all, because it would hang or take the rest with it.
 
 use super::suite::Excused;
-use crate::tree;
 use anyhow::{Context, Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
+use testkit::tree;
 
 /// The list.
 pub(crate) struct Exceptions {

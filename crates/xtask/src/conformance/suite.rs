@@ -4,16 +4,17 @@ use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use testkit::ports;
 
 const OBTAIN: &str = include_str!("suite.sh");
 /// What becomes of a test of [`DEPLOYMENTS`].
@@ -53,6 +54,8 @@ impl Make {
 /// The suite's folder: a copy, since each run cleans up behind all others of its folder.
 pub(crate) struct Suite {
     folder: PathBuf,
+    /// The first of [`ports::BLOCK`] ports.
+    first_port: u16,
 }
 
 impl Drop for Suite {
@@ -92,12 +95,15 @@ impl Suite {
         let cache = Path::new(&home).join(".cache/holdfast-peers");
         let mut obtain = Command::new("bash");
         obtain.args(["-c", OBTAIN, "suite"]).arg(&cache).arg(make.name());
-        let output = obtain.output()?;
+        // One thread downloads, and the others find the result.
+        static DOWNLOAD: Mutex<()> = Mutex::new(());
+        let output = DOWNLOAD.lock().map(|_held| obtain.output()).expect("no panic")?;
         if !output.status.success() {
             bail!("{}", String::from_utf8_lossy(&output.stderr).trim());
         }
         let kept = PathBuf::from(String::from_utf8(output.stdout)?.trim());
-        let name = format!("holdfast-suite-{}-{}", make.name(), std::process::id());
+        let first_port = ports::reserve_range(ports::BLOCK);
+        let name = format!("holdfast-suite-{}-{first_port}", std::process::id());
         let folder = std::env::temp_dir().join(name);
         let copied = Command::new("cp").arg("-r").args([&kept, &folder]).status()?;
         if !copied.success() {
@@ -118,7 +124,7 @@ impl Suite {
             }
         }
         fs::create_dir_all(folder.join("tests/tmp"))?;
-        Ok(Self { folder })
+        Ok(Self { folder, first_port })
     }
 
     /// Runs one file, all of whose processes are a group of their own.
@@ -150,9 +156,10 @@ impl Suite {
 
     fn command(&self, file: &str, excused: &Excused) -> Result<Command> {
         let mut command = Command::new("tclsh");
-        let port = free_range(21_000)?.to_string();
+        // The suite itself listens in the 32 ports below the servers.
+        let port = (self.first_port + 32).to_string();
         command.args(["tests/test_helper.tcl", "--durable", "--clients", "1", "--single", file]);
-        command.args(["--baseport", &port, "--portcount", "200"]);
+        command.args(["--baseport", &port, "--portcount", &(ports::BLOCK - 33).to_string()]);
         for test in excused.left_out.iter().filter(|test| *test != "*") {
             command.args(["--skiptest", test]);
         }
@@ -177,8 +184,7 @@ impl Suite {
         let mut command = Command::new("tclsh");
         command.arg(format!("tests/{kind}/run-ours.tcl"));
         command.args(["--single", &format!("/{name}.tcl")]);
-        // The bus needs ports 10000 above these.
-        command.env("HOLDFAST_PORT", free_range(11_000)?.to_string());
+        command.env("HOLDFAST_PORT", self.first_port.to_string());
         command.env("HOLDFAST_MAY_FAIL", lines(&excused.may_fail));
         command.env("HOLDFAST_LEFT_OUT", lines(&excused.left_out));
         Ok(command)
@@ -295,20 +301,6 @@ fn plain(line: &str) -> String {
         rest = after.split_once('m').map_or("", |(_, after)| after);
     }
     text + rest
-}
-
-/// The first of some ports from this one on, below those that the system hands out by itself;
-/// servers come one after the other, and the suite passes over those in use.
-fn free_range(from: u16) -> Result<u16> {
-    let start = from + (std::process::id() % 40) as u16 * 200;
-    for base in (start..from + 9000).step_by(200) {
-        // The suite itself listens 32 ports below the servers.
-        let free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        if free(base) && free(base - 32) {
-            return Ok(base);
-        }
-    }
-    bail!("no free ports from {from} on");
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! Which crate may know which.
+//! Which crate may depend on which.
 //!
-//! The table is the one of the architecture; a crate without a row has no place in the house yet.
+//! The table is that of ARCHITECTURE.md. Every crate needs a row.
 
 use super::Finding;
-use super::source::Source;
+use anyhow::Result;
+use cargo_metadata::{DependencyKind, MetadataCommand};
 
 /// Crate, and what it may have as a normal dependency. Development dependencies are free: tests
 /// may run a machine on any driver.
@@ -37,7 +38,15 @@ const MAY_KNOW: &[(&str, &[&str])] = &[
     ("shell", &["machine"]),
     // The driver itself knows `machine` alone; its program `sim` runs whole servers.
     ("sim", &["wire", "machine", "client", "node", "cluster", "sentinel", "proxy"]),
+    ("tool-client", &["wire", "client", "admin"]),
+    ("cli", &["wire", "tool-client"]),
+    ("benchmark", &["wire", "tool-client", "shell"]),
+    ("cluster-manager", &["wire", "tool-client", "admin", "store", "proxy"]),
+    ("consistency", &["wire", "tool-client"]),
+    ("file-check", &["wire", "store"]),
+    ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager"]),
     ("testkit", &["wire"]),
+    ("systest", &["wire", "testkit"]),
     // Its command table is counted by tidy.
     ("xtask", &["wire", "testkit"]),
 ];
@@ -45,60 +54,29 @@ const MAY_KNOW: &[(&str, &[&str])] = &[
 /// The command line composes; it may know every crate.
 const FREE: &str = "holdfast";
 
-/// Checks the manifests of all crates.
-pub(crate) fn check(sources: &[Source]) -> Vec<Finding> {
-    let manifest = |source: &&Source| {
-        let name = source.crate_name();
-        name.is_some_and(|name| source.path == format!("crates/{name}/Cargo.toml"))
-    };
-    let manifests: Vec<&Source> = sources.iter().filter(manifest).collect();
-    let members: Vec<&str> = manifests.iter().filter_map(|source| source.crate_name()).collect();
+/// Checks the dependencies of all crates of the workspace.
+pub(crate) fn check() -> Result<Vec<Finding>> {
+    let metadata = MetadataCommand::new().current_dir(testkit::tree::root()).no_deps().exec()?;
     let mut findings = Vec::new();
-    for source in manifests {
-        let name = source.crate_name().unwrap_or_default();
-        if name == FREE {
-            continue;
-        }
-        let Some((_, allowed)) = MAY_KNOW.iter().find(|(row, _)| *row == name) else {
-            let message = "this crate has no row in the table of edges";
-            findings.push(Finding::new(source, "edges", 0, message));
-            continue;
-        };
-        for (line, dependency) in dependencies(&source.text) {
-            if members.contains(&dependency) && !allowed.contains(&dependency) {
-                let message = format!("{name} may not know {dependency}");
-                findings.push(Finding::new(source, "edges", line, message));
-            }
-        }
+    for package in metadata.packages.iter().filter(|package| package.name != FREE) {
+        let dependencies = package.dependencies.iter();
+        let own =
+            dependencies.filter(|it| it.path.is_some() && it.kind != DependencyKind::Development);
+        let own: Vec<&str> = own.map(|dependency| dependency.name.as_str()).collect();
+        let path = format!("crates/{}/Cargo.toml", package.name);
+        let finding =
+            |message| Finding { path: path.clone(), rule: "edges", line: 0, size: None, message };
+        findings.extend(violations(&package.name, &own).into_iter().map(finding));
     }
-    findings
+    Ok(findings)
 }
 
-/// Line and name of every normal and build dependency.
-fn dependencies(manifest: &str) -> Vec<(usize, &str)> {
-    let mut found = Vec::new();
-    let mut inside = false;
-    for (index, line) in manifest.lines().enumerate() {
-        let line = line.trim();
-        if let Some(section) = line.strip_prefix('[') {
-            let section = section.trim_end_matches(']');
-            let table = section.rsplit('.').next().unwrap_or(section);
-            inside = matches!(table, "dependencies" | "build-dependencies");
-            // [dependencies.name] is a dependency by itself.
-            if let Some((before, name)) = section.rsplit_once('.') {
-                let before = before.rsplit('.').next().unwrap_or(before);
-                if matches!(before, "dependencies" | "build-dependencies") {
-                    found.push((index + 1, name));
-                }
-            }
-        } else if inside && !line.starts_with('#') {
-            let name = line.split(['.', '=', ' ']).next().unwrap_or_default();
-            if !name.is_empty() {
-                found.push((index + 1, name.trim_matches('"')));
-            }
-        }
-    }
-    found
+fn violations(name: &str, dependencies: &[&str]) -> Vec<String> {
+    let Some((_, allowed)) = MAY_KNOW.iter().find(|(row, _)| *row == name) else {
+        return vec![format!("{name} has no row in the table of dependencies")];
+    };
+    let forbidden = dependencies.iter().filter(|dependency| !allowed.contains(dependency));
+    forbidden.map(|dependency| format!("{name} may not depend on {dependency}")).collect()
 }
 
 #[cfg(test)]
@@ -106,16 +84,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unwanted_edge_is_found_and_a_test_one_is_not() {
-        let text = "[dependencies]\nwire.workspace = true\n[dev-dependencies]\nsim = {}\n";
-        let with = |path: &str, text: &str| Source::new(path, text.to_string());
-        let sources = [
-            with("crates/store/Cargo.toml", text),
-            with("crates/wire/Cargo.toml", "[dependencies.store]\npath = \"../store\"\n"),
-            with("crates/sim/Cargo.toml", ""),
-        ];
-        let findings = check(&sources);
-        assert_eq!(findings.len(), 1);
-        assert_eq!(findings[0].message, "wire may not know store");
+    fn a_forbidden_dependency_and_an_unknown_crate_are_found() {
+        assert_eq!(violations("store", &["wire", "node"]), ["store may not depend on node"]);
+        assert_eq!(violations("new", &[]).len(), 1);
     }
 }

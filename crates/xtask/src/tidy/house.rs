@@ -21,6 +21,11 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     let inside = |source: &&Source| source.path.starts_with(HOUSE);
     let house: Vec<&Source> = sources.iter().filter(inside).collect();
     for source in &house {
+        for at in source.find_word("out.file") {
+            let message =
+                "out.file: the completion reaches only a part that uses FileOwner::submit";
+            findings.push(Finding::new(source, "parts", source.line_of(at), message));
+        }
         let place = &source.path[HOUSE.len()..];
         if UPSTAIRS.iter().any(|above| place.starts_with(above)) {
             continue;
@@ -52,7 +57,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
 /// What stands between the braces of a struct, and where.
 fn body<'s>(source: &'s Source, name: &str) -> Option<(usize, &'s str)> {
     let code = &source.code;
-    let mut structs = source.find_word("struct").filter_map(|at| item(code, at + 6, false));
+    let mut structs = source.find_word("struct").filter_map(|at| item(code, at + 6));
     let (_, open) = structs.find(|(found, _)| *found == name)?;
     Some((open + 1, &code[open + 1..closing(code, open) - 1]))
 }

@@ -40,7 +40,9 @@ fn places(sources: &[Source], file: &str, name: &str) -> usize {
     };
     let is_place = |source: &&Source| {
         // Pages tell of the product.
-        if !source.path.contains("/src/") || source.crate_name() == Some("xtask") {
+        if !source.path.contains("/src/")
+            || matches!(source.crate_name(), Some("xtask" | "systest"))
+        {
             return false;
         }
         let module = source.crate_name() == Some(file) && named(&source.path, name);

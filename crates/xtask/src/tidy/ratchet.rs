@@ -18,7 +18,7 @@ type Rule = (String, String);
 /// The complaints that remain once the exceptions are taken off. With `shrink`, the list is first
 /// brought down to what is needed.
 pub(crate) fn judge(findings: &[Finding], shrink: bool) -> Result<Vec<String>> {
-    let file = crate::tree::root().join(LIST);
+    let file = testkit::tree::root().join(LIST);
     let text = fs::read_to_string(&file).with_context(|| LIST.to_string())?;
     if !shrink {
         return Ok(complaints(&parse(&text)?, findings));

@@ -1,11 +1,10 @@
-//! Budgets: lines of a function and of a file, fields of a struct, columns of a line.
+//! Budgets: lines of a file, fields of a struct, columns of a line. Clippy checks functions.
 //!
 //! Short comes naturally; where it does not, something wants a name of its own.
 
 use super::Finding;
 use super::source::{Source, closing};
 
-const FUNCTION_LINES: usize = 70;
 const FILE_LINES: usize = 800;
 const STRUCT_FIELDS: usize = 15;
 const COLUMNS: usize = 100;
@@ -32,12 +31,6 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
         let message = format!("{lines} lines, not {FILE_LINES}");
         findings.push(Finding::new(source, "file-lines", 0, message).sized(lines));
     }
-    for (name, line, lines) in functions(source) {
-        if lines > FUNCTION_LINES {
-            let message = format!("fn {name} has {lines} lines, not {FUNCTION_LINES}");
-            findings.push(Finding::new(source, "function-lines", line, message).sized(lines));
-        }
-    }
     for (name, line, fields) in structs(source) {
         if fields > STRUCT_FIELDS && source.path != PARTS {
             let message = format!("struct {name} has {fields} fields, not {STRUCT_FIELDS}");
@@ -46,32 +39,19 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Name, first line and length of every function with a body.
-fn functions(source: &Source) -> Vec<(&str, usize, usize)> {
-    let mut found = Vec::new();
-    for at in source.find_word("fn") {
-        let Some((name, open)) = item(&source.code, at + 2, true) else { continue };
-        let first = source.line_of(at);
-        let last = source.line_of(closing(&source.code, open) - 1);
-        found.push((name, first, last - first + 1));
-    }
-    found
-}
-
 /// Name, line and number of fields of every struct with named fields.
 fn structs(source: &Source) -> Vec<(&str, usize, usize)> {
     let mut found = Vec::new();
     for at in source.find_word("struct") {
-        let Some((name, open)) = item(&source.code, at + 6, false) else { continue };
+        let Some((name, open)) = item(&source.code, at + 6) else { continue };
         let body = &source.code[open + 1..closing(&source.code, open) - 1];
         found.push((name, source.line_of(at), parts(body)));
     }
     found
 }
 
-/// The name that follows a keyword and where the braces of its item open. A tuple struct and a
-/// function without a body have none.
-pub(super) fn item(code: &str, after: usize, parameters: bool) -> Option<(&str, usize)> {
+/// The name that follows `struct` and where its braces open. A tuple struct has none.
+pub(super) fn item(code: &str, after: usize) -> Option<(&str, usize)> {
     let start = after + code[after..].find(|c: char| !c.is_whitespace())?;
     let in_name = |c: char| c.is_alphanumeric() || c == '_';
     let length = code[start..].find(|c: char| !in_name(c))?;
@@ -83,7 +63,7 @@ pub(super) fn item(code: &str, after: usize, parameters: bool) -> Option<(&str, 
         match code.as_bytes().get(at)? {
             b'{' => return Some((&code[start..start + length], at)),
             b';' => return None,
-            b'(' if !parameters && !code[start..at].contains("where") => return None,
+            b'(' if !code[start..at].contains("where") => return None,
             b'(' | b'[' => at = closing(code, at),
             _ => at += 1,
         }
@@ -91,7 +71,7 @@ pub(super) fn item(code: &str, after: usize, parameters: bool) -> Option<(&str, 
 }
 
 /// How many parts the commas of a list separate, those inside brackets aside.
-pub(crate) fn parts(list: &str) -> usize {
+fn parts(list: &str) -> usize {
     let mut depth = 0i32;
     let mut count = 0;
     let mut empty = true;
@@ -120,14 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn functions_and_fields_are_counted() {
+    fn fields_are_counted() {
         let text = "//! x\npub(crate) fn a<T>(x: [u8; 2]) -> T\nwhere\n    T: Fn(u8),\n\
                     {\n    b()\n}\n\
                     trait B { fn c(); }\ntype D = fn(u8);\n\
                     struct E<T> { f: Vec<(u8, T)>, pub g: fn(u8) -> u8, }\n\
                     struct H(u8, u8);\n";
         let source = Source::new("crates/x/src/y.rs", text.to_string());
-        assert_eq!(functions(&source), [("a", 2, 6)]);
         assert_eq!(structs(&source), [("E", 10, 2)]);
     }
 }

@@ -63,6 +63,11 @@ impl Settings {
             thresholds: thresholds.clone(),
         }
     }
+
+    /// For values that go to no keyspace, with a random secret for their hash tables.
+    pub fn detached(secret: [u8; 16]) -> Self {
+        Settings::new(&Keyspace::new(1, false, secret), &Thresholds::default())
+    }
 }
 
 /// A value as it was read.

@@ -78,7 +78,7 @@ fn place(config: &Config, seed: u64) -> Place {
         admission: config.admission.clone(),
         clients_with_proxy: None,
         run_id: format!("{seed:040x}"),
-        version: node::REDIS_VERSION,
+        version: wire::REDIS_VERSION,
         path: SENTINEL_FILE.into(),
         forwarder: None,
     }

@@ -1,0 +1,41 @@
+//! What the servers that are measured say of themselves.
+
+use super::error::Error;
+use super::options::Target;
+use super::spread::Spread;
+use tool_client::{Code, Endpoint, reply};
+
+/// A server, and its settings that matter for figures, if it tells them.
+pub(crate) struct Host {
+    /// Its name in the cluster; empty without one.
+    pub(crate) name: String,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) settings: Option<Settings>,
+}
+
+/// Directives of a server.
+pub(crate) struct Settings {
+    pub(crate) save: String,
+    pub(crate) append_only: String,
+}
+
+/// Asks the server, or all primaries of its cluster. One that cannot be reached or entered is found
+/// here.
+pub(crate) fn ask(target: &Target) -> Result<Vec<Host>, Error> {
+    let nodes = Spread::new(target)?.nodes.into_iter();
+    let host = |settings, name, endpoint| Host { name, endpoint, settings };
+    nodes
+        .map(|node| Ok(host(settings(target, &node.endpoint)?, node.name, node.endpoint)))
+        .collect()
+}
+
+fn settings(target: &Target, endpoint: &Endpoint) -> Result<Option<Settings>, Error> {
+    let mut connection = target.connector.connect(endpoint.clone())?;
+    let mut directive = |name: &str| match connection.query(&["CONFIG", "GET", name]) {
+        Err(error) if error.is(Code::NoAuth) => Err(error),
+        other => Ok(other.ok().and_then(|fields| reply::field(&fields, name))),
+    };
+    let (save, append_only) = (directive("save")?, directive("appendonly")?);
+    let settings = save.zip(append_only);
+    Ok(settings.map(|(save, append_only)| Settings { save, append_only }))
+}

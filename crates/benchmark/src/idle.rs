@@ -1,0 +1,60 @@
+//! `-I`: connections that are opened and left alone.
+
+use super::error::Error;
+use super::options::{Options, Style};
+use super::reply::{self, Reply, next};
+use super::spread::without_waiting;
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token};
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::AsRawFd;
+
+/// Opens them and waits until one of them fails.
+pub(crate) fn run(options: &Options) -> Result<(), Error> {
+    let count = options.load.clients;
+    println!("Creating {count} idle connections and waiting forever (Ctrl+C when done)");
+    let mut poll = Poll::new()?;
+    let mut sockets = Vec::new();
+    for index in 0..count {
+        let socket =
+            without_waiting(options.target.connector.open(options.target.endpoint.clone())?)?;
+        poll.registry().register(
+            &mut SourceFd(&socket.as_raw_fd()),
+            Token(index),
+            Interest::READABLE,
+        )?;
+        sockets.push(socket);
+    }
+    if matches!(options.style, Style::Full | Style::Quiet) {
+        print!("clients: {count}\r");
+        // Who does not see it still has the connections.
+        let _ = io::stdout().flush();
+    }
+    let mut events = Events::with_capacity(1024);
+    loop {
+        match poll.poll(&mut events, None) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            result => result?,
+        }
+        events.iter().try_for_each(|event| listen(&mut sockets[event.token().0]))?;
+    }
+}
+
+/// What a server says to somebody who asks for nothing is why it closes the connection.
+fn listen(socket: &mut File) -> Result<(), Error> {
+    let mut buffer = [0; 4096];
+    loop {
+        match socket.read(&mut buffer) {
+            Ok(0) => return Err(Error::Closed),
+            Ok(n) => {
+                if let Some((Reply::Error, length)) = next(&buffer[..n])? {
+                    return Err(Error::Reply(reply::error(&buffer[..length])));
+                }
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}

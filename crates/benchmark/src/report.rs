@@ -1,0 +1,190 @@
+//! How results are told: in redis-benchmark's forms, and as JSON.
+
+use super::hosts::Host;
+use super::load::Outcome;
+use super::options::{Load, Style};
+use hdrhistogram::Histogram;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// One test's result.
+pub(crate) struct Row {
+    pub(crate) title: String,
+    /// Bytes of a value, or of a whole request that is none of the tests'.
+    pub(crate) payload: usize,
+    pub(crate) requests: u64,
+    pub(crate) outcome: Outcome,
+}
+
+/// How to tell them.
+pub(crate) struct Report<'a> {
+    pub(crate) style: Style,
+    pub(crate) load: &'a Load,
+    pub(crate) cluster: bool,
+    pub(crate) hosts: Vec<Host>,
+}
+
+const CSV_HEAD: &str = "\"test\",\"rps\",\"avg_latency_ms\",\"min_latency_ms\",\
+    \"p50_latency_ms\",\"p95_latency_ms\",\"p99_latency_ms\",\"max_latency_ms\"";
+
+/// Requests a second.
+pub(crate) fn rate(requests: u64, took: Duration) -> f64 {
+    requests as f64 / took.as_secs_f64().max(1e-6)
+}
+
+impl Row {
+    fn rate(&self) -> f64 {
+        rate(self.requests, self.outcome.took)
+    }
+
+    /// Mean, least, median, 95 and 99 percent, most, in milliseconds.
+    fn latencies(&self) -> [f64; 6] {
+        let h = &self.outcome.latencies;
+        let at = |share: f64| h.value_at_quantile(share) as f64;
+        [h.mean(), h.min() as f64, at(0.5), at(0.95), at(0.99), h.max() as f64].map(|us| us / 1e3)
+    }
+}
+
+impl Report<'_> {
+    /// What comes before all rows.
+    pub(crate) fn head(&self) {
+        match self.style {
+            Style::Csv => println!("{CSV_HEAD}"),
+            Style::Full if self.cluster => {
+                println!("Cluster has {} master nodes:\n", self.hosts.len());
+                for (index, host) in self.hosts.iter().enumerate() {
+                    println!("Master {index}: {} {}", host.name, host.endpoint);
+                }
+                println!();
+            }
+            _ => {}
+        }
+    }
+
+    /// One row, as soon as it is known.
+    pub(crate) fn row(&self, row: &Row) {
+        match self.style {
+            Style::Quiet => {
+                let p50 = row.latencies()[2];
+                let rate = row.rate();
+                println!("{}: {rate:.2} requests per second, p50={p50:.3} msec", row.title);
+            }
+            Style::Csv => {
+                let figures = row.latencies().map(|ms| format!(",\"{ms:.3}\"")).concat();
+                println!("\"{}\",\"{:.2}\"{figures}", row.title.replace('"', "\"\""), row.rate());
+            }
+            Style::Json => {}
+            Style::Full => self.full(row),
+        }
+        if row.outcome.repeated > 0 && self.style != Style::Json {
+            eprintln!("{}: {} requests were sent again", row.title, row.outcome.repeated);
+        }
+    }
+
+    fn full(&self, row: &Row) {
+        let load = self.load;
+        println!("====== {} ======", row.title);
+        let seconds = row.outcome.took.as_secs_f64();
+        println!("  {} requests completed in {seconds:.2} seconds", row.requests);
+        println!("  {} parallel clients", load.clients);
+        println!("  {} bytes payload", row.payload);
+        println!("  keep alive: {}", u8::from(load.keep_alive));
+        self.settings();
+        println!("  multi-thread: {}", if load.threads > 0 { "yes" } else { "no" });
+        if load.threads > 0 {
+            println!("  threads: {}", load.threads);
+        }
+        distribution(row);
+        println!("\nSummary:");
+        println!("  throughput summary: {:.2} requests per second", row.rate());
+        println!("  latency summary (msec):");
+        println!(
+            "    {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
+            "avg", "min", "p50", "p95", "p99", "max"
+        );
+        let figures = row.latencies().map(|ms| format!(" {ms:>9.3}")).concat();
+        println!("   {figures}");
+    }
+
+    fn settings(&self) {
+        if self.cluster {
+            println!("  cluster mode: yes ({} masters)", self.hosts.len());
+        }
+        for (index, host) in self.hosts.iter().enumerate() {
+            let Some(settings) = &host.settings else { continue };
+            let (save, append_only) = (&settings.save, &settings.append_only);
+            if self.cluster {
+                println!("  node [{index}] configuration:");
+                println!("    save: {}", if save.is_empty() { "NONE" } else { save });
+                println!("    appendonly: {append_only}");
+            } else {
+                println!("  host configuration \"save\": {save}");
+                println!("  host configuration \"appendonly\": {append_only}");
+            }
+        }
+    }
+
+    /// What comes after all rows.
+    pub(crate) fn tail(&self, rows: &[Row]) {
+        match self.style {
+            Style::Json => println!("{}", told(rows)),
+            Style::Full => println!(),
+            Style::Quiet | Style::Csv => {}
+        }
+    }
+}
+
+/// How many requests took how long, by shares of them and by latencies.
+fn distribution(row: &Row) {
+    let h = &row.outcome.latencies;
+    let line = |percent: f64, micros: u64, count: u64| {
+        let ms = micros as f64 / 1e3;
+        println!("{percent:.3}% <= {ms:.3} milliseconds (cumulative count {count})");
+    };
+    println!("\nLatency by percentile distribution:");
+    for step in h.iter_quantiles(1) {
+        let micros = step.value_iterated_to().min(h.max());
+        line(step.quantile_iterated_to() * 100.0, micros, h.count_between(0, micros));
+    }
+    println!("\nCumulative distribution of latencies:");
+    // The lines are drawn where redis-benchmark, which counts in coarser steps, has them: who
+    // compares runs looks for its figures.
+    let coarse = Histogram::<u64>::new_with_bounds(10, 3_000_000, h.sigfig());
+    let coarse = coarse.expect("the bounds are in order");
+    let (mut step, mut before) = (100, None);
+    loop {
+        let micros = coarse.highest_equivalent(step);
+        let count = h.count_between(0, micros);
+        let last = micros >= h.max();
+        // Where nobody was answered, nothing is to be told.
+        if before != Some(count) || last {
+            line(count as f64 * 100.0 / row.requests.max(1) as f64, micros, count);
+        }
+        if last {
+            break;
+        }
+        before = Some(count);
+        step += if step <= 2_000 { 100 } else { 1_000 };
+    }
+}
+
+fn told(rows: &[Row]) -> Value {
+    let rounded = |figure: f64, digits: i32| {
+        let scale = 10f64.powi(digits);
+        (figure * scale).round() / scale
+    };
+    let one = |row: &Row| {
+        let [avg, min, p50, p95, p99, max] = row.latencies().map(|ms| rounded(ms, 3));
+        json!({
+            "test": row.title,
+            "requests": row.requests,
+            "seconds": rounded(row.outcome.took.as_secs_f64(), 6),
+            "rps": rounded(row.rate(), 2),
+            "repeated": row.outcome.repeated,
+            "latency_ms": {
+                "avg": avg, "min": min, "p50": p50, "p95": p95, "p99": p99, "max": max
+            },
+        })
+    };
+    json!({ "tests": rows.iter().map(one).collect::<Value>() })
+}

@@ -1,0 +1,245 @@
+//! A command: sent, sent on where a cluster wants it, and its replies printed.
+
+mod manner;
+mod remember;
+
+use super::options::Options;
+use super::print::{Format, Style};
+use super::replica;
+use super::screen::Screen;
+use super::session::Session;
+use manner::Manner;
+use remember::remember;
+use std::io::{self, IsTerminal, Write};
+use std::thread::sleep;
+use tool_client::{ErrorReply, Redirect, reason};
+use wire::command::{category, flag, lookup};
+use wire::value::Value;
+
+/// How often a command may be sent on: a cluster whose nodes disagree must not keep us for ever.
+const REDIRECTIONS: usize = 16;
+
+/// What came back.
+enum Outcome {
+    Done,
+    Error,
+    /// The user did not want to wait for it.
+    GivenUp,
+    /// The reply was null: for EXEC, a transaction that did not happen.
+    Nothing,
+    /// Another node is in charge.
+    Elsewhere(Redirect),
+}
+
+/// Somebody who sends commands.
+pub(super) struct Sender<'s> {
+    pub(super) session: &'s mut Session,
+    pub(super) options: &'s Options,
+    /// The next line follows, whatever comes of this one.
+    pub(super) at_prompt: bool,
+}
+
+impl Sender<'_> {
+    /// Sends a command as often as wanted; whether that was a success.
+    pub(super) fn run(&mut self, words: &[Vec<u8>], mut repeat: i64) -> Result<bool, String> {
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let mut asking = false;
+        let mut redirections = 0;
+        while repeat != 0 {
+            if let Err(error) = self.session.ready() {
+                if redirections > 0 {
+                    self.session.go_home();
+                }
+                return Err(error);
+            }
+            refuse_astray(self.session, &words)?;
+            let outcome = self.interruptible(&words, asking);
+            match outcome.map_err(|error| format!("Error: {}", reason(&error)))? {
+                Outcome::Elsewhere(redirect) => {
+                    redirections += 1;
+                    if redirections > REDIRECTIONS {
+                        return Err(format!(
+                            "Error: redirected more than {REDIRECTIONS} times; the nodes disagree"
+                        ));
+                    }
+                    asking = redirect.asking;
+                    self.go(redirect);
+                    continue;
+                }
+                Outcome::GivenUp => return Ok(true),
+                Outcome::Error if self.is_strict() => return Ok(false),
+                outcome => remember(self.session, &words, &outcome),
+            }
+            (asking, redirections) = (false, 0);
+            repeat -= i64::from(repeat > 0);
+            if let Some(interval) = self.options.interval {
+                sleep(interval);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether an error ends it all.
+    fn is_strict(&self) -> bool {
+        self.options.strict && !self.at_prompt
+    }
+
+    fn go(&mut self, Redirect { slot, to: (host, port), .. }: Redirect) {
+        if self.at_prompt {
+            say!("-> Redirected to slot [{slot}] located at {host}:{port}");
+        }
+        self.session.go(host, port);
+    }
+
+    /// Sends a command once. When the user gives it up, that is no failure.
+    fn interruptible(&mut self, words: &[&[u8]], asking: bool) -> io::Result<Outcome> {
+        let interrupt = self.session.interrupt.clone();
+        let streams = matches!(Manner::of(words), Manner::Monitor | Manner::Subscription);
+        let waits = streams || io::stdin().is_terminal();
+        interrupt.iter().for_each(|interrupt| interrupt.waits(waits));
+        let outcome = self.once(words, asking);
+        interrupt.iter().for_each(|interrupt| interrupt.waits(false));
+        // It ended the connection, also if the reply had come by then.
+        let given_up = interrupt.is_some_and(|interrupt| interrupt.happened());
+        if outcome.is_err() || given_up {
+            self.session.hang_up();
+        }
+        if given_up {
+            say!();
+            // The next command would connect as well, but the prompt tells where we are.
+            return self.session.connect().map(|_| Outcome::GivenUp).map_err(io::Error::other);
+        }
+        outcome
+    }
+
+    fn once(&mut self, words: &[&[u8]], asking: bool) -> io::Result<Outcome> {
+        if asking {
+            self.session.call(&[b"ASKING"])?;
+        }
+        let manner = Manner::of(words);
+        if manner != Manner::Sync {
+            self.session.connection()?.send(words)?;
+        }
+        match manner {
+            Manner::Plain | Manner::Text => self.reply(manner == Manner::Text),
+            Manner::Monitor => self.stream(false),
+            Manner::Subscription => {
+                if self.options.format.style != Style::Raw {
+                    say!("Reading messages... (press Ctrl-C to quit)");
+                }
+                self.stream(true)
+            }
+            // It asks for itself.
+            Manner::Sync => replica::follow(self.session, true).map(|()| Outcome::Done),
+            Manner::Shutdown => self.reply(false).or_else(|_| {
+                self.session.hang_up();
+                Ok(Outcome::Done)
+            }),
+        }
+    }
+
+    /// One reply; what the server says unasked may come before it.
+    fn reply(&mut self, text: bool) -> io::Result<Outcome> {
+        let format = &self.options.format;
+        let mut out = Screen::new(self.session.interrupt.clone());
+        loop {
+            let connection = self.session.connection()?;
+            if let Some(long) = connection.is_long()? {
+                let raw = Format { style: Style::Raw, after: Vec::new(), ..format.clone() };
+                let format = if text { &raw } else { format };
+                format.long(&long, connection, &mut out)?;
+                return Ok(Outcome::Done);
+            }
+            let value = connection.receive_any()?.unattributed();
+            if let Value::Push(items) = &value {
+                self.pushed(items, &value, &mut out)?;
+                continue;
+            }
+            if let Some(elsewhere) = self.redirection(&value) {
+                return Ok(elsewhere);
+            }
+            let outcome = Outcome::of(&value);
+            if self.is_strict()
+                && let Value::Error(error) = &value
+            {
+                let mut errors = io::stderr().lock();
+                errors.write_all(error).and_then(|()| errors.write_all(b"\n"))?;
+                return Ok(outcome);
+            }
+            if text {
+                format.raw(&value, &mut out)?;
+            } else {
+                format.reply(&value, &mut out)?;
+            }
+            return Ok(outcome);
+        }
+    }
+
+    /// Every reply until an error or the end of the connection.
+    fn stream(&mut self, messages: bool) -> io::Result<Outcome> {
+        let format = &self.options.format;
+        let mut out = Screen::new(self.session.interrupt.clone());
+        loop {
+            let value = self.session.connection()?.receive_any()?.unattributed();
+            match &value {
+                Value::Push(items) if !messages => self.pushed(items, &value, &mut out)?,
+                _ => format.reply(&value, &mut out)?,
+            }
+            out.flush()?;
+            if matches!(value, Value::Error(_)) {
+                return Ok(Outcome::Error);
+            }
+        }
+    }
+
+    /// What the server says unasked, if it is to be seen.
+    fn pushed(&self, items: &[Value], value: &Value, out: &mut Screen) -> io::Result<()> {
+        let format = &self.options.format;
+        if !self.options.pushes {
+            return Ok(());
+        }
+        let [kind, Value::Array(keys)] = items else { return format.reply(value, out) };
+        if format.style != Style::Typed || kind.as_bytes() != Some(b"invalidate") {
+            return format.reply(value, out);
+        }
+        out.write_all(b"-> invalidate: ")?;
+        for (at, key) in keys.iter().enumerate() {
+            out.write_all(if at > 0 { b", '" } else { b"'" })?;
+            out.write_all(key.as_bytes().unwrap_or_default())?;
+            out.write_all(b"'")?;
+        }
+        out.write_all(b"\n")
+    }
+
+    fn redirection(&self, value: &Value) -> Option<Outcome> {
+        let error = ErrorReply::of(value).filter(|_| self.options.follow)?;
+        error.redirect(&self.session.target.host).map(Outcome::Elsewhere)
+    }
+}
+
+/// Refuses what would happen to another database than the one that was asked for, because SELECT
+/// had failed.
+fn refuse_astray(session: &Session, words: &[&[u8]]) -> Result<(), String> {
+    let harmless = lookup(words[0]).is_some_and(|command| {
+        let of = |category| command.categories.has(category);
+        command.keys.is_empty()
+            && !command.flags.has(flag::WRITE)
+            && !of(category::IN_KEYSPACE)
+            && !of(category::IN_SCRIPTING)
+    });
+    if !session.astray || harmless {
+        return Ok(());
+    }
+    let wanted = session.target.database;
+    Err(format!("Error: not sent, because database {wanted} could not be selected"))
+}
+
+impl Outcome {
+    fn of(value: &Value) -> Self {
+        match value {
+            Value::Error(_) => Outcome::Error,
+            Value::Null => Outcome::Nothing,
+            _ => Outcome::Done,
+        }
+    }
+}

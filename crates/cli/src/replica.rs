@@ -1,0 +1,97 @@
+//! What a replica does, for people: `--replica` shows the stream, `--rdb` keeps the snapshot.
+
+use super::print::{Format, Style};
+use super::screen::Screen;
+use super::session::Session;
+use super::whole_file::WholeFile;
+use std::io::{self, Write};
+use std::path::Path;
+use tool_client::reason;
+use tool_client::snapshot::{self, Size};
+use wire::value::Value;
+
+/// Shows what the server sends to its replicas. It ends when the server ends it, or the user.
+pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
+    if at_prompt {
+        println!("Entering replica output mode...  (press Ctrl-C to quit)");
+    } else {
+        tell(session, b"capa", b"eof")?;
+        // Without its keys the snapshot is short. Older servers have no such option.
+        tell(session, b"rdb-filter-only", b"")?;
+    }
+    let connection = session.connection()?;
+    let size = snapshot::request(connection)?;
+    match &size {
+        Size::Known(size) => {
+            warn!("SYNC with master, discarding {size} bytes of bulk transfer...");
+        }
+        Size::Marked(_) => {
+            warn!("SYNC with master, discarding bytes of bulk transfer until EOF marker...");
+        }
+    }
+    let length = snapshot::receive(connection, &size, &mut io::sink())?;
+    match size {
+        Size::Known(_) => warn!("SYNC done. Logging commands from master."),
+        Size::Marked(_) => {
+            warn!("SYNC done after {length} bytes. Logging commands from master.");
+            // It sends nothing more to a replica that has not said so.
+            connection.send(&[b"REPLCONF", b"ACK", b"0"])?;
+        }
+    }
+    let format = Format::new(Style::Csv);
+    let mut out = Screen::new(None);
+    loop {
+        let value = session.connection()?.receive_any()?;
+        format.reply(&value, &mut out)?;
+        out.flush()?;
+    }
+}
+
+/// Says something of ourselves; whether the server knows it.
+fn tell(session: &mut Session, name: &[u8], value: &[u8]) -> io::Result<bool> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    warn!("sending REPLCONF {} {}", text(name), text(value));
+    match session.call(&[b"REPLCONF", name, value])? {
+        Value::Error(error) => {
+            warn!("REPLCONF {} error: {}", text(name), text(&error));
+            Ok(false)
+        }
+        _ => Ok(true),
+    }
+}
+
+/// Fetches a snapshot into a file, or to standard output if that is `-`. `functions`: only the
+/// function libraries.
+pub(super) fn keep(session: &mut Session, path: &Path, functions: bool) -> Result<(), String> {
+    let at = |error: io::Error| format!("Error: {}", reason(&error));
+    tell(session, b"capa", b"eof").map_err(at)?;
+    tell(session, b"rdb-only", b"1").map_err(at)?;
+    if functions && !tell(session, b"rdb-filter-only", b"functions").map_err(at)? {
+        return Err("Failed requesting functions only RDB from server, aborting".into());
+    }
+    let connection = session.connection().map_err(at)?;
+    let size = snapshot::request(connection)
+        .map_err(|error| format!("SYNC with master failed: {}", reason(&error)))?;
+    let name = path.display();
+    let opening = |error| format!("Error opening '{name}': {}", reason(&error));
+    match &size {
+        Size::Known(size) => warn!("SYNC sent to master, writing {size} bytes to '{name}'"),
+        Size::Marked(_) => warn!(
+            "SYNC sent to master, writing bytes of bulk transfer until EOF marker to '{name}'"
+        ),
+    }
+    let length = if path == Path::new("-") {
+        let mut out = Screen::new(None);
+        snapshot::receive(connection, &size, &mut out).map_err(at)?
+    } else {
+        let mut file = WholeFile::create(path).map_err(opening)?;
+        let length = snapshot::receive(connection, &size, &mut file).map_err(at)?;
+        file.keep().map_err(|error| format!("Fail to fsync '{name}': {}", reason(&error)))?;
+        length
+    };
+    match size {
+        Size::Known(_) => warn!("Transfer finished with success."),
+        Size::Marked(_) => warn!("Transfer finished with success after {length} bytes"),
+    }
+    Ok(())
+}

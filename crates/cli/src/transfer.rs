@@ -1,0 +1,90 @@
+//! `--pipe`: requests from standard input, sent as they are, and their replies counted.
+
+use super::session::Session;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+use tool_client::reason;
+use wire::value::Value;
+
+/// How often the reader looks whether it has waited too long.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Sends everything; whether no reply was an error. After the end of the input no reply may take
+/// longer than `patience`; 0: it may take for ever.
+pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, String> {
+    let mut mark = [0; 20];
+    getrandom::fill(&mut mark).map_err(|error| error.to_string())?;
+    let connection = session.connection().map_err(|error| reason(&error))?;
+    let socket = connection.socket().map_err(|error| reason(&error))?;
+    connection.set_timeout(TICK).map_err(|error| reason(&error))?;
+    let ended = Arc::new(OnceLock::new());
+    let sender = {
+        let ended = Arc::clone(&ended);
+        move || {
+            // The reader notices when the server is gone; what cannot be read ends us here.
+            if let Err(error) = send(socket, mark, &ended) {
+                warn!("{error}");
+                std::process::exit(1);
+            }
+        }
+    };
+    let named = thread::Builder::new().name(String::from("sender"));
+    named.spawn(sender).map_err(|error| reason(&error))?;
+    let (mut errors, mut replies) = (0u64, 0u64);
+    let mut heard = Instant::now();
+    loop {
+        match connection.receive() {
+            Ok(Value::Error(text)) => {
+                warn!("{}", String::from_utf8_lossy(&text));
+                errors += 1;
+            }
+            Ok(Value::Bulk(text)) if text == mark => {
+                println!("Last reply received from server.");
+                break;
+            }
+            Ok(_) => {}
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                let late = |since: &Instant| heard.max(*since).elapsed() > patience;
+                if !patience.is_zero() && ended.get().is_some_and(late) {
+                    warn!("No replies for {} seconds: exiting.", patience.as_secs());
+                    errors += 1;
+                    break;
+                }
+                continue;
+            }
+            Err(error) => return Err(format!("Error: {}", reason(&error))),
+        }
+        replies += 1;
+        heard = Instant::now();
+    }
+    println!("errors: {errors}, replies: {replies}");
+    Ok(errors == 0)
+}
+
+/// Copies standard input to the server. Behind it comes a question whose answer is known: with it
+/// all replies have come.
+fn send(mut socket: File, mark: [u8; 20], ended: &OnceLock<Instant>) -> Result<(), String> {
+    let mut input = io::stdin().lock();
+    let mut buffer = vec![0; 128 * 1024];
+    loop {
+        let n = match input.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(n) => n,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(format!("Error reading from stdin: {}", reason(&error))),
+        };
+        if socket.write_all(&buffer[..n]).is_err() {
+            return Ok(());
+        }
+    }
+    println!("All data transferred. Waiting for the last reply...");
+    ended.get_or_init(Instant::now);
+    // An empty line first: what came before it may have ended in the middle of one.
+    let question = [b"\r\n*2\r\n$4\r\nECHO\r\n$20\r\n", &mark[..], b"\r\n"].concat();
+    // If it fails, the reader knows.
+    let _ = socket.write_all(&question);
+    Ok(())
+}

@@ -1,0 +1,349 @@
+//! The words behind `holdfast cluster`, `redis-cli --cluster` and `redis-trib.rb`: one verb, its
+//! arguments, and options in any place, as `--name` or `--cluster-name`.
+
+use super::numbers::{count, decimal, whole};
+use crate::error::{Error, Result};
+use admin::Address;
+use std::time::Duration;
+use std::{env, io};
+use tool_client::{ConnectionOptions, Credentials, password};
+
+/// What is wanted.
+#[derive(Debug)]
+pub(crate) struct Order {
+    pub(super) verb: String,
+    /// What stands behind the verb and is no option.
+    pub(super) words: Vec<String>,
+    pub(super) options: Options,
+}
+
+/// All options; each verb looks at its own.
+#[derive(Debug, Default)]
+pub(crate) struct Options {
+    pub(super) replicas: usize,
+    /// A node joins as a replica.
+    pub(super) slave: bool,
+    pub(super) master_id: Option<String>,
+    pub(super) search_owners: bool,
+    pub(super) despite_silent: bool,
+    pub(super) only: Option<Only>,
+    pub(super) transfer: Transfer,
+    pub(super) balance: Balance,
+    pub(super) access: Access,
+    pub(super) manner: Manner,
+    /// The last word is on standard input.
+    from_input: bool,
+}
+
+/// Which nodes a call goes to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Only {
+    Primaries,
+    Replicas,
+}
+
+/// What moves from where to where, and how.
+#[derive(Debug)]
+pub(super) struct Transfer {
+    pub(super) from: Option<String>,
+    pub(super) to: Option<String>,
+    pub(super) slots: Option<usize>,
+    pub(super) timeout_ms: u64,
+    /// Keys in one MIGRATE.
+    pub(super) pipeline: usize,
+    pub(super) copy: bool,
+    pub(super) replace: bool,
+    /// Keys outside the pool's database do not stop an import.
+    pub(super) ignore_other_databases: bool,
+    /// Through which clients write while their data moves.
+    pub(super) proxies: Vec<String>,
+}
+
+impl Default for Transfer {
+    fn default() -> Self {
+        Transfer {
+            from: None,
+            to: None,
+            slots: None,
+            timeout_ms: 60_000,
+            pipeline: 10,
+            copy: false,
+            replace: false,
+            ignore_other_databases: false,
+            proxies: Vec::new(),
+        }
+    }
+}
+
+/// What an even share is.
+#[derive(Debug)]
+pub(super) struct Balance {
+    pub(super) weights: Vec<(String, f32)>,
+    pub(super) threshold: f32,
+    pub(super) use_empty: bool,
+    pub(super) simulate: bool,
+}
+
+impl Default for Balance {
+    fn default() -> Self {
+        Balance { weights: Vec::new(), threshold: 2.0, use_empty: false, simulate: false }
+    }
+}
+
+/// The credentials for the nodes, and for the source of an import.
+#[derive(Debug, Default)]
+pub(super) struct Access {
+    pub(super) nodes: Option<Credentials>,
+    pub(super) source: Option<Credentials>,
+    connection: ConnectionOptions,
+    from_user: Option<Vec<u8>>,
+    from_password: Option<Vec<u8>>,
+    from_askpass: bool,
+}
+
+impl Access {
+    /// Reads the passwords that are not on the command line, and warns of one that is.
+    fn complete(&mut self) -> Result<(), password::PromptError> {
+        self.connection.warn_of_password();
+        self.nodes = self.connection.connector(Duration::ZERO)?.credentials;
+        if self.from_askpass {
+            self.from_password = Some(password::ask("Please input import source node password: ")?);
+        }
+        let user = self.from_user.take();
+        self.source = self.from_password.take().map(|password| Credentials { user, password });
+        Ok(())
+    }
+
+    /// The arguments by which MIGRATE authenticates to a node.
+    pub(super) fn for_migrate(&self) -> Vec<&[u8]> {
+        match &self.nodes {
+            Some(Credentials { user: Some(user), password }) => vec![b"AUTH2", user, password],
+            Some(Credentials { user: None, password }) => vec![b"AUTH", password],
+            None => Vec::new(),
+        }
+    }
+}
+
+/// How to go about it.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Manner {
+    /// Do not ask.
+    pub(super) yes: bool,
+    /// Only say what would be done.
+    pub(super) dry_run: bool,
+    /// The result as JSON on standard output, talk on standard error.
+    pub(super) json: bool,
+    pub(super) verbose: bool,
+}
+
+/// How many keys go at once at most: a node refuses a command of more than a million arguments.
+const MOST_KEYS: usize = 1_000_000;
+
+const WRONG_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
+                             120.0.0.1:7000) or space separated IP and port (ie. 120.0.0.1 7000)";
+pub(super) const WRONG_COUNT: &str =
+    "[ERR] Wrong number of arguments for specified --cluster sub command";
+
+impl Order {
+    /// Reads the words; the first that is no option is the verb.
+    pub(crate) fn read(args: &[String]) -> Result<Order> {
+        let mut order = Order { verb: String::new(), words: vec![], options: Options::default() };
+        order.options.manner.yes = env::var_os("REDISCLI_CLUSTER_YES").is_some_and(|v| v == "1");
+        let mut rest = args.iter().peekable();
+        while let Some(word) = rest.next() {
+            if word.starts_with('-') && word.len() > 1 {
+                let mut value = || rest.next().cloned().ok_or_else(|| unknown(word));
+                if option(&mut order.options, word, &mut value)? {
+                    while is_weight(word) && rest.peek().is_some_and(|word| word.contains('=')) {
+                        let pair = rest.next().map_or("", String::as_str);
+                        order.options.balance.weights.push(weight(pair)?);
+                    }
+                    continue;
+                }
+                // The command that a call passes on may have such words.
+                if order.verb != "call" || order.words.len() < 2 {
+                    return Err(unknown(word).into());
+                }
+            }
+            match order.verb.is_empty() {
+                true => order.verb = word.clone(),
+                false => order.words.push(word.clone()),
+            }
+        }
+        order.options.access.complete().map_err(|error| error.to_string())?;
+        if order.options.from_input {
+            let last = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+            order.words.push(last);
+        }
+        Ok(order)
+    }
+
+    /// The one node that the words name: `host:port`, or host and port.
+    pub(super) fn node(&self) -> Result<Address> {
+        match &self.words[..] {
+            [] => Err(WRONG_COUNT.into()),
+            [word] => address(word),
+            // Redis's tools pass over what follows, and so do scripts that give a list of nodes.
+            [host, port, ..] => address(&format!("{host}:{port}")),
+        }
+    }
+
+    /// Exactly so many words.
+    pub(super) fn words<const N: usize>(&self) -> Result<[&str; N]> {
+        let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
+        words.try_into().map_err(|_| WRONG_COUNT.into())
+    }
+}
+
+/// `host:port`, or `host:port@bus`.
+pub(super) fn address(word: &str) -> Result<Address> {
+    tool_client::address::parse(word).map_err(|_| Error::from(WRONG_ADDRESS))
+}
+
+fn unknown(word: &str) -> String {
+    format!("Unrecognized option or bad number of args for: '{word}'")
+}
+
+fn is_weight(word: &str) -> bool {
+    matches!(word, "--weight" | "--cluster-weight")
+}
+
+fn weight(pair: &str) -> Result<(String, f32)> {
+    let wrong = || Error::finding(format!("*** invalid input {pair}"));
+    let (name, weight) = pair.split_once('=').ok_or_else(wrong)?;
+    Ok((name.to_string(), decimal(weight).ok_or_else(wrong)?))
+}
+
+/// Takes one option; whether it is known.
+fn option(
+    options: &mut Options,
+    word: &str,
+    value: &mut dyn FnMut() -> Result<String, String>,
+) -> Result<bool> {
+    let connection = &mut options.access.connection;
+    let unprefixed = word.replacen("--cluster-", "--", 1);
+    if ConnectionOptions::WITH_VALUE.contains(&&*unprefixed) {
+        connection.set(&unprefixed, value()?.as_bytes()).map_err(|error| error.to_string())?;
+        return Ok(true);
+    }
+    let Some(name) = unprefixed.strip_prefix("--") else { return short(options, word, value) };
+    let (transfer, balance) = (&mut options.transfer, &mut options.balance);
+    let (access, manner) = (&mut options.access, &mut options.manner);
+    match name {
+        "replicas" => options.replicas = count(word, &value()?)?,
+        "slave" | "replica" => options.slave = true,
+        "master-id" | "primary-id" => options.master_id = Some(value()?),
+        "search-multiple-owners" => options.search_owners = true,
+        "fix-with-unreachable-masters" => options.despite_silent = true,
+        "only-masters" | "only-primaries" => options.only = Some(Only::Primaries),
+        "only-replicas" => options.only = Some(Only::Replicas),
+        "from" => transfer.from = Some(value()?),
+        "to" => transfer.to = Some(value()?),
+        // Nought means to ask.
+        "slots" => transfer.slots = Some(count(word, &value()?)?).filter(|slots| *slots > 0),
+        // A node takes what is not above nought for its own default.
+        "timeout" => transfer.timeout_ms = whole(word, &value()?, i64::MIN)?.max(0) as u64,
+        "pipeline" => transfer.pipeline = count(word, &value()?)?.clamp(1, MOST_KEYS),
+        "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
+        "copy" => transfer.copy = true,
+        "replace" => transfer.replace = true,
+        "ignore-other-databases" => transfer.ignore_other_databases = true,
+        "weight" => balance.weights.push(weight(&value()?)?),
+        "threshold" => {
+            let value = value()?;
+            let wrong = || format!("{word} wants a number, such as 2.5, not '{value}'");
+            balance.threshold = decimal(&value).ok_or_else(wrong)?;
+        }
+        "use-empty-masters" | "use-empty-primaries" => balance.use_empty = true,
+        "simulate" => balance.simulate = true,
+        // redis-trib.rb took it and did nothing with it.
+        "auto-weights" => {}
+        "raw" | "no-raw" => {}
+        "from-user" => access.from_user = Some(value()?.into_bytes()),
+        "from-pass" => access.from_password = Some(value()?.into_bytes()),
+        "from-askpass" => access.from_askpass = true,
+        "yes" => manner.yes = true,
+        "dry-run" => manner.dry_run = true,
+        "json" => manner.json = true,
+        "verbose" => manner.verbose = true,
+        _ => return Ok(access.connection.set_flag(&unprefixed)),
+    }
+    Ok(true)
+}
+
+/// Takes one of the client's options, which may stand before `--cluster` as well. Most mean nothing
+/// to a cluster's administrator.
+fn short(
+    options: &mut Options,
+    word: &str,
+    value: &mut dyn FnMut() -> Result<String, String>,
+) -> Result<bool> {
+    match word {
+        "-x" => options.from_input = true,
+        "-h" | "-p" | "-n" => drop(value()?),
+        "-c" => {}
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(line: &str) -> Result<Order, String> {
+        let words: Vec<String> = line.split(' ').map(String::from).collect();
+        Order::read(&words).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn options_stand_before_or_after_the_nodes() {
+        for line in [
+            "create --replicas 1 a:1 b:2 --yes",
+            "create a:1 --cluster-yes b:2 --cluster-replicas 1",
+            "-a secret --cluster-yes create --cluster-replicas 1 a:1 b:2",
+        ] {
+            let order = read(line).unwrap();
+            assert_eq!((order.verb.as_str(), order.options.replicas), ("create", 1), "{line}");
+            assert_eq!(order.words, ["a:1", "b:2"], "{line}");
+            assert!(order.options.manner.yes, "{line}");
+        }
+        let order = read("add-node --slave --master-id ab 127.0.0.1:7007 127.0.0.1:7000").unwrap();
+        assert!(order.options.slave && order.options.master_id.as_deref() == Some("ab"));
+    }
+
+    #[test]
+    fn several_weights_stand_behind_one_option_or_many() {
+        for line in
+            ["rebalance --weight a=1 b=2.5 h:1", "rebalance h:1 --weight a=1 --weight b=2.5"]
+        {
+            let order = read(line).unwrap();
+            let weights = [(String::from("a"), 1.0), (String::from("b"), 2.5)];
+            assert_eq!(order.options.balance.weights, weights, "{line}");
+            assert_eq!(order.node().unwrap(), ("h".into(), 1), "{line}");
+        }
+        assert!(read("rebalance --weight a h:1").is_err());
+    }
+
+    #[test]
+    fn a_call_passes_on_what_is_no_option_of_ours() {
+        let order = read("call h:1 set k -1 --cluster-only-masters").unwrap();
+        assert_eq!(order.words, ["h:1", "set", "k", "-1"]);
+        assert_eq!(order.options.only, Some(Only::Primaries));
+        assert!(read("check --bogus h:1").unwrap_err().contains("--bogus"));
+        assert!(read("reshard h:1 --slots").is_err());
+        let wrong = read("reshard h:1 --cluster-slots x").unwrap_err();
+        assert!(wrong.starts_with("--cluster-slots wants a whole number"), "{wrong}");
+        let many = read("reshard h:1 --cluster-pipeline 100000").unwrap();
+        assert_eq!(many.options.transfer.pipeline, 100_000);
+        assert_eq!(read("reshard h:1 --cluster-slots 0").unwrap().options.transfer.slots, None);
+    }
+
+    #[test]
+    fn addresses_come_in_one_word_or_two() {
+        for line in ["check h 7000", "check h:7000@17000"] {
+            assert_eq!(read(line).unwrap().node().unwrap(), ("h".into(), 7000));
+        }
+        assert_eq!(address("h").unwrap_err().to_string(), WRONG_ADDRESS);
+    }
+}

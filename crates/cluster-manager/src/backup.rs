@@ -1,0 +1,72 @@
+//! `backup`: a snapshot of every primary, and who owned what, in a folder.
+
+use super::arguments::address;
+use super::{Desk, SETTLE, look};
+use crate::error::{Error, Result};
+use admin::json;
+use admin::{Node, text};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+use tool_client::reason;
+use tool_client::snapshot;
+
+/// How long a node may be silent while it makes its snapshot.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// Saves the cluster into a folder.
+pub(super) fn run(desk: &mut Desk<'_>, [seed, folder]: [&str; 2]) -> Result<bool> {
+    let picture = desk.session.settled(&address(seed)?, SETTLE / 4)?;
+    look::show_silent(desk, &picture);
+    let problems = look::examine(desk, &picture, false);
+    let folder = Path::new(folder);
+    fs::create_dir_all(folder).map_err(|error| named(folder, &error))?;
+    for node in picture.primaries() {
+        desk.talk.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
+        if desk.options.manner.dry_run {
+            continue;
+        }
+        let name = format!("redis-node-{}-{}-{}.rdb", node.host, node.port, node.id);
+        let bytes = save(desk, node, &folder.join(&name))?;
+        desk.talk.line(format!("    {bytes} bytes in {name}"));
+    }
+    if desk.options.manner.dry_run {
+        return Ok(true);
+    }
+    let path = folder.join("nodes.json");
+    desk.talk.line(format!("Saving cluster configuration to: {}", path.display()));
+    let nodes = json::backup(&picture, problems.len());
+    fs::write(&path, nodes).map_err(|error| named(&path, &error))?;
+    if !problems.is_empty() {
+        desk.talk.line(
+            "*** Cluster seems to have some problems, please be aware of it if you're going to \
+             restore this backup.",
+        );
+    }
+    desk.talk.line(format!("[OK] Backup created into: {}", folder.display()));
+    desk.result(|| json::picture(&picture, &problems));
+    Ok(true)
+}
+
+fn named(path: &Path, error: &io::Error) -> Error {
+    Error::Finding(format!("[ERR] {}: {error}", path.display()))
+}
+
+/// Takes a snapshot as a replica does; how large it is.
+fn save(desk: &Desk<'_>, node: &Node, path: &Path) -> Result<u64> {
+    let mut link = desk.session.connect(&node.address())?;
+    // So that the primary does not prepare for a stream that nobody will read. Older ones have no
+    // such option.
+    let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
+    let at = |error: io::Error| {
+        Error::Finding(format!("[ERR] {}: {}", text(&node.address()), reason(&error)))
+    };
+    link.set_timeout(PATIENCE).map_err(at)?;
+    let fresh = path.with_extension("rdb.part");
+    let mut file = File::create(&fresh).map_err(|error| named(&fresh, &error))?;
+    let size = snapshot::request(&mut link).map_err(at)?;
+    let bytes = snapshot::receive(&mut link, &size, &mut file).map_err(at)?;
+    file.sync_all().and_then(|()| fs::rename(&fresh, path)).map_err(|error| named(path, &error))?;
+    Ok(bytes)
+}

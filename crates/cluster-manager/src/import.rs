@@ -1,0 +1,145 @@
+//! `import`: brings the keys of a single server into a cluster.
+
+use super::arguments::{Options, address};
+use super::session::Session;
+use super::{Desk, SETTLE, look, session};
+use crate::error::{Error, Result};
+use admin::{Address, Picture};
+use serde_json::json;
+use std::time::Duration;
+use tool_client::Connection;
+use tool_client::reply::info_field;
+use wire::slot::slot;
+use wire::value::Value;
+
+/// As MIGRATE itself only counts silence.
+const LONG: Duration = Duration::from_secs(600);
+
+/// Moves or copies all keys of database 0.
+pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
+    let from = from(desk.options)?;
+    if from.contains(',') || std::path::Path::new(from).is_file() {
+        return Err(Error::from(
+            "[ERR] Option '--cluster-proxy' is required for a pool of servers: where do its \
+             clients connect?",
+        ));
+    }
+    let from = address(from).map_err(|_| {
+        "[ERR] Invalid --cluster-from host. You need to pass a valid address (ie. 120.0.0.1:7000)."
+    })?;
+    let (from_text, seed_text) = (admin::text(&from), admin::text(seed));
+    desk.talk.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
+    let picture = sound_picture(desk, seed)?;
+    let source = session::connector(desk.options.access.source.clone()).connect(&from);
+    let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
+    let mut say = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
+    if info_field(&say(&["INFO"])?, "cluster_enabled") == Some("1") {
+        return Err(Error::finding("[ERR] The source node should not be a cluster node."));
+    }
+    let size = say(&["DBSIZE"])?;
+    desk.talk.line(format!("*** Importing {size} keys from DB 0"));
+    if desk.options.manner.dry_run {
+        return Ok(true);
+    }
+    let owners = owners(&desk.session, &picture);
+    let mut import = Import { desk, owners: &owners, source, from_text: &from_text, moved: 0 };
+    import.all()?;
+    let moved = import.moved;
+    desk.result(|| json!({ "imported": moved }));
+    Ok(true)
+}
+
+/// What is to be imported.
+pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
+    let from = options.transfer.from.as_deref();
+    from.ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")
+}
+
+/// The cluster, if nothing is wrong with it.
+pub(super) fn sound_picture(desk: &mut Desk<'_>, seed: &Address) -> Result<Picture> {
+    let picture = desk.session.settled(seed, SETTLE / 4)?;
+    look::show_silent(desk, &picture);
+    if !look::examine(desk, &picture, false).is_empty() {
+        return Err(Error::finding("*** Please fix your cluster problems before importing"));
+    }
+    Ok(picture)
+}
+
+struct Import<'i, 'd, 'o> {
+    desk: &'i Desk<'d>,
+    /// Of each slot.
+    owners: &'o [Option<Address>],
+    source: Connection,
+    from_text: &'o str,
+    moved: usize,
+}
+
+impl Import<'_, '_, '_> {
+    fn all(&mut self) -> Result<()> {
+        let mut cursor = b"0".to_vec();
+        loop {
+            let reply = self.call(&[b"SCAN", &cursor, b"COUNT", b"1000"])?;
+            let from = self.from_text;
+            let wrong = || Error::Finding(format!("Source {from}: not a reply to SCAN"));
+            let Value::Array(mut parts) = reply else { return Err(wrong()) };
+            let (Some(Value::Array(keys)), Some(Value::Bulk(next))) = (parts.pop(), parts.pop())
+            else {
+                return Err(wrong());
+            };
+            for key in keys {
+                let Value::Bulk(key) = key else { return Err(wrong()) };
+                let owner = self.owners[usize::from(slot(&key))].as_ref();
+                let owner =
+                    owner.ok_or_else(|| Error::finding("[ERR] A slot has no owner any more."))?;
+                self.one(&key, owner)?;
+            }
+            if next == b"0" {
+                return Ok(());
+            }
+            cursor = next;
+        }
+    }
+
+    fn one(&mut self, key: &[u8], to: &Address) -> Result<()> {
+        let name = String::from_utf8_lossy(key);
+        self.desk.talk.part(&format!("Migrating {name} to {}: ", admin::text(to)));
+        let options = self.desk.options;
+        let (port, timeout) = (to.1.to_string(), options.transfer.timeout_ms.to_string());
+        let mut words: Vec<&[u8]> =
+            vec![b"MIGRATE", to.0.as_bytes(), port.as_bytes(), key, b"0", timeout.as_bytes()];
+        if options.transfer.copy {
+            words.push(b"COPY");
+        }
+        if options.transfer.replace {
+            words.push(b"REPLACE");
+        }
+        words.extend(options.access.for_migrate());
+        self.source
+            .set_timeout(Duration::from_millis(options.transfer.timeout_ms) + LONG)
+            .map_err(|error| error.to_string())?;
+        let result = self.call(&words);
+        self.desk.talk.line(if result.is_ok() { "OK" } else { "" });
+        result?;
+        self.moved += 1;
+        Ok(())
+    }
+
+    fn call(&mut self, words: &[&[u8]]) -> Result<Value> {
+        self.source.query(words).map_err(|error| failed(self.from_text, &error))
+    }
+}
+
+fn failed(source: &str, error: &tool_client::Error) -> Error {
+    Error::Finding(format!("Source {source} replied with error:\n{}", error.cause()))
+}
+
+/// The owner of each slot, where other nodes reach it.
+fn owners(session: &Session, picture: &Picture) -> Vec<Option<Address>> {
+    let mut out = vec![None; wire::slot::SLOTS];
+    for node in picture.primaries() {
+        for slot in node.slots.iter() {
+            out[usize::from(slot)] = Some(session.announced(&node.address()));
+        }
+    }
+    out
+}

@@ -1,0 +1,203 @@
+//! `holdfast cluster`, which `redis-cli --cluster` and `redis-trib.rb` lead to as well: makes,
+//! examines and changes clusters of Holdfast, Redis or Valkey nodes.
+//!
+//! The crate `admin` makes the plans; this one reads the arguments and carries the plans out.
+#![forbid(unsafe_code)]
+
+mod arguments;
+mod backup;
+mod carry;
+mod create;
+mod error;
+mod fix;
+mod import;
+mod look;
+mod members;
+mod move_in;
+mod nodes;
+mod numbers;
+mod rebalance;
+mod reshard;
+mod session;
+mod slots;
+mod talk;
+
+use admin::Address;
+use admin::create::Plan;
+use arguments::{Options, Order};
+use carry::Carrier;
+use error::Result;
+use session::Session;
+use std::process::ExitCode;
+use std::time::Duration;
+use talk::Talk;
+use tool_client::Credentials;
+
+pub use error::Error;
+
+/// How long nodes may take to agree after a change.
+const SETTLE: Duration = Duration::from_secs(10);
+
+const USAGE: &str = "\
+Cluster Manager Commands:
+  create         host1:port1 ... hostN:portN
+                 --cluster-replicas <arg>
+  check          <host:port> or <host> <port> - separated by either colon or space
+                 --cluster-search-multiple-owners
+  info           <host:port> or <host> <port> - separated by either colon or space
+  fix            <host:port> or <host> <port> - separated by either colon or space
+                 --cluster-search-multiple-owners
+                 --cluster-fix-with-unreachable-masters
+  reshard        <host:port> or <host> <port> - separated by either colon or space
+                 --cluster-from <arg>
+                 --cluster-to <arg>
+                 --cluster-slots <arg>
+                 --cluster-yes
+                 --cluster-timeout <arg>
+                 --cluster-pipeline <arg>
+                 --cluster-replace
+  rebalance      <host:port> or <host> <port> - separated by either colon or space
+                 --cluster-weight <node1=w1...nodeN=wN>
+                 --cluster-use-empty-masters
+                 --cluster-timeout <arg>
+                 --cluster-simulate
+                 --cluster-pipeline <arg>
+                 --cluster-threshold <arg>
+                 --cluster-replace
+  add-node       new_host:new_port existing_host:existing_port
+                 --cluster-slave
+                 --cluster-master-id <arg>
+  del-node       host:port node_id
+  call           host:port command arg arg .. arg
+                 --cluster-only-masters
+                 --cluster-only-replicas
+  set-timeout    host:port milliseconds
+  import         host:port
+                 --cluster-from <arg>
+                 --cluster-from-user <arg>
+                 --cluster-from-pass <arg>
+                 --cluster-from-askpass
+                 --cluster-copy
+                 --cluster-replace
+                 --cluster-proxy <host1:port1,...> - while clients write through these;
+                   --cluster-from is then a nutcracker.yml or host1:port1,...
+                 --cluster-ignore-other-databases
+  backup         host:port backup_directory
+  help           
+
+For check, fix, reshard, del-node, set-timeout, info, rebalance, call, import, backup you can \
+specify the host and port of any working node in the cluster.
+
+Cluster Manager Options:
+  --cluster-yes  Automatic yes to cluster commands prompts
+  --cluster-dry-run
+                 Only say what would be done
+  --cluster-json The result as JSON; what is told otherwise goes to standard error
+  --verbose      Say more
+  -a <password>, --user <name>, -u <uri>, --askpass
+                 Credentials for the nodes; REDISCLI_AUTH may hold the password
+
+Options may stand anywhere, and may leave out 'cluster-'.
+
+";
+
+/// Runs a verb with its arguments.
+pub fn main(args: &[String]) -> ExitCode {
+    if args.is_empty() {
+        eprint!("{USAGE}");
+        return ExitCode::FAILURE;
+    }
+    if ["help", "--help", "-h"].contains(&args[0].as_str()) {
+        print!("{USAGE}");
+        return ExitCode::SUCCESS;
+    }
+    match Order::read(args).and_then(|order| run(&order)) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            match error.is_finding() && !args.iter().any(|word| word.ends_with("-json")) {
+                true => println!("{error}"),
+                false => eprintln!("{error}"),
+            }
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(order: &Order) -> Result<bool> {
+    let options = &order.options;
+    let mut desk = Desk {
+        options,
+        talk: Talk::new(options.manner),
+        session: Session::new(options.access.nodes.clone()),
+        left: Vec::new(),
+    };
+    match order.verb.as_str() {
+        "create" => create::run(&mut desk, &order.words),
+        "check" => look::check(&mut desk, &order.node()?),
+        "info" => look::info(&mut desk, &order.node()?),
+        "fix" => fix::run(&mut desk, &order.node()?),
+        "reshard" => reshard::run(&mut desk, &order.node()?),
+        "rebalance" => rebalance::run(&mut desk, &order.node()?),
+        "add-node" => members::add(&mut desk, order.words()?),
+        "del-node" | "del_node" => members::remove(&mut desk, order.words()?),
+        "call" => nodes::call(&mut desk, &order.words),
+        "set-timeout" => nodes::set_timeout(&mut desk, order.words()?),
+        "import" if !options.transfer.proxies.is_empty() => move_in::run(&mut desk, &order.node()?),
+        "import" => import::run(&mut desk, &order.node()?),
+        "backup" => backup::run(&mut desk, order.words()?),
+        "" => Err(format!("A verb is missing.\n{USAGE}").into()),
+        verb => Err(format!("Unknown --cluster subcommand '{verb}'. Try 'help'.").into()),
+    }
+}
+
+/// Refuses nodes that are no empty nodes of a cluster, before anything is changed.
+pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> {
+    let mut session = Session::new(credentials);
+    for node in plan.addresses() {
+        let member = session.first(node)?;
+        create::must_be_empty(&mut session, node, &member)?;
+    }
+    Ok(())
+}
+
+/// Makes a cluster of empty nodes; `tell` hears what is being done.
+pub fn form(plan: &Plan, credentials: Option<Credentials>, tell: impl FnMut(&str)) -> Result<()> {
+    create::form(&mut Session::new(credentials), plan, tell)
+}
+
+/// What every verb works with.
+struct Desk<'o> {
+    options: &'o Options,
+    talk: Talk,
+    session: Session,
+    /// Keys that a mend has left where nobody is served them.
+    left: Vec<String>,
+}
+
+impl Desk<'_> {
+    /// Carries steps out.
+    fn carrier(&mut self) -> Carrier<'_> {
+        Carrier {
+            session: &mut self.session,
+            talk: &self.talk,
+            options: self.options,
+            keys: 0,
+            dots: false,
+            left: &mut self.left,
+        }
+    }
+
+    /// The result, for programs.
+    fn result(&self, json: impl FnOnce() -> serde_json::Value) {
+        if self.options.manner.json {
+            println!("{}", json());
+        }
+    }
+
+    /// Waits until nodes agree after a change; gossip brings it to those that were not told.
+    fn settle(&mut self, seed: &Address) {
+        // Whoever cannot be asked is found out by the next command.
+        let _ = self.session.settled(seed, SETTLE);
+    }
+}

@@ -1,0 +1,52 @@
+//! Numbers of options. Redis's tools take what a word begins with, such as the 60000 of `60000ms`,
+//! and nought for any other word. The first is done here as well; the second would only hide a
+//! mistake.
+
+use wire::number::leading;
+
+/// A whole number, `least` or more. An empty word, as a variable of a script that was never set, is
+/// nought.
+pub(super) fn whole(option: &str, word: &str, least: i64) -> Result<i64, String> {
+    let digits = word.trim_start().trim_start_matches(['+', '-']);
+    let number = leading(word.as_bytes()).value;
+    if (word.is_empty() || digits.starts_with(|c: char| c.is_ascii_digit())) && number >= least {
+        return Ok(number);
+    }
+    let limit = if least > i64::MIN { format!(" from {least} on") } else { String::new() };
+    Err(format!("{option} wants a whole number{limit}, not '{word}'"))
+}
+
+/// The same as a count.
+pub(super) fn count(option: &str, word: &str) -> Result<usize, String> {
+    whole(option, word, 0).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
+}
+
+/// A number with a fraction.
+pub(super) fn decimal(word: &str) -> Option<f32> {
+    let word = word.trim_start();
+    let ends = word.char_indices().map(|(at, c)| at + c.len_utf8()).rev();
+    ends.into_iter().find_map(|end| word[..end].parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_word_begins_with_counts() {
+        for (word, number) in [("7", 7), ("60000ms", 60_000), (" +5", 5), ("", 0), ("1e5", 1)] {
+            assert_eq!(whole("--x", word, 0), Ok(number), "{word:?}");
+        }
+        assert_eq!(whole("--x", "-5", i64::MIN), Ok(-5));
+        assert_eq!(
+            whole("--x", "-5", 0).unwrap_err(),
+            "--x wants a whole number from 0 on, not '-5'"
+        );
+        assert_eq!(whole("--x", "y1", i64::MIN).unwrap_err(), "--x wants a whole number, not 'y1'");
+        assert_eq!(count("--x", "99999999999999999999"), Ok(i64::MAX as usize));
+        for (word, number) in [("2.5%", 2.5), ("1e1x", 10.0), ("-3", -3.0), (" .5 ", 0.5)] {
+            assert_eq!(decimal(word), Some(number), "{word:?}");
+        }
+        assert_eq!((decimal("x"), decimal("")), (None, None));
+    }
+}

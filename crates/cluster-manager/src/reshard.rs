@@ -1,0 +1,188 @@
+//! `reshard`: moves a number of slots to one primary.
+
+use super::carry::Progress;
+use super::slots::Mover;
+use super::talk::Talk;
+use super::{Desk, SETTLE, look};
+use crate::error::{Error, Result};
+use admin::{Address, Node, Picture, reshard, text};
+use serde_json::{Value, json};
+
+/// Answers that make no sense are asked for again, so often.
+const TRIES: usize = 100;
+const SLOTS: usize = 16384;
+const PROBLEMS: &str = "*** Please fix your cluster problems before resharding";
+
+/// Moves them; whether it was done.
+pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
+    let picture = desk.session.settled(seed, SETTLE / 4)?;
+    look::show_silent(desk, &picture);
+    if !look::examine(desk, &picture, false).is_empty() {
+        return Err(PROBLEMS.into());
+    }
+    let count = match desk.options.transfer.slots {
+        Some(count) => count,
+        None => ask_count(desk)?,
+    };
+    let target = match &desk.options.transfer.to {
+        Some(id) => reshard::primary(&picture, id).map_err(Error::Finding)?,
+        None => ask_target(desk, &picture)?,
+    };
+    let sources = match &desk.options.transfer.from {
+        Some(ids) => named_sources(desk, &picture, target, ids)?,
+        None => ask_sources(desk, &picture, target)?,
+    };
+    if sources.is_empty() {
+        return Err(Error::from("*** No source nodes given, operation aborted."));
+    }
+    let moves = reshard::plan(&sources, count);
+    show(desk, &picture, &sources, target, &moves, count);
+    if desk.options.manner.dry_run {
+        desk.result(|| plan_json(&moves, target));
+        return Ok(true);
+    }
+    let question = "Do you want to proceed with the proposed reshard plan (yes/no)? ";
+    if !desk.talk.confirm(question)? {
+        return Ok(false);
+    }
+    let nodes: Vec<Node> = picture.nodes().cloned().collect();
+    let mut progress = Progress::new(moves.len())?;
+    let moved = carry(desk, &mut progress, &moves, target, &nodes);
+    desk.settle(seed);
+    let keys = moved?;
+    desk.result(|| json!({ "moved_slots": progress.done, "moved_keys": keys, "to": target.id }));
+    Ok(true)
+}
+
+/// Moves the slots; how many keys went.
+fn carry(
+    desk: &mut Desk<'_>,
+    progress: &mut Progress,
+    moves: &[reshard::Move<'_>],
+    target: &Node,
+    nodes: &[Node],
+) -> Result<u64> {
+    let draws = desk.talk.draws();
+    let begin = |talk: &Talk, (slot, from): &reshard::Move<'_>| {
+        if !draws {
+            let (from, to) = (text(&from.address()), text(&target.address()));
+            talk.part(&format!("Moving slot {slot} from {from} to {to}: "));
+        }
+    };
+    let end = |talk: &Talk| {
+        if !draws {
+            talk.part("\n")
+        }
+    };
+    let mut carrier = desk.carrier();
+    carrier.dots = !draws;
+    let mover = Mover { to: target, nodes, begin: &begin, end: &end };
+    mover.run(&mut carrier, progress, moves)?;
+    Ok(carrier.keys)
+}
+
+fn show(
+    desk: &Desk<'_>,
+    picture: &Picture,
+    sources: &[&Node],
+    target: &Node,
+    moves: &[reshard::Move<'_>],
+    count: usize,
+) {
+    let talk = &desk.talk;
+    talk.line(format!("\nReady to move {count} slots."));
+    talk.line("  Source nodes:");
+    sources.iter().for_each(|node| talk.line(look::shown(picture, node, "    ")));
+    talk.line("  Destination node:");
+    talk.line(look::shown(picture, target, "    "));
+    talk.line("  Resharding plan:");
+    let line =
+        |(slot, from): &reshard::Move<'_>| format!("    Moving slot {slot} from {}\n", from.id);
+    talk.part(&moves.iter().map(line).collect::<String>());
+    if moves.len() < count {
+        talk.line(format!("*** The source nodes have only {} slots.", moves.len()));
+    }
+}
+
+fn plan_json(moves: &[reshard::Move<'_>], target: &Node) -> Value {
+    let one = |(slot, from): &reshard::Move<'_>| {
+        let (from, to) = (&from.id, &target.id);
+        json!({ "slot": slot, "from": from, "to": to })
+    };
+    json!({ "moves": moves.iter().map(one).collect::<Value>() })
+}
+
+fn ask_count(desk: &Desk<'_>) -> Result<usize> {
+    for _ in 0..TRIES {
+        let question = format!("How many slots do you want to move (from 1 to {SLOTS})? ");
+        let count = desk.talk.ask(&question)?.parse().unwrap_or(0);
+        if (1..=SLOTS).contains(&count) {
+            return Ok(count);
+        }
+    }
+    Err(Error::finding("*** No number was given, operation aborted."))
+}
+
+fn ask_target<'p>(desk: &Desk<'_>, picture: &'p Picture) -> Result<&'p Node> {
+    for _ in 0..TRIES {
+        let id = desk.talk.ask("What is the receiving node ID? ")?;
+        match reshard::primary(picture, &id) {
+            Ok(node) => return Ok(node),
+            Err(_) if id.is_empty() => {}
+            Err(error) => desk.talk.line(error),
+        }
+    }
+    Err(Error::finding("*** No receiving node was given, operation aborted."))
+}
+
+fn all<'p>(picture: &'p Picture, target: &Node) -> Vec<&'p Node> {
+    picture.primaries().filter(|node| node.id != target.id).collect()
+}
+
+fn named_sources<'p>(
+    desk: &Desk<'_>,
+    picture: &'p Picture,
+    target: &Node,
+    ids: &str,
+) -> Result<Vec<&'p Node>> {
+    let ids: Vec<&str> = ids.split(',').filter(|id| !id.is_empty()).collect();
+    if ids.contains(&"all") {
+        return Ok(all(picture, target));
+    }
+    let mut sources: Vec<&Node> = Vec::new();
+    for id in ids {
+        match reshard::source(picture, id, target) {
+            Ok(node) if sources.iter().any(|other| other.id == node.id) => {}
+            Ok(node) => sources.push(node),
+            // The target is left out, the others are meant.
+            Err(error) if reshard::primary(picture, id).is_ok() => desk.talk.line(error),
+            Err(error) => return Err(Error::Finding(error)),
+        }
+    }
+    Ok(sources)
+}
+
+fn ask_sources<'p>(desk: &Desk<'_>, picture: &'p Picture, target: &Node) -> Result<Vec<&'p Node>> {
+    desk.talk.line("Please enter all the source node IDs.");
+    desk.talk.line(
+        "  Type 'all' to use all the nodes as source nodes for the hash slots.\n  Type 'done' once \
+         you entered all the source nodes IDs.",
+    );
+    let mut sources: Vec<&Node> = Vec::new();
+    for _ in 0..TRIES {
+        let answer = desk.talk.ask(&format!("Source node #{}: ", sources.len() + 1))?;
+        match answer.as_str() {
+            "" => continue,
+            "done" => return Ok(sources),
+            "all" => return Ok(all(picture, target)),
+            id => match reshard::source(picture, id, target) {
+                Ok(node) if sources.iter().any(|other| other.id == node.id) => {
+                    desk.talk.line("*** This node is a source already.");
+                }
+                Ok(node) => sources.push(node),
+                Err(error) => desk.talk.line(error),
+            },
+        }
+    }
+    Err(Error::from("*** No source nodes given, operation aborted."))
+}

@@ -1,0 +1,230 @@
+//! Connections to the nodes, and the picture that they give.
+
+use crate::error::{Error, Result};
+use admin::{Address, Member, Picture};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::ToSocketAddrs;
+use std::time::Duration;
+use tool_client::reply::{info_field, text};
+use tool_client::{Code, Connection, Connector, Credentials, ErrorReply, retry, wait_until};
+use wire::value::Value;
+
+/// How long a node may take to accept a connection, or to answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same for what waits for disks and replicas.
+const LONG: Duration = Duration::from_secs(600);
+/// So many commands are sent before their replies are read: a node need not keep many of them.
+const AT_ONCE: usize = 500;
+
+/// See the module's documentation.
+pub(super) struct Session {
+    connector: Connector,
+    links: BTreeMap<Address, Connection>,
+    /// What a node that we know by the operator's word calls itself.
+    announced: BTreeMap<Address, Address>,
+}
+
+impl Session {
+    pub(super) fn new(credentials: Option<Credentials>) -> Self {
+        let connector = connector(credentials);
+        Session { connector, links: BTreeMap::new(), announced: BTreeMap::new() }
+    }
+
+    /// A new connection to a node, which the session does not keep.
+    pub(super) fn connect(&self, node: &Address) -> Result<Connection> {
+        Ok(self.connector.connect(node)?)
+    }
+
+    /// Runs `exchange` on the connection to a node, with this timeout for each reply.
+    fn exchange<T>(
+        &mut self,
+        node: &Address,
+        timeout: Duration,
+        exchange: impl FnOnce(&mut Connection) -> std::io::Result<T>,
+    ) -> Result<T> {
+        let link = match self.links.entry(node.clone()) {
+            Entry::Occupied(link) => link.into_mut(),
+            Entry::Vacant(entry) => entry.insert(self.connector.connect(node)?),
+        };
+        let result = link.set_timeout(timeout).and_then(|()| exchange(link));
+        let result = result.map_err(|error| Error::Request(link.broken(error)));
+        if result.is_err() {
+            // A late reply would be taken for that of the next request.
+            self.links.remove(node);
+        }
+        result
+    }
+
+    /// Sends a request and returns its reply, which may be an error reply.
+    pub(super) fn call(
+        &mut self,
+        node: &Address,
+        words: &[&[u8]],
+        timeout: Option<Duration>,
+    ) -> Result<Value> {
+        self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| link.call(words))
+    }
+
+    /// A command whose reply is a text; an error reply is an error. A node that is still loading is
+    /// waited for.
+    pub(super) fn say(&mut self, node: &Address, words: &[&str]) -> Result<String> {
+        let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+        // The reply to SETSLOT waits for the node's replicas, for up to cluster-node-timeout.
+        let timeout = words.starts_with(&["CLUSTER", "SETSLOT"]).then_some(LONG);
+        let attempt = || text_of(node, &self.call(node, &bytes, timeout)?);
+        retry(TIMEOUT, attempt, |error| error.is(Code::Loading))
+    }
+
+    /// Whether a node reports `cluster_state:ok`.
+    pub(super) fn is_serving(&mut self, node: &Address) -> Result<bool> {
+        Ok(info_field(&self.say(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
+    }
+
+    /// Commands behind one another, without waiting for each reply; `timeout` bounds each.
+    fn pipelined(
+        &mut self,
+        node: &Address,
+        commands: &[Vec<String>],
+        timeout: Duration,
+    ) -> Result<Vec<Value>> {
+        self.exchange(node, timeout, |link| {
+            let mut replies = Vec::with_capacity(commands.len());
+            for some in commands.chunks(AT_ONCE) {
+                for words in some {
+                    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+                    link.send(&words)?;
+                }
+                for _ in some {
+                    replies.push(link.receive()?);
+                }
+            }
+            Ok(replies)
+        })
+    }
+
+    /// Commands whose replies are numbers.
+    pub(super) fn numbers(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<Vec<u64>> {
+        let number =
+            |reply: &Value| text_of(node, reply)?.parse().map_err(|_| refused(node, reply));
+        self.pipelined(node, commands, TIMEOUT)?.iter().map(number).collect()
+    }
+
+    /// Commands that must all succeed; all are sent, whatever becomes of the first.
+    pub(super) fn all(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
+        let replies = self.pipelined(node, commands, LONG)?;
+        replies.iter().try_for_each(|reply| text_of(node, reply).map(drop))
+    }
+
+    /// Commands as one transaction. That a slot has no owner is no failure of what takes it from
+    /// one.
+    pub(super) fn together(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
+        self.say(node, &["MULTI"])?;
+        let all = [commands, &[vec![String::from("EXEC")]]].concat();
+        // What is refused before makes the whole fail.
+        let replies = match self.pipelined(node, &all, LONG)?.pop() {
+            Some(Value::Array(replies)) => replies,
+            Some(other) => return Err(refused(node, &other)),
+            None => Vec::new(),
+        };
+        let mut errors = replies.iter().filter_map(|reply| text_of(node, reply).err());
+        errors.find(|error| !error.is(Code::SlotUnassigned)).map_or(Ok(()), Err)
+    }
+
+    /// What a node says about the cluster.
+    pub(super) fn member(&mut self, node: &Address) -> Result<Member> {
+        let lines = self.say(node, &["CLUSTER", "NODES"])?;
+        Member::read(&lines, &node.0).map_err(|why| format!("{}: {why}", admin::text(node)).into())
+    }
+
+    /// What a node says that must be one of a cluster.
+    pub(super) fn first(&mut self, node: &Address) -> Result<Member> {
+        // A node that has just begun listens a moment before it knows itself.
+        let answer = retry(TIMEOUT, || self.member(node), |error| error.is(Code::ClusterDown));
+        let at = admin::text(node);
+        answer.map_err(|error| match error {
+            _ if error.is(Code::ClusterDisabled) => {
+                Error::Finding(format!("[ERR] Node {at} is not configured as a cluster node."))
+            }
+            Error::Request(error) if error.is(Code::NoAuth) || error.is(Code::NoPerm) => {
+                Error::Finding(format!("[ERR] Node {at} {}", error.cause()))
+            }
+            _ => error,
+        })
+    }
+
+    /// Where other nodes reach one.
+    pub(super) fn announced(&self, node: &Address) -> Address {
+        self.announced.get(node).unwrap_or(node).clone()
+    }
+
+    /// The whole cluster, beginning at one node, which is shown under the name that the operator
+    /// has for it. Who does not answer is not in it, but told of.
+    pub(super) fn picture(&mut self, seed: &Address) -> Result<Picture> {
+        let mut first = self.first(seed)?;
+        self.announced.insert(seed.clone(), first.node.address());
+        (first.node.host, first.node.port) = seed.clone();
+        let mut picture = Picture::default();
+        let mut known = vec![first.node.id.clone()];
+        let others = first.others.clone();
+        picture.members.push(first);
+        for other in others {
+            if known.contains(&other.id) || other.is("handshake") {
+                continue;
+            }
+            known.push(other.id.clone());
+            match self.member(&other.address()) {
+                Ok(member) if !other.is("noaddr") => picture.members.push(member),
+                _ => picture.silent.push(other),
+            }
+        }
+        Ok(picture)
+    }
+
+    /// As [`Session::picture`], once the nodes agree or `patience` is over.
+    pub(super) fn settled(&mut self, seed: &Address, patience: Duration) -> Result<Picture> {
+        let mut picture = self.picture(seed);
+        wait_until(patience, || match &picture {
+            Ok(found) if !found.agrees() => {
+                picture = self.picture(seed);
+                false
+            }
+            _ => true,
+        });
+        picture
+    }
+
+    /// How many keys a node has in each of these slots.
+    pub(super) fn counts(&mut self, node: &Address, slots: &[u16]) -> Result<Vec<u64>> {
+        let command = |slot: &u16| {
+            ["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()].map(String::from).to_vec()
+        };
+        self.numbers(node, &slots.iter().map(command).collect::<Vec<_>>())
+    }
+}
+
+/// Like redis-cli, the cluster manager refuses to send a password to a node that has none.
+pub(super) fn connector(credentials: Option<Credentials>) -> Connector {
+    Connector { credentials, allow_passwordless: false, timeout: TIMEOUT }
+}
+
+/// The error for a reply that is an error reply, or has the wrong form.
+pub(super) fn refused(node: &Address, reply: &Value) -> Error {
+    Error::Request(match ErrorReply::of(reply) {
+        Some(error) => tool_client::Error::Reply(node.into(), error),
+        None => tool_client::Error::Unexpected(node.into(), format!("{reply:?}")),
+    })
+}
+
+fn text_of(node: &Address, reply: &Value) -> Result<String> {
+    text(reply).ok_or_else(|| refused(node, reply))
+}
+
+/// The address that CLUSTER MEET wants: numbers, not a name.
+pub(super) fn resolved(node: &Address) -> Result<String, String> {
+    let mut found =
+        (node.0.as_str(), node.1).to_socket_addrs().map_err(|error| error.to_string())?;
+    let address = found.next().map(|address| address.ip().to_string());
+    address.ok_or_else(|| format!("Invalid IP address or hostname specified: {}", node.0))
+}

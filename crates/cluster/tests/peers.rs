@@ -1,0 +1,163 @@
+//! A real redis-server in one cluster with us, on real sockets.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
+
+use cluster::mail::{Held, ToCluster, ToNode};
+use cluster::{Cluster, Config, Setup, Topology};
+use machine::{Address, Event, Instant, Machine, Now, Out, Span};
+use shell::{Driver, Options, Post};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant as Clock};
+use testkit::ports;
+use testkit::server::{Home, PATIENCE, Program, Server};
+
+/// What the test and the machine share.
+#[derive(Default)]
+struct Shared {
+    commands: Vec<Vec<&'static str>>,
+    topology: Option<Arc<Topology>>,
+    replies: Vec<String>,
+    stop: bool,
+}
+
+/// Control and data plane in one machine: mail to oneself, told apart by type.
+struct Both {
+    cluster: Cluster,
+    shared: Arc<Mutex<Shared>>,
+    poll: Instant,
+}
+
+const SELF: Address = Address(0);
+
+impl Both {
+    fn told(&mut self, letter: ToNode, out: &mut Out) {
+        let mut shared = self.shared.lock().expect("no panic");
+        match letter {
+            ToNode::Topology(topology) => {
+                let generation = topology.generation;
+                shared.topology = Some(topology);
+                out.mail(SELF, Box::new(ToCluster::Applied { generation }));
+            }
+            ToNode::Reply { reply, .. } => {
+                shared.replies.push(String::from_utf8_lossy(&reply).into_owned());
+            }
+            _ => {}
+        }
+    }
+
+    fn look(&mut self, now: Now, out: &mut Out) {
+        self.poll = now.mono + Span::millis(20);
+        let mut shared = self.shared.lock().expect("no panic");
+        if shared.stop {
+            out.act(machine::Action::Exit { status: 0 });
+        }
+        for words in shared.commands.drain(..) {
+            let words = words.into_iter().map(|word| word.as_bytes().to_vec()).collect();
+            let held = Held { nothing: true, ..Held::default() };
+            out.mail(SELF, Box::new(ToCluster::Command { number: 1, words, held }));
+        }
+    }
+}
+
+impl Machine for Both {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        if now.mono >= self.poll {
+            self.look(now, out);
+        }
+        match event {
+            Event::Mail { from, letter } => match letter.downcast::<ToNode>() {
+                Ok(letter) => self.told(*letter, out),
+                Err(letter) => self.cluster.handle(now, Event::Mail { from, letter }, out),
+            },
+            event => self.cluster.handle(now, event, out),
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        Some(self.cluster.deadline().map_or(self.poll, |at| at.min(self.poll)))
+    }
+}
+
+struct Redis(Server);
+
+impl Redis {
+    fn start() -> Self {
+        let directives =
+            ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--save", ""];
+        Redis(Server::of(Program::Redis, Home::new(), &directives))
+    }
+
+    fn ask(&self, line: &str) -> String {
+        self.0.client().line(line)
+    }
+}
+
+fn eventually(what: &str, redis: &Redis, shared: &Mutex<Shared>, fits: impl Fn() -> bool) {
+    let start = Clock::now();
+    while !fits() {
+        if start.elapsed() > PATIENCE {
+            let shared = shared.lock().expect("no panic");
+            panic!("{what}: {}\n{:?}", redis.ask("CLUSTER NODES"), shared.topology);
+        }
+        // Holds the pace of the questions only; nothing is concluded from time alone.
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_real_node_agrees_with_us() {
+    let (redis, home, ours) = (Redis::start(), Home::new(), ports::reserve());
+    let shared = Arc::new(Mutex::new(Shared::default()));
+    let config =
+        Config { port: ours, bus_port: ours + 10_000, node_timeout: 2000, ..Config::default() };
+    let cluster = Cluster::new(Setup { config, seed: u64::from(ours), node: SELF });
+    let both = Both { cluster, shared: shared.clone(), poll: Instant(0) };
+    let (post, place) = (Post::new(), home.data());
+    let log = |_: machine::Level, text: &str| eprintln!("ours: {text}");
+    let thread = std::thread::spawn(move || {
+        let options = Options {
+            log: Box::new(log),
+            post,
+            address: SELF,
+            folder: place,
+            ..Options::default()
+        };
+        Driver::new(both, options).and_then(|mut driver| driver.run()).ok()
+    });
+    eventually("we began", &redis, &shared, || shared.lock().expect("no panic").topology.is_some());
+    assert_eq!(redis.ask("CLUSTER ADDSLOTSRANGE 0 8191"), "+OK");
+    let words = vec!["ADDSLOTSRANGE", "8192", "16383"];
+    shared.lock().expect("no panic").commands.push(words);
+    assert_eq!(redis.ask(&format!("CLUSTER MEET 127.0.0.1 {ours}")), "+OK");
+    eventually("both take the cluster for up", &redis, &shared, || {
+        let up = redis.ask("CLUSTER INFO").contains("cluster_state:ok");
+        let shared = shared.lock().expect("no panic");
+        up && shared.topology.as_ref().is_some_and(|t| t.ok && t.nodes.len() == 2)
+    });
+    agree(&redis, &shared);
+    shared.lock().expect("no panic").stop = true;
+    assert_eq!(thread.join().expect("no panic"), Some(0));
+}
+
+/// Each line of the real node's CLUSTER NODES is what we believe.
+fn agree(redis: &Redis, shared: &Mutex<Shared>) {
+    let same = || {
+        let text = redis.ask("CLUSTER NODES");
+        let shared = shared.lock().expect("no panic");
+        let Some(topology) = &shared.topology else { return false };
+        let lines: Vec<&str> = text.lines().filter(|line| line.contains('@')).collect();
+        lines.len() == 2
+            && lines.iter().all(|line| {
+                let words: Vec<&str> = line.split(' ').collect();
+                let Some(node) = topology.nodes.iter().find(|n| n.id.as_str() == words[0]) else {
+                    return false;
+                };
+                let (first, last) = topology.ranges(node.id)[0];
+                words[1] == format!("{}:{}@{}", node.at.ip, node.at.port, node.at.bus_port)
+                    && words[2].trim_start_matches("myself,") == "master"
+                    && words[6] == node.config_epoch.to_string()
+                    && words[7] == "connected"
+                    && words[8] == format!("{first}-{last}")
+            })
+    };
+    eventually("both agree on all nodes", redis, shared, same);
+}

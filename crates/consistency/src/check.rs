@@ -1,0 +1,239 @@
+//! `holdfast check`: proves that a cluster, or a primary under Sentinels, loses nothing that was
+//! acknowledged.
+//!
+//! A thousand counters are raised; what each must hold is remembered. Before a counter is raised it
+//! is read: less than remembered means that acknowledged writes were lost, more that a write was
+//! carried out whose reply never came.
+
+mod counts;
+mod route;
+
+use crate::Error;
+use counts::{Counts, line, report};
+use route::Route;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tool_client::ConnectionOptions;
+use wire::value::Value;
+
+/// Counters: `key_0` to `key_999`.
+const KEYS: usize = 1000;
+/// Pause after an error.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Options of the command.
+#[derive(clap::Args, Debug)]
+pub struct Options {
+    /// Nodes to begin with, or a proxy: HOST:PORT or HOST PORT, one or more
+    #[arg(required_unless_present_any = ["sentinel", "uri"])]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    watched: route::Watched,
+    /// Stop after so many seconds
+    #[arg(long)]
+    duration: Option<u64>,
+    /// Clients that write at the same time, each its own counters
+    #[arg(long, default_value_t = 4)]
+    clients: usize,
+    /// A reply that takes longer counts as an error
+    #[arg(long, default_value_t = 250, value_parser = clap::value_parser!(u64).range(1..))]
+    timeout_ms: u64,
+    /// Print the result as JSON at the end, and nothing else
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Runs the check; whether nothing was lost.
+pub fn run(options: &Options) -> Result<bool, Error> {
+    let clients = options.clients.clamp(1, KEYS);
+    let timeout = Duration::from_millis(options.timeout_ms);
+    let seeds = crate::seeds(&options.nodes, &options.connection)?;
+    let route = route::find(seeds, &options.watched, options.connection.connector(timeout)?)?;
+    let counts = Arc::new(Counts::default());
+    for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+        signal_hook::flag::register(signal, Arc::clone(&counts.stop))?;
+    }
+    let threads: Vec<_> = (0..clients)
+        .map(|number| {
+            let (counts, route) = (Arc::clone(&counts), Arc::clone(&route));
+            std::thread::spawn(move || Worker::new(route(), number, clients).run(&counts))
+        })
+        .collect();
+    let began = Instant::now();
+    let over = |began: Instant| {
+        options.duration.is_some_and(|secs| began.elapsed() >= Duration::from_secs(secs))
+    };
+    while !counts.stop.load(Ordering::Relaxed) && !over(began) {
+        std::thread::sleep(
+            Duration::from_secs(1)
+                .min(Duration::from_millis(1000 - u64::from(began.elapsed().subsec_millis()))),
+        );
+        if !options.json {
+            println!("{}", line(&counts));
+        }
+    }
+    counts.stop.store(true, Ordering::Relaxed);
+    threads.into_iter().for_each(|thread| drop(thread.join()));
+    report(&counts, options.json);
+    if Counts::get(&counts.writes) == 0 {
+        return Err("nothing was proved: no write succeeded; the errors say why".into());
+    }
+    Ok(Counts::get(&counts.lost) == 0)
+}
+
+/// One client with its share of the counters.
+struct Worker {
+    route: Route,
+    /// Key and the value it must hold, once known.
+    counters: Vec<(String, Option<i64>)>,
+    /// Since when each part of the store has not answered.
+    down: Vec<Option<Instant>>,
+    chance: u64,
+}
+
+impl Worker {
+    fn new(route: Route, number: usize, of: usize) -> Self {
+        let mine = (number..KEYS).step_by(of);
+        Worker {
+            counters: mine.map(|i| (format!("key_{i}"), None)).collect(),
+            down: vec![None; route.parts()],
+            route,
+            chance: number as u64 + 1,
+        }
+    }
+
+    fn run(mut self, counts: &Counts) {
+        while !counts.stop.load(Ordering::Relaxed) {
+            let index = self.random() % self.counters.len();
+            if !self.step(index, counts) {
+                std::thread::sleep(PAUSE);
+            }
+        }
+        // What never came back was away until the end.
+        for part in 0..self.down.len() {
+            self.note(part, true, counts);
+        }
+        self.look_again(counts);
+    }
+
+    /// Compares all counters once more: what was lost last has not been met yet. What is away now
+    /// is not waited for.
+    fn look_again(&mut self, counts: &Counts) {
+        for index in 0..self.counters.len() {
+            let key = self.counters[index].0.clone();
+            let Ok(value) = self.route.call(key.as_bytes(), &[b"GET", key.as_bytes()]) else {
+                return;
+            };
+            self.compare(index, &value, counts);
+        }
+    }
+
+    /// Reads a counter, compares, and raises it; whether both went well.
+    fn step(&mut self, index: usize, counts: &Counts) -> bool {
+        let key = self.counters[index].0.clone();
+        let part = self.route.part(key.as_bytes());
+        match self.route.call(key.as_bytes(), &[b"GET", key.as_bytes()]) {
+            Ok(value) => {
+                Counts::add(&counts.reads, 1);
+                self.compare(index, &value, counts);
+            }
+            Err(error) => {
+                counts.blame(error.cause());
+                Counts::add(&counts.read_errors, 1);
+                self.note(part, false, counts);
+                return false;
+            }
+        }
+        let asked = Instant::now();
+        match self.route.call(key.as_bytes(), &[b"INCR", key.as_bytes()]) {
+            Ok(Value::Integer(n)) => {
+                Counts::add(&counts.writes, 1);
+                counts.slowest_us.fetch_max(asked.elapsed().as_micros() as u64, Ordering::Relaxed);
+                self.note(part, true, counts);
+                self.raised(index, n, counts);
+                true
+            }
+            other => {
+                counts.blame(
+                    other.map_or_else(|error| error.cause(), |_| "INCR gave no number".into()),
+                );
+                Counts::add(&counts.write_errors, 1);
+                self.note(part, false, counts);
+                false
+            }
+        }
+    }
+
+    fn compare(&mut self, index: usize, value: &Value, counts: &Counts) {
+        let found = match value {
+            Value::Bulk(text) => wire::number::parse_i64(text).unwrap_or(0),
+            _ => 0,
+        };
+        self.settle(index, found, counts);
+    }
+
+    /// INCR answered `n`: one more than was there just before.
+    fn raised(&mut self, index: usize, n: i64, counts: &Counts) {
+        self.settle(index, n - 1, counts);
+        self.counters[index].1 = Some(n);
+    }
+
+    /// Books the difference between what is there and what must be, and takes it from there.
+    fn settle(&mut self, index: usize, found: i64, counts: &Counts) {
+        let expected = &mut self.counters[index].1;
+        if let Some(expected) = *expected {
+            if found < expected {
+                Counts::add(&counts.lost, expected.abs_diff(found));
+            } else if found > expected {
+                Counts::add(&counts.unacknowledged, found.abs_diff(expected));
+            }
+        }
+        *expected = Some(found);
+    }
+
+    /// A part of the store answered, or did not.
+    fn note(&mut self, part: usize, answered: bool, counts: &Counts) {
+        match (&mut self.down[part], answered) {
+            (since @ Some(_), true) => {
+                let micros = since.take().map_or(0, |since| since.elapsed().as_micros() as u64);
+                counts.longest_us.fetch_max(micros, Ordering::Relaxed);
+            }
+            (down @ None, false) => *down = Some(Instant::now()),
+            _ => {}
+        }
+    }
+
+    /// xorshift: the order of the counters need not be secret.
+    fn random(&mut self) -> usize {
+        self.chance ^= self.chance << 13;
+        self.chance ^= self.chance >> 7;
+        self.chance ^= self.chance << 17;
+        self.chance as usize
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_and_unacknowledged_writes_are_told_apart() {
+        let counts = Counts::default();
+        let connector = tool_client::Connector::new(None, Duration::ZERO);
+        let client = tool_client::ClusterClient::new(Vec::new(), connector);
+        let mut worker = Worker::new(Route::Cluster(client), 0, KEYS);
+        worker.compare(0, &Value::Null, &counts);
+        worker.raised(0, 1, &counts);
+        worker.raised(0, 2, &counts);
+        assert_eq!(line(&counts), "0 R (0 err) | 0 W (0 err) |");
+        worker.compare(0, &Value::Bulk(b"5".to_vec()), &counts);
+        assert_eq!(Counts::get(&counts.unacknowledged), 3);
+        worker.compare(0, &Value::Bulk(b"0".to_vec()), &counts);
+        assert_eq!(Counts::get(&counts.lost), 5);
+        worker.raised(0, 1, &counts);
+        assert_eq!(line(&counts), "0 R (0 err) | 0 W (0 err) | 5 lost | 3 noack |");
+    }
+}

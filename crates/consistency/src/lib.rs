@@ -1,0 +1,20 @@
+//! Clients that write continuously, to observe a deployment through failovers and migrations.
+//!
+//! [`check`] counts lost writes and downtime; [`example`] is the cluster tutorial's example.
+#![forbid(unsafe_code)]
+
+pub mod check;
+pub mod example;
+
+use tool_client::{Address, ConnectionOptions, address};
+
+/// Why a client could not start, or proved nothing.
+pub type Error = Box<dyn std::error::Error>;
+
+/// The nodes in `words` or, if there are none, the one in `-u`.
+fn seeds(words: &[String], connection: &ConnectionOptions) -> Result<Vec<Address>, Error> {
+    Ok(match words {
+        [] => Vec::from_iter(connection.address()?),
+        _ => address::parse_list(words)?,
+    })
+}

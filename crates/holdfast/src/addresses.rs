@@ -1,0 +1,16 @@
+//! The addresses that a process listens on.
+
+use std::net::{IpAddr, ToSocketAddrs};
+
+/// The addresses of `bind`, and whether each must be there.
+pub(crate) fn bound(config: &node::config::Config) -> Vec<(IpAddr, bool)> {
+    let words = node::config::cluster::bound(&config.bind);
+    let address = |word: &str| node::config::cluster::address(word).or_else(|| look_up(word));
+    words.filter_map(|(word, must)| Some((address(word)?, must))).collect()
+}
+
+/// The address of a host. If there is none, the data plane complains when it listens there.
+pub(crate) fn look_up(host: &str) -> Option<IpAddr> {
+    let found: Vec<IpAddr> = (host, 0).to_socket_addrs().ok()?.map(|at| at.ip()).collect();
+    found.iter().find(|ip| ip.is_ipv4()).or(found.first()).copied()
+}

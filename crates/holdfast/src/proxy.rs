@@ -1,0 +1,249 @@
+//! `holdfast proxy`: one address for clients that know only one.
+
+mod announced;
+pub(crate) mod embedded;
+pub(crate) mod forwarding;
+pub(crate) mod nutcracker;
+
+use crate::addresses::look_up;
+use announced::Announced;
+use client::{Credentials, Target};
+use forwarding::{FORWARDER, SENTINEL};
+use machine::{Address, Level, ListenOn, Machine};
+use proxy::pools::{Place, Pool, Settings};
+use proxy::{Front, Quest, RelaySetup, Scout, Seeds, Servers};
+use shell::{Driver, LogSink, Post, SPARE_FILES};
+use std::fmt::Display;
+use std::io::{Read, Write};
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
+use tool_client::{ConnectionOptions, address};
+
+/// The address of a proxy in its process, and of whoever waits for signals.
+const RELAY: Address = Address(0);
+const SIGNALS: Address = Address(1);
+
+/// Options of the command.
+#[derive(clap::Args, Debug)]
+pub(crate) struct Options {
+    /// Pools of servers, in the form of nutcracker.yml
+    #[arg(required_unless_present_any = ["cluster", "sentinel", "uri"])]
+    #[arg(conflicts_with_all = ["port", "bind", "user", "pass", "uri", "askpass"])]
+    file: Option<PathBuf>,
+    /// Nodes of a cluster, all of which clients reach here: HOST:PORT[,HOST:PORT...]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "file")]
+    cluster: Vec<String>,
+    /// Sentinels, whose primary clients reach here: HOST:PORT[,HOST:PORT...]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["file", "cluster"])]
+    sentinel: Vec<String>,
+    /// What the Sentinels call the primary
+    #[arg(long, value_name = "NAME", default_value = "mymaster")]
+    master: String,
+    /// The port to listen on
+    #[arg(short, long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(1..))]
+    port: u16,
+    /// Addresses to listen on. A non-loopback address accepts remote clients
+    #[arg(short, long, default_values = ["127.0.0.1", "-::1"])]
+    bind: Vec<String>,
+    /// The most clients at a time
+    #[arg(long, default_value_t = 10_000)]
+    clients: u32,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Runs the proxy until it is told to stop; whether it ended well.
+pub(crate) fn run(options: &Options) -> Result<bool, String> {
+    if !options.sentinel.is_empty() {
+        return Ok(follow(options)? == 0);
+    }
+    let Some(file) = &options.file else {
+        let serving = Serving { fronts: vec![cluster(options)?], statistics: None, file: None };
+        return serve(serving, options.clients, log(), || {});
+    };
+    let fronts = pools(settings(file)?, &mut log())?;
+    let serving = Serving { fronts, statistics: None, file: Some((file.clone(), log())) };
+    serve(serving, options.clients, log(), || {})
+}
+
+/// What a proxy serves.
+pub(crate) struct Serving {
+    pub(crate) fronts: Vec<Front>,
+    /// Where it tells what it has counted.
+    pub(crate) statistics: Option<ListenOn>,
+    /// The file that says all this, to be read again at SIGHUP, and where remarks on it go.
+    pub(crate) file: Option<(PathBuf, LogSink)>,
+}
+
+/// Serves at most so many clients at a time, until it is told to stop; whether it ended well.
+/// `ready` is called when it listens everywhere.
+pub(crate) fn serve(
+    serving: Serving,
+    clients: u32,
+    log: LogSink,
+    ready: impl FnMut() + Send + 'static,
+) -> Result<bool, String> {
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    // Connections to servers take files too, and nobody knows how many there will be.
+    let files = shell::raise_open_files(shell::most_open_files());
+    let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
+    let relay = Announced::new(RelaySetup {
+        fronts: limited(serving.fronts, clients),
+        files: files as usize,
+        version: wire::REDIS_VERSION,
+        statistics: serving.statistics,
+        host,
+    });
+    let post = Post::new();
+    let options = shell::Options {
+        log,
+        ready: Box::new(ready),
+        signals: true,
+        post: post.clone(),
+        address: RELAY,
+        ..shell::Options::default()
+    };
+    let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
+    if let Some((file, log)) = serving.file {
+        read_again(file, clients, log, post).map_err(|error| error.to_string())?;
+    }
+    Ok(driver.run().map_err(|error| error.to_string())? == 0)
+}
+
+/// Sets the limit on the number of clients of all fronts together.
+fn limited(mut fronts: Vec<Front>, clients: u32) -> Vec<Front> {
+    fronts.iter_mut().for_each(|front| front.admission.max_clients = clients);
+    fronts
+}
+
+/// Reads the settings again whenever SIGHUP comes. A wrong file changes nothing.
+fn read_again(file: PathBuf, clients: u32, mut log: LogSink, post: Post) -> std::io::Result<()> {
+    at_signal(signal_hook::consts::SIGHUP, move || {
+        let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
+        // The relay says what has become of it.
+        post.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
+    })
+}
+
+/// Has a thread do something each time that a signal comes. For SIGHUP the driver must be there
+/// already: making it has that signal ignored.
+pub(crate) fn at_signal(
+    signal: i32,
+    mut act: impl FnMut() + Send + 'static,
+) -> std::io::Result<()> {
+    let (mut signals, handler) = UnixStream::pair()?;
+    signal_hook::low_level::pipe::register(signal, handler)?;
+    let wait = move || {
+        while signals.read_exact(&mut [0]).is_ok() {
+            act();
+        }
+    };
+    thread::Builder::new().name("signal".into()).spawn(wait).map(drop)
+}
+
+/// Passes clients on to the primary that Sentinels name.
+fn follow(options: &Options) -> Result<i32, String> {
+    let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
+    let setup = proxy::Setup { bind, backlog: 511, source: None, clients: room(options.clients)? };
+    let post = Post::new();
+    forwarding::start(setup, post.clone(), log()).map_err(|error| error.to_string())?;
+    let scout = Scout::new(Quest {
+        sentinels: targets(&options.sentinel, options)?,
+        credentials: credentials(options)?,
+        master: options.master.clone(),
+        port: options.port,
+        forwarder: FORWARDER,
+    });
+    drive(scout, shell::Options { post, address: SENTINEL, ..shell::Options::default() })
+}
+
+fn drive(machine: impl Machine, options: shell::Options) -> Result<i32, String> {
+    let options = shell::Options { log: log(), signals: true, ..options };
+    let status = Driver::new(machine, options).and_then(|mut driver| driver.run());
+    status.map_err(|error| error.to_string())
+}
+
+fn log() -> LogSink {
+    Box::new(|level: Level, text: &str| {
+        if level >= Level::Notice {
+            // A reader that has left must not end the proxy.
+            let _ = writeln!(std::io::stdout(), "{text}");
+        }
+    })
+}
+
+/// How many forwarded clients there can be. Each takes two file descriptors.
+fn room(clients: u32) -> Result<usize, String> {
+    let wanted = 2 * (u64::from(clients) + SPARE_FILES);
+    let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
+    Ok((limit.min(wanted).saturating_sub(2 * SPARE_FILES) / 2) as usize)
+}
+
+/// Where clients reach all of a cluster.
+fn cluster(options: &Options) -> Result<Front, String> {
+    let place = |address: &String| {
+        let (ip, must) = bound(address)?;
+        Ok((ListenOn::Tcp(SocketAddr::new(ip, options.port)), must))
+    };
+    let seeds =
+        Seeds { nodes: targets(&options.cluster, options)?, credentials: credentials(options)? };
+    let listen = options.bind.iter().map(place).collect::<Result<_, String>>()?;
+    Ok(Front::new(listen, 511, Servers::Cluster(seeds)))
+}
+
+/// The pools of a file.
+pub(crate) fn settings(file: &Path) -> Result<Settings, String> {
+    let said = |why: &dyn Display| format!("{}: {why}", file.display());
+    let text = std::fs::read(file).map_err(|error| said(&error))?;
+    Settings::read(&text).map_err(|wrong| said(&wrong))
+}
+
+/// Where clients reach them. Remarks on them go to the log.
+pub(crate) fn pools(settings: Settings, log: &mut LogSink) -> Result<Vec<Front>, String> {
+    settings.remarks().for_each(|remark| log(Level::Warning, &remark));
+    settings.pools.into_iter().map(front).collect()
+}
+
+/// Where clients reach a pool.
+fn front(pool: Pool) -> Result<Front, String> {
+    let listen = match &pool.listen.place {
+        Place::Unix(path) => {
+            ListenOn::Unix { path: path.clone(), mode: pool.listen.mode.unwrap_or(0) }
+        }
+        Place::Tcp(Target { host, port }) => {
+            let why = || format!("{}: '{host}' is no address to listen at", pool.name);
+            ListenOn::Tcp(SocketAddr::new(look_up(host).ok_or_else(why)?, *port))
+        }
+    };
+    Ok(Front::new(vec![(listen, true)], pool.listen.backlog, Servers::Pool(pool)))
+}
+
+/// With these the proxy reads the topology. Clients authenticate with their own.
+fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
+    let connector = options.connection.connector(Duration::ZERO);
+    Ok(connector.map_err(|error| error.to_string())?.credentials)
+}
+
+/// The addresses in `words` or, if there are none, the one in `-u`.
+fn targets(words: &[String], options: &Options) -> Result<Vec<Target>, String> {
+    let addresses = words.iter().map(|word| address::parse(word).map_err(|it| it.to_string()));
+    let mut addresses = addresses.collect::<Result<Vec<_>, _>>()?;
+    if addresses.is_empty() {
+        addresses.extend(options.connection.address().map_err(|error| error.to_string())?);
+    }
+    Ok(addresses.into_iter().map(|(host, port)| Target { host, port }).collect())
+}
+
+/// An address to listen at, and whether it must be there: `-` before it says that it need not.
+fn bound(address: &str) -> Result<(IpAddr, bool), String> {
+    let (host, must) = match address.strip_prefix('-') {
+        Some(host) => (host, false),
+        None => (address, true),
+    };
+    let ip = look_up(host).ok_or_else(|| format!("'{host}' is no address to listen at"))?;
+    Ok((ip, must))
+}

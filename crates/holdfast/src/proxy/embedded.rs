@@ -1,0 +1,95 @@
+//! The proxy at a cluster node's `cluster-proxy-port`, on a thread of its own.
+
+use super::forwarding::available_files;
+use crate::addresses;
+use client::Target;
+use machine::{Address, Level, ListenOn};
+use node::config::Config;
+use proxy::{Front, Relay, RelaySetup, Seeds, Servers};
+use shell::{Driver, LogSink, Post};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::thread;
+
+/// Its address in the node's process.
+const PROXY: Address = Address(2);
+
+/// Splits the file descriptors between the node and its proxy, so that neither can starve the
+/// other. Returns the proxy's share; `None` if the node has no proxy.
+pub(crate) fn reserve_files(
+    config: &mut Config,
+    log: &mut LogSink,
+) -> std::io::Result<Option<u64>> {
+    if !config.cluster.enabled || config.cluster.ports.proxy == 0 {
+        return Ok(None);
+    }
+    // A blocked or subscribed client of the proxy takes two.
+    let clients = u64::from(config.admission.max_clients);
+    let available = available_files(3 * clients)?;
+    let share = available.saturating_sub(clients).max(available / 3);
+    config.clients.possible = config.clients.possible.saturating_sub(share);
+    let left = (available - share).max(1);
+    if left < clients {
+        config.admission.max_clients = left as u32;
+        let text = format!(
+            "maxclients has been reduced to {left} to leave {share} file descriptors for \
+             cluster-proxy-port. If you need higher maxclients increase 'ulimit -n'."
+        );
+        log(Level::Warning, &text);
+    }
+    Ok(Some(share))
+}
+
+/// Starts the proxy with so many file descriptors, and returns its address.
+pub(crate) fn start(
+    config: &Config,
+    files: u64,
+    post: Post,
+    log: LogSink,
+) -> Result<Address, String> {
+    let (port, bound) = (config.cluster.ports.proxy, addresses::bound(config));
+    for (ip, _) in bound.iter().filter(|(_, must)| *must) {
+        if let Err(error) = TcpListener::bind((*ip, port)) {
+            let why = tool_client::reason(&error);
+            return Err(format!("Failed listening on port {port} (cluster-proxy-port): {why}"));
+        }
+    }
+    let node = Target { host: own_address(&bound).to_string(), port: config.port };
+    let on = |(ip, must): &(IpAddr, bool)| (ListenOn::Tcp(SocketAddr::new(*ip, port)), *must);
+    let front = Front {
+        listen: bound.iter().map(on).collect(),
+        backlog: config.process.tcp_backlog,
+        admission: config.admission.clone(),
+        filters_commands: false,
+        servers: Servers::Cluster(Seeds { nodes: vec![node], credentials: None }),
+    };
+    let relay = Relay::new(RelaySetup {
+        fronts: vec![front],
+        files: files as usize,
+        version: wire::REDIS_VERSION,
+        statistics: None,
+        host: String::new(),
+    });
+    let options = shell::Options { log, post, address: PROXY, ..shell::Options::default() };
+    let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
+    let run = move || {
+        shell::allocator::excluded(|| {
+            let status = driver.run().unwrap_or_else(|error| {
+                eprintln!("holdfast: the proxy failed: {error}");
+                1
+            });
+            std::process::exit(status);
+        });
+    };
+    let thread = thread::Builder::new().name("proxy".into()).spawn(run);
+    thread.map(|_| PROXY).map_err(|error| error.to_string())
+}
+
+/// An address at which the node can be reached from its own host.
+fn own_address(bound: &[(IpAddr, bool)]) -> IpAddr {
+    let required = bound.iter().find(|(_, must)| *must);
+    match required.or(bound.first()).map(|(ip, _)| *ip) {
+        Some(ip) if !ip.is_unspecified() => ip,
+        Some(IpAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::LOCALHOST.into(),
+    }
+}

@@ -1,0 +1,97 @@
+//! `holdfast sentinel`: the driver that runs a Sentinel. Its arguments and its process are a
+//! server's.
+
+use super::{Logs, allow_clients, enter_folder, supervisor};
+use crate::addresses::bound;
+use crate::process::{PRIVATE_VARIABLES, PidFile};
+use crate::proxy::forwarding;
+use machine::{Level, ListenOn};
+use node::config::{Config, Foreign};
+use rustix::fs::{Access, access};
+use sentinel::{Place, Sentinel, Settings, Setup, Words};
+use shell::{ChildOptions, Driver, Options, Post};
+use std::net::SocketAddr;
+
+/// Runs one until it is told to stop.
+pub(crate) fn run(
+    mut config: Config,
+    lines: &[Foreign],
+) -> Result<i32, Box<dyn std::error::Error>> {
+    enter_folder(&config)?;
+    let words: Vec<Words> = lines.iter().map(|line| line.words.clone()).collect();
+    let may_run = |path: &str| access(path, Access::EXEC_OK).is_ok();
+    let settings = Settings::read(&words, &may_run);
+    let settings = settings.map_err(|(line, why)| lines[line].refused(&why))?;
+    let logs = Logs::new(&config, 'X');
+    let mut log = logs.sink(logs.least())?;
+    if let Err(why) = keeps_state(&config.process.source.path) {
+        log(Level::Warning, &why);
+        return Err(why.into());
+    }
+    let _pid_file = PidFile::write(&config);
+    allow_clients(&mut config, &mut log)?;
+    let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
+    let mut seed = [0; 8];
+    let mut run_id = [0; 20];
+    getrandom::fill(&mut seed)?;
+    getrandom::fill(&mut run_id)?;
+    let place = Place {
+        listen: listeners(&config),
+        backlog: config.process.tcp_backlog,
+        port: config.port,
+        source: config.repl.source.parse().ok(),
+        admission: config.admission.clone(),
+        clients_with_proxy: Some(clients_with_proxy),
+        run_id: run_id.iter().map(|byte| format!("{byte:02x}")).collect(),
+        version: wire::REDIS_VERSION,
+        path: config.process.source.path.clone(),
+        forwarder: Some(forwarding::FORWARDER),
+    };
+    let post = Post::new();
+    let forwarder = proxy::Setup {
+        bind: bound(&config),
+        backlog: place.backlog,
+        source: place.source,
+        clients: clients_with_proxy as usize,
+    };
+    forwarding::start(forwarder, post.clone(), logs.sink(logs.least())?)?;
+    let machine = Sentinel::new(Setup { settings, place, seed: u64::from_le_bytes(seed) });
+    let options = Options {
+        log,
+        ready: supervisor::teller(&config.process.face.supervised),
+        post,
+        address: forwarding::SENTINEL,
+        memory: Some(shell::allocator::ALLOCATOR),
+        signals: true,
+        children: ChildOptions { private_variables: PRIVATE_VARIABLES, reap_orphans: true },
+        ..Options::default()
+    };
+    Ok(Driver::new(machine, options)?.run()?)
+}
+
+/// Whether the settings file can hold what a Sentinel learns.
+fn keeps_state(path: &str) -> Result<(), String> {
+    if path.is_empty() {
+        return Err("Sentinel needs config file on disk to save state. Exiting...".into());
+    }
+    access(path, Access::WRITE_OK).map_err(|error| {
+        let why = std::io::Error::from(error).to_string();
+        let why = why.split(" (os error").next().unwrap_or_default();
+        format!("Sentinel config file {path} is not writable: {why}. Exiting...")
+    })
+}
+
+/// Where `bind`, `port` and `unixsocket` say that clients may connect.
+fn listeners(config: &Config) -> Vec<(ListenOn, bool)> {
+    let mut listeners = Vec::new();
+    if config.port > 0 {
+        let on = |ip| ListenOn::Tcp(SocketAddr::new(ip, config.port));
+        listeners.extend(bound(config).into_iter().map(|(ip, must)| (on(ip), must)));
+    }
+    let process = &config.process;
+    if !process.unixsocket.is_empty() {
+        let mode = u32::from_str_radix(&process.unixsocketperm, 8).unwrap_or(0);
+        listeners.push((ListenOn::Unix { path: process.unixsocket.clone(), mode }, true));
+    }
+    listeners
+}

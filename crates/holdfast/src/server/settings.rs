@@ -1,0 +1,95 @@
+//! From the arguments of redis-server to the settings: files, standard input, flags.
+
+use crate::process::path_of;
+use node::config::{self, Config, Foreign};
+use std::ffi::OsStr;
+use std::io::Read;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+/// The settings, and what they were read from.
+pub(crate) struct Settings {
+    pub(crate) config: Config,
+    /// Lines for a Sentinel.
+    pub(crate) sentinel: Vec<Foreign>,
+    /// Standard input was read: nobody can read it again.
+    pub(crate) from_stdin: bool,
+}
+
+/// The settings from a file, if one is named, from standard input, if a `-` in the first or the
+/// last place asks for it, and from the directives behind: of two values the last one counts.
+/// `--sentinel`, wherever it stands, says that they are those of a Sentinel.
+pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
+    let for_sentinel = args.iter().any(is_sentinel_flag);
+    let args: Vec<Vec<u8>> = args.iter().filter(|arg| !is_sentinel_flag(arg)).cloned().collect();
+    let mut text = Vec::new();
+    let mut path = String::new();
+    let mut rest = &args[..];
+    if let Some((file, behind)) = args.split_first()
+        && !file.starts_with(b"-")
+    {
+        text = read_file(path_of(file))?;
+        path = std::path::absolute(path_of(file))
+            .unwrap_or_else(|_| path_of(file).into())
+            .to_string_lossy()
+            .into_owned();
+        rest = behind;
+    }
+    let dash = |word: Option<&Vec<u8>>| word.is_some_and(|word| word == b"-");
+    let mut from_stdin = false;
+    if dash(args.first()) {
+        (from_stdin, rest) = (true, &rest[1..]);
+    }
+    if dash(rest.last()) {
+        (from_stdin, rest) = (true, &rest[..rest.len() - 1]);
+    }
+    if from_stdin {
+        text.push(b'\n');
+        std::io::stdin()
+            .read_to_end(&mut text)
+            .map_err(|error| format!("Fatal error, can't read standard input: {error}"))?;
+    }
+    // An empty line before the flags keeps the numbers of lines as Redis counts them.
+    text.push(b'\n');
+    text.extend(config::lines_of_arguments(rest));
+    let (mut config, sentinel) = match for_sentinel {
+        true => config::read_sentinel(&text, &mut included)?,
+        false => (config::read(&text, &mut included)?, Vec::new()),
+    };
+    config.process.source.path = path;
+    Ok(Settings { config, sentinel, from_stdin })
+}
+
+/// Whether an argument of redis-server asks for a Sentinel.
+pub(crate) fn is_sentinel_flag(arg: &Vec<u8>) -> bool {
+    arg == b"--sentinel"
+}
+
+fn read_file(file: &Path) -> Result<Vec<u8>, String> {
+    let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
+    let text = std::fs::read(&path).map_err(|error| {
+        let why = error.to_string();
+        let why = why.split(" (os error").next().unwrap_or_default();
+        format!("Fatal error, can't open config file '{}': {why}", path.display())
+    })?;
+    Ok(wire::saved::plain(&text).into_owned())
+}
+
+/// The files that an `include` means, by name; a pattern without a match means none.
+fn included(pattern: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    let path = path_of(pattern);
+    let name = path.file_name().map(OsStr::as_bytes);
+    let Some(name) = name.filter(|name| name.iter().any(|byte| b"*?[".contains(byte))) else {
+        return Ok(vec![read_file(path)?]);
+    };
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = folder.unwrap_or_else(|| Path::new("."));
+    let Ok(entries) = std::fs::read_dir(folder) else { return Ok(Vec::new()) };
+    let mut files: Vec<PathBuf> = entries
+        .flatten()
+        .filter(|entry| wire::glob::matches(name, entry.file_name().as_bytes()))
+        .map(|entry| entry.path())
+        .collect();
+    files.sort();
+    files.iter().map(|file| read_file(file)).collect()
+}

@@ -1,0 +1,166 @@
+//! Loading an AOF or a replication stream that another version, or another configuration, wrote.
+
+use crate::support::aof_replay::{AOF, restart, with_single_file};
+use crate::support::replication::{follow, linked, start, start_in};
+use std::fs;
+use std::io::Write;
+use testkit::client::{Client, request, requests};
+use testkit::server::{Home, Program, Server, until};
+
+#[test]
+fn writes_to_a_writable_replica_survive_promotion_and_restart() {
+    let primary = start(Program::Holdfast, &[]);
+    let replica = start(Program::Holdfast, &[&AOF[..], &["--replica-read-only", "no"]].concat());
+    follow(&replica, primary.port);
+    linked(&replica);
+    let (mut upstream, mut client) = (primary.client(), replica.client());
+    let mut replicate = |line: &str| {
+        assert_eq!(upstream.line(line), "+OK");
+        assert_eq!(upstream.line("WAIT 1 0"), ":1");
+    };
+    replicate("SET first 1");
+    for line in ["SELECT 2", "SET own 2", "RENAME own renamed"] {
+        assert_eq!(client.line(line), "+OK");
+    }
+    // The primary does not select its database again.
+    replicate("SET second 3");
+    assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");
+    assert_eq!(client.line("RENAME renamed promoted"), "+OK");
+    assert_eq!(client.line("WAITAOF 1 0 0"), "[:1 :0]");
+    let restarted = restart(replica, &AOF);
+    let mut client = restarted.client();
+    assert_eq!(client.line("MGET first second"), "[1 3]");
+    assert_eq!(client.line("SELECT 2"), "+OK");
+    assert_eq!(client.line("KEYS *"), "[promoted]");
+}
+
+#[test]
+fn keys_that_expire_or_are_evicted_on_a_replica_leave_its_aof() {
+    let primary = start(Program::Holdfast, &[]);
+    let replica = start(Program::Holdfast, &[&AOF[..], &["--replica-read-only", "no"]].concat());
+    follow(&replica, primary.port);
+    linked(&replica);
+    let (mut upstream, mut client) = (primary.client(), replica.client());
+    assert_eq!(upstream.line("SET evicted 1"), "+OK");
+    assert_eq!(upstream.line("WAITAOF 0 1 0"), "[:0 :1]");
+    let limit = "CONFIG SET replica-ignore-maxmemory no maxmemory-policy allkeys-random maxmemory";
+    for line in [&format!("{limit} 1"), "CONFIG SET maxmemory 0", "SET expired 5 PX 1"] {
+        assert_eq!(client.line(line), "+OK");
+        if line != "CONFIG SET maxmemory 0" {
+            until("no key is left", || (client.line("DBSIZE") == ":0").then_some(()));
+        }
+    }
+    assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");
+    assert_eq!(client.line("INCR expired"), ":1");
+    assert_eq!(restart(replica, &AOF).client().line("MGET evicted expired"), "[(null) 1]");
+}
+
+/// Commands as Redis 4.0 writes them for scripts. They leave `n` at 7, and `list` sorted.
+fn verbatim_scripts() -> Vec<u8> {
+    let add = "return redis.call('incrby', KEYS[1], ARGV[1])";
+    let copy =
+        "for _, m in ipairs(redis.call('smembers', 's')) do redis.call('rpush', 'list', m) end";
+    let commands: [&[&str]; 6] = [
+        &["SELECT", "0"],
+        &["EVAL", add, "1", "n", "3"],
+        &["EVALSHA", "65b45e1e1b8b36c8c3e885080b88ae484e64fde6", "1", "n", "4"],
+        &["SADD", "s", "c", "a", "b"],
+        &["EVAL", "redis.call('select', 5) redis.call('set', 'elsewhere', 1)", "0"],
+        &["EVAL", copy, "0"],
+    ];
+    commands.iter().flat_map(|command| request(command)).collect()
+}
+
+#[test]
+fn scripts_in_an_old_aof_are_run() {
+    let mut server = start_in(with_single_file(&verbatim_scripts()), Program::Holdfast, &AOF);
+    for _ in 0..2 {
+        assert_eq!(server.client().line("GET n"), "7");
+        assert_eq!(server.client().line("LRANGE list 0 -1"), "[a b c]");
+        assert!(server.client().info("db5").starts_with("keys=1,"));
+        server = restart(server, &AOF);
+    }
+}
+
+#[test]
+fn scripts_in_the_stream_of_an_old_primary_are_run() {
+    let empty = Server::start();
+    assert_eq!(empty.client().line("SAVE"), "+OK");
+    let dump = fs::read(empty.home.file("dump.rdb")).expect("a dump");
+    let primary = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let replica = start(Program::Holdfast, &AOF);
+    follow(&replica, primary.local_addr().expect("an address").port());
+    let mut link = Client::over(primary.accept().expect("the replica").0);
+    loop {
+        match link.rest_or_reply() {
+            asked if asked.starts_with("[PSYNC") => break,
+            asked if asked == "[PING]" => link.send(b"+PONG\r\n"),
+            _ => link.send(b"+OK\r\n"),
+        }
+    }
+    link.send(format!("+FULLRESYNC {} 0\r\n${}\r\n", "7".repeat(40), dump.len()).as_bytes());
+    link.send(&[dump, verbatim_scripts()].concat());
+    let is_applied = |server: &Server| server.client().line("LRANGE list 0 -1") == "[a b c]";
+    until("the scripts have run", || is_applied(&replica).then_some(()));
+    assert_eq!(replica.client().line("GET n"), "7");
+    assert_eq!(replica.client().info("unexpected_error_replies"), "0");
+}
+
+#[test]
+fn a_failed_start_leaves_a_single_file_where_it_is() {
+    let whole = requests(["SET a 1", "SET b 2"]);
+    for tail in [&requests(["NOSUCH command"])[..], b"garbage\r\n*1\r\n$4\r\nPING\r\n"] {
+        let content = [&whole, tail].concat();
+        let home = with_single_file(&content);
+        let mut command = Program::Holdfast.command();
+        command.args(["--port", "0", "--unixsocket", "socket"]);
+        command.arg("--dir").arg(home.data()).args(AOF);
+        assert_eq!(home.spawn(command).wait().code(), Some(1), "{}", home.printed());
+        assert!(!home.file("appendonlydir").exists());
+        assert_eq!(fs::read(home.file("appendonly.aof")).expect("the file"), content);
+    }
+}
+
+#[test]
+fn a_command_that_fails_during_replay_is_skipped() {
+    let server = start(Program::Holdfast, &AOF);
+    let mut client = server.client();
+    let unlogged = "redis.set_repl(redis.REPL_NONE) return redis.call('rpush', 'list', 'a')";
+    assert_eq!(client.call(&["EVAL", unlogged, "0"]), ":1");
+    assert_eq!(client.line("LSET list 0 b"), "+OK");
+    assert_eq!(client.line("SET after 1"), "+OK");
+    let server = restart(server, &AOF);
+    assert_eq!(server.client().line("KEYS *"), "[after]");
+    assert!(server.home.printed().contains("Skipping 'LSET' in the AOF, which fails: ERR no such"));
+}
+
+#[test]
+fn the_first_base_is_independent_of_the_dump() {
+    let server = Server::start();
+    assert_eq!(server.client().line("SET a 1"), "+OK");
+    assert_eq!(server.client().line("SAVE"), "+OK");
+    let server = restart(server, &AOF);
+    assert_eq!(server.client().line("SET b 2"), "+OK");
+    // As `cp` does it: the same file gets other content.
+    let dump = fs::File::create(server.home.file("dump.rdb"));
+    dump.expect("the dump").write_all(b"another backup").expect("it is written");
+    assert_eq!(restart(server, &AOF).client().line("MGET a b"), "[1 2]");
+}
+
+#[test]
+fn the_aof_works_with_little_address_space() {
+    let server = Server::run(Home::new(), |home, port| {
+        let mut command = std::process::Command::new("sh");
+        command.args(["-c", "ulimit -v 524288; exec \"$0\" server \"$@\""]);
+        command.args([testkit::server::holdfast(), "--port", &port.to_string(), "--dir"]);
+        command.arg(home.data()).args(AOF);
+        command
+    });
+    let (mut client, value) = (server.client(), "v".repeat(4096));
+    until("it has loaded", || (client.line("PING") == "+PONG").then_some(()));
+    for round in 0..100 {
+        client.send(&request(&["SET", &format!("key:{round}"), &value]).repeat(200));
+        (0..200).for_each(|_| assert_eq!(client.rest_or_reply(), "+OK"));
+    }
+    assert_eq!(restart(server, &AOF).client().line("DBSIZE"), ":100");
+}

@@ -1,0 +1,65 @@
+//! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
+
+use crate::support::bench::{bench, good};
+use testkit::server::{Home, Program, Server};
+
+#[test]
+fn values_keys_and_own_commands_are_as_asked() {
+    let home = Home::new();
+    let socket = home.beside("socket").display().to_string();
+    let server = Server::of(Program::Holdfast, home, &["--unixsocket", &socket]);
+    let mut client = server.client();
+    good(&server, &["-p", "1", "-s", &socket, "-q", "RPUSH", "numbers", "__rand_int__"]);
+    assert_eq!(client.integer("LLEN numbers"), 2000);
+    good(&server, &["-t", "set", "-d", "300", "-q"]);
+    assert_eq!(client.line("STRLEN key:__rand_int__"), ":300");
+    client.line("FLUSHALL");
+    good(&server, &["-r", "50", "-q", "-k", "0", "SET", "mine:__rand_int__", "v"]);
+    let keys = client.integer("DBSIZE");
+    assert!((30..=50).contains(&keys), "{keys} keys");
+    assert_eq!(client.line("EXISTS mine:000000000051"), ":0");
+    good(&server, &["--dbnum", "3", "-t", "set", "-q"]);
+    client.line("SELECT 3");
+    assert_eq!(client.integer("DBSIZE"), 1);
+}
+
+#[test]
+fn each_style_has_its_form() {
+    let server = Server::start();
+    let csv = good(&server, &["--csv", "-t", "set,get"]);
+    let lines: Vec<&str> = csv.lines().collect();
+    assert!(lines[0].starts_with("\"test\",\"rps\",\"avg_latency_ms\""), "{csv}");
+    assert!(lines[1].starts_with("\"SET\",\"") && lines[2].starts_with("\"GET\",\""), "{csv}");
+    assert!(lines.iter().all(|line| line.split(',').count() == 8), "{csv}");
+    let json = good(&server, &["--json", "-t", "set"]);
+    assert!(json.starts_with("{\"tests\":[{\"test\":\"SET\",\"requests\":2000,"), "{json}");
+    let full = good(&server, &["-t", "get", "--precision", "1"]);
+    for part in [
+        "====== GET ======\n  2000 requests completed in ",
+        "  50 parallel clients\n",
+        "Latency by percentile distribution:\n",
+        "(cumulative count 2000)\n",
+        "  throughput summary: ",
+    ] {
+        assert!(full.contains(part), "no {part:?} in\n{full}");
+    }
+}
+
+#[test]
+fn what_goes_wrong_is_told() {
+    let server = Server::with(&["--save", "", "--requirepass", "secret"]);
+    let fails = |arguments: &[&str], why: &str| {
+        let output = bench(&server, arguments);
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(1), "{arguments:?}");
+        assert!(said.contains(why), "{arguments:?}: {said}");
+    };
+    fails(&["-q", "-t", "set"], "NOAUTH Authentication required.");
+    fails(&["-q", "-a", "wrong"], "WRONGPASS");
+    fails(&["-a", "secret", "-q", "NOSUCH"], "Error from server: ERR unknown command 'NOSUCH'");
+    fails(&["-s", "/nowhere"], "Could not connect to Redis at /nowhere: No such file");
+    fails(&["-a", "secret", "--cluster"], "cluster support disabled");
+    fails(&["-p", "1"], "Could not connect to Redis at 127.0.0.1:1: Connection refused");
+    good(&server, &["-a", "secret", "-q", "-t", "set"]);
+    good(&server, &["--user", "default", "-a", "secret", "-q", "-t", "set"]);
+}

@@ -1,0 +1,55 @@
+//! The same files for Debian's redis-check-aof and for ours: what they say, and what becomes of
+//! the files.
+
+use crate::support::check_aof::{Files, commands, ours, run};
+use std::fs::{self, OpenOptions};
+use std::io::{Read, Write};
+use std::process::Stdio;
+use testkit::server::Home;
+
+/// Here Redis's program crashes, or spoils or refuses what is sound.
+#[test]
+fn what_redis_does_not_bear_is_checked() {
+    let check = |files: &Files<'_>, args: &[&str]| run(ours(), files, args, "y\n");
+    let early = commands(&["SET a b"]);
+    let endless = [&early[..], b"*1\r\n$9223372036854775805\r\nabc"].concat();
+    let (code, lines, _) = check(&[("a.aof", endless.clone())], &["a.aof"]);
+    assert_eq!(code, Some(1));
+    let place = format!("{:x}: ", endless.len() - 3);
+    let said = "Expected to read 9223372036854775807 bytes, got 3 bytes";
+    assert!(lines[1].ends_with(&(place + said)), "{lines:?}");
+    // A transaction is cut off as a whole.
+    let inside = commands(&["SET a b", "MULTI", "SET a c", "#TS:2", "SET a d", "EXEC"]);
+    let args = ["--truncate-to-timestamp", "1", "a.aof"];
+    let (code, _, files) = check(&[("a.aof", inside)], &args);
+    assert_eq!((code, &files[0]), (Some(0), &early.escape_ascii().to_string()));
+    // A value is no manifest.
+    let value = commands(&["SET a \nfile"]);
+    assert_eq!(check(&[("a.aof", value)], &["a.aof"]).0, Some(0));
+    // What an editor has saved.
+    let edited = "\u{feff}FILE a.aof SEQ 1 TYPE b";
+    let files = [("a.manifest", edited.into()), ("a.aof", early)];
+    let (code, lines, _) = check(&files, &["a.manifest"]);
+    assert_eq!(code, Some(0), "{lines:?}");
+}
+
+#[test]
+fn a_file_that_a_server_writes_to_is_not_shortened() {
+    let home = Home::new();
+    let path = home.file("a.aof");
+    fs::write(&path, "*1\r\n$4\r\nPI").expect("a file");
+    let mut command = ours();
+    command.arg("--fix").arg(&path).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.spawn().expect("it runs");
+    let (mut said, mut byte) = (Vec::new(), [0]);
+    let mut out = child.stdout.take().expect("a pipe");
+    while !said.ends_with(b"[y/N]: ") {
+        out.read_exact(&mut byte).expect("it asks");
+        said.push(byte[0]);
+    }
+    let mut file = OpenOptions::new().append(true).open(&path).expect("a file");
+    file.write_all(b"NG\r\n").expect("room");
+    child.stdin.take().expect("a pipe").write_all(b"y\n").expect("it reads");
+    assert_eq!(child.wait().expect("it ends").code(), Some(1));
+    assert_eq!(fs::read(&path).expect("a file"), b"*1\r\n$4\r\nPING\r\n");
+}

@@ -1,0 +1,340 @@
+//! A local cluster under `holdfast up`, and what becomes of it when a primary dies.
+
+use crate::support::cluster::{Up, figure};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::process::{Child, Command, Output};
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{Server, holdfast, until};
+
+/// Ends a `holdfast check`, which must succeed.
+fn interrupt(check: Child) -> Output {
+    kill_process(Pid::from_child(&check), Signal::TERM).expect("it runs");
+    let output = check.wait_with_output().expect("it ends");
+    assert!(output.status.success(), "{output:?}");
+    output
+}
+
+#[test]
+fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
+    // No test waits this long, so the failover cannot be due to the timeout.
+    let up = Up::start_at(ports::reserve_range(10), &["--node-timeout", "600000"], |_| false, ());
+    let (check, replica) = (up.check(120), up.replica_of(0));
+    up.wait("writes", |up| up.say(0, &["dbsize"]).trim() != "0");
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
+    up.wait_for_increments(replica);
+    assert_eq!(figure(&interrupt(check), "lost"), 0.0);
+    // The old primary was started again without data, and follows the new one.
+    up.wait("the old primary back as a replica", |up| {
+        up.say(0, &["info", "replication"]).contains("master_link_status:up")
+    });
+    up.wait("all slots", |up| up.say(0, &["cluster", "info"]).contains("cluster_state:ok"));
+}
+
+/// A server of a cluster listens when it knows who it is.
+#[test]
+fn who_comes_first_is_answered() {
+    for _ in 0..5 {
+        let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
+        let name = server.client().line("CLUSTER MYID");
+        assert_eq!(name.len(), 40, "{name}");
+    }
+}
+
+#[test]
+fn what_is_announced_is_shown_at_once() {
+    let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
+    let mut client = server.client();
+    for port in 7000..7010 {
+        assert_eq!(client.line(&format!("CONFIG SET cluster-announce-port {port}")), "+OK");
+        let nodes = client.line("CLUSTER NODES");
+        assert!(nodes.contains(&format!(":{port}@")), "{nodes}");
+    }
+    // Among others it cannot wait.
+    for line in ["MULTI", "CONFIG SET cluster-announce-port 7777"] {
+        client.line(line);
+    }
+    assert_eq!(client.line("EXEC"), "[+OK]");
+}
+
+/// What cannot be saved is tried again and logged; the client does not wait for it.
+#[test]
+fn the_bus_comes_from_where_it_is_told_last() {
+    let node = |more: &[&str]| {
+        let all = ["--cluster-enabled", "yes", "--save", "", "--bind", "127.0.0.1", "127.0.0.2"];
+        Server::with(&[&all, more].concat())
+    };
+    let (one, other) = (node(&[]), node(&["--bind-source-addr", "127.0.0.1"]));
+    let (mut client, mut caller) = (one.client(), other.client());
+    assert_eq!(caller.line("CONFIG SET bind-source-addr 127.0.0.2"), "+OK");
+    assert_eq!(caller.line(&format!("CLUSTER MEET 127.0.0.1 {}", one.port)), "+OK");
+    // Who does not announce an address is known by the one it calls from.
+    let address = format!(" 127.0.0.2:{}@", other.port);
+    until("it is known there", || client.line("CLUSTER NODES").contains(&address).then_some(()));
+}
+
+#[test]
+fn what_is_announced_does_not_wait_for_the_disk() {
+    let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
+    let mut client = server.client();
+    assert_eq!(client.line("CLUSTER SAVECONFIG"), "+OK");
+    let conf = server.home.file("nodes.conf");
+    fs::remove_file(&conf).expect("it was saved");
+    fs::create_dir(&conf).expect("no file can take its place");
+    assert_eq!(client.line("CONFIG SET cluster-announce-port 7001"), "+OK");
+    let nodes = client.line("CLUSTER NODES");
+    assert!(nodes.contains(":7001@"), "{nodes}");
+    fs::remove_dir(&conf).expect("it is empty");
+    until("the file", || {
+        let text = fs::read_to_string(&conf).unwrap_or_default();
+        text.contains(":7001@").then_some(())
+    });
+}
+
+/// As tests of failures want it: here the MEET, and with it the link if that is wanted, too.
+#[test]
+fn debug_drops_packets_of_the_bus() {
+    let options = "--cluster-enabled yes --cluster-node-timeout 1000 --enable-debug-command yes";
+    let options: Vec<&str> = options.split(' ').chain(["--save", ""]).collect();
+    let (deaf, other) = (Server::with(&options), Server::with(&options));
+    let (mut at_deaf, mut at_other) = (deaf.client(), other.client());
+    let (port, bus) = (deaf.port, deaf.port.wrapping_add(10_000));
+    // A MEET that is not answered is forgotten after a while.
+    let mut meet = |what: &str, done: &mut dyn FnMut() -> bool| {
+        until(what, || {
+            assert_eq!(at_other.line(&format!("CLUSTER MEET 127.0.0.1 {port} {bus}")), "+OK");
+            done().then_some(())
+        });
+    };
+    let logged = |text: &str| deaf.home.printed().contains(text);
+    assert_eq!(at_deaf.line("DEBUG DROP-CLUSTER-PACKET-FILTER 2"), "+OK");
+    meet("it is dropped", &mut || logged("Packet that matches debug drop filter"));
+    assert!(!logged("Closing link"));
+    assert_eq!(at_deaf.line("DEBUG CLOSE-CLUSTER-LINK-ON-PACKET-DROP 1"), "+OK");
+    meet("the link, too", &mut || logged("Closing link for matching packet type 2"));
+    assert_eq!(at_deaf.line("CLUSTER NODES").lines().count(), 1);
+    assert_eq!(at_deaf.line("DEBUG DROP-CLUSTER-PACKET-FILTER -1"), "+OK");
+    meet("it is heard", &mut || at_deaf.line("CLUSTER NODES").lines().count() == 2);
+}
+
+/// With less than two rounds of PINGs a lease does not last.
+#[test]
+fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
+    let server = Server::with(&["--cluster-enabled", "yes", "--cluster-node-timeout", "150"]);
+    let mut client = server.client();
+    let warned = |timeout: u32| {
+        let text = format!("WARNING: cluster-node-timeout is {timeout} milliseconds");
+        server.home.printed().contains(&text)
+    };
+    until("a warning at the start", || warned(150).then_some(()));
+    // Settings are obeyed in order: after the last one all warnings are there.
+    for timeout in [200, 150, 199] {
+        assert_eq!(client.line(&format!("CONFIG SET cluster-node-timeout {timeout}")), "+OK");
+    }
+    until("a warning of another", || warned(199).then_some(()));
+    assert!(!warned(200));
+}
+
+/// A node that left the cluster, and still answers, is no guide to it.
+#[test]
+fn the_check_asks_on_when_a_node_knows_nobody() {
+    let up = Up::start();
+    let alone = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
+    let (alone, port) = (alone.port.to_string(), up.port.to_string());
+    let output = Command::new(holdfast())
+        .args(["check", "127.0.0.1", &alone, "127.0.0.1", &port, "--json", "--duration", "1"])
+        .output()
+        .expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    assert!(figure(&output, "writes") > 100.0);
+    assert_eq!(figure(&output, "write_errors"), 0.0);
+}
+
+/// There and back, three times in every shard: no client sees an error.
+#[test]
+fn shards_are_handed_over_and_nobody_notices() {
+    let up = Up::patient();
+    // Each role is saved four times on its way; a busy disk must not look like an error.
+    let check = up.check_with(12, &["--timeout-ms", "10000"]);
+    up.wait("writes", |up| up.say(0, &["dbsize"]).trim() != "0");
+    let replicas: Vec<u16> = (0..3).map(|shard| up.replica_of(shard)).collect();
+    for round in 0..3 {
+        for shard in 0..3 {
+            let pair = [shard, replicas[usize::from(shard)]];
+            let (other, replica) = (pair[round % 2], pair[1 - round % 2]);
+            assert_eq!(up.say(replica, &["cluster", "failover"]).trim(), "OK");
+            up.wait("the new role", |up| up.say(replica, &["role"]).contains("master"));
+            up.wait("the old one's", |up| {
+                up.say(other, &["info", "replication"]).contains("master_link_status:up")
+            });
+        }
+    }
+    let refused = up.say(replicas[0], &["cluster", "failover"]);
+    assert_eq!(refused.trim(), "ERR You should send CLUSTER FAILOVER to a replica");
+    let output = check.wait_with_output().expect("it ends");
+    assert!(output.status.success(), "{output:?}");
+    for name in ["lost", "unacknowledged", "read_errors", "write_errors"] {
+        assert_eq!(figure(&output, name), 0.0, "{output:?}");
+    }
+}
+
+/// Its data is its former primary's: otherwise no cluster would take it in again.
+#[test]
+fn a_replica_that_leaves_forgets_its_keys() {
+    let up = Up::start();
+    let replica = up.replica_of(0);
+    // In the slots of the first primary.
+    assert_eq!(up.say(0, &["set", "hello", "1"]).trim(), "OK");
+    up.wait("its copy", |up| up.say(replica, &["dbsize"]).contains('1'));
+    assert_eq!(up.say(replica, &["cluster", "reset"]).trim(), "OK");
+    assert_eq!(up.say(replica, &["dbsize"]).trim(), "0");
+    assert!(up.say(replica, &["role"]).starts_with("master"));
+    assert_eq!(up.say(0, &["get", "hello"]).trim(), "1");
+}
+
+/// Whoever has its first snapshot to load answers clients with an error.
+#[test]
+fn clients_are_not_sent_to_a_replica_that_loads() {
+    let up = Up::start();
+    let slow = ["--cluster-enabled", "yes", "--save", "", "--key-load-delay", "20000"];
+    let replica = Server::with(&slow);
+    let (mut client, port) = (replica.client(), replica.port.to_string());
+    let id = client.line("CLUSTER MYID");
+    assert_eq!(id.len(), 40, "{id}");
+    up.say(0, &["debug", "populate", "1000"]);
+    let bus = replica.port.wrapping_add(10_000).to_string();
+    assert_eq!(up.say(0, &["cluster", "meet", "127.0.0.1", &port, &bus]).trim(), "OK");
+    let primary = up.say(0, &["cluster", "myid"]);
+    let follow = format!("CLUSTER REPLICATE {}", primary.trim());
+    until("it follows", || (client.line(&follow) == "+OK").then_some(()));
+    up.wait("it loads", |up| up.say(0, &["cluster", "shards"]).contains("loading"));
+    assert!(!up.say(0, &["cluster", "slots"]).contains(&id));
+    assert_eq!(client.line("CONFIG SET key-load-delay 0"), "+OK");
+    up.wait("it serves", |up| up.say(0, &["cluster", "slots"]).contains(&id));
+    assert!(!up.say(0, &["cluster", "shards"]).contains("loading"));
+}
+
+#[test]
+fn a_replica_says_where_to_write() {
+    let up = Up::start();
+    for command in [&["set", "foo", "1"][..], &["get", "foo"], &["mset", "foo", "1"]] {
+        let moved = format!("MOVED 12182 127.0.0.1:{}", up.port + 2);
+        // The replica of that very slot, another replica, another primary.
+        for index in [5, 3, 0] {
+            assert_eq!(up.say(index, command).trim(), moved, "{command:?} at {index}");
+        }
+    }
+    assert_eq!(
+        up.say(5, &["flushall"]).trim(),
+        "READONLY You can't write against a read only replica."
+    );
+    let set = ["config", "set", "cluster-replica-no-failover", "yes"];
+    assert_eq!(up.say(5, &set).trim(), "OK");
+    for (index, shown) in [(5, "myself,slave,nofailover "), (0, " slave,nofailover ")] {
+        up.wait(shown, |up| up.say(index, &["cluster", "nodes"]).contains(shown));
+    }
+}
+
+#[test]
+fn a_stopped_primary_acknowledges_nothing_when_it_goes_on() {
+    let up = Up::start();
+    let check = up.check(120);
+    up.wait("writes", |up| up.say(1, &["dbsize"]).trim() != "0");
+    let (pid, replica) = (up.pid(1), up.replica_of(1));
+    kill_process(pid, Signal::STOP).expect("it runs");
+    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
+    up.wait_for_increments(replica);
+    kill_process(pid, Signal::CONT).expect("it is there");
+    up.wait("the old primary back as a replica", |up| {
+        up.say(1, &["info", "replication"]).contains("master_link_status:up")
+    });
+    assert_eq!(figure(&interrupt(check), "lost"), 0.0);
+}
+
+#[test]
+fn wrong_arguments_leave_nothing_behind() {
+    let up = Up::start();
+    let run = |args: &[&str]| {
+        let output = Command::new(holdfast()).arg("up").args(args).output().expect("it runs");
+        assert_eq!(output.status.code(), Some(1), "{args:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    let port = up.port.to_string();
+    let dir = up.dir.path().to_str().expect("a plain path");
+    assert!(run(&["--primaries", "2"]).contains("at least 3 primaries"));
+    assert!(run(&["--dir", dir]).contains("in use by another"));
+    let other = tempfile::tempdir().expect("a folder");
+    let other = other.path().to_str().expect("a plain path");
+    assert!(run(&["--port", &port, "--dir", other]).contains("cannot be used"));
+    assert!(run(&["--port", "60000", "--dir", other]).contains("--port must be between"));
+    assert!(run(&["--port", "0", "--dir", other]).contains("--port must be between"));
+    assert!(run(&["--primaries", "60000", "--dir", other]).contains("too many"));
+}
+
+#[test]
+fn a_transaction_stays_in_one_slot_of_its_node() {
+    let up = Up::start();
+    let mut client = Client::connect(up.port);
+    // The first node has the first third of the slots.
+    let (mut here, mut there) = (Vec::new(), Vec::new());
+    for n in 0..100 {
+        let key = format!("k{n}");
+        let slot = client.integer(&format!("CLUSTER KEYSLOT {key}"));
+        if slot < 5461 { here.push((slot, key)) } else { there.push((slot, key)) }
+    }
+    let [(_, one), (_, two)] = &here[..2] else { panic!("two keys of the first node") };
+    let (slot, elsewhere) = &there[0];
+    let run = |client: &mut Client, lines: &[String]| -> Vec<String> {
+        lines.iter().map(|line| client.line(line)).collect()
+    };
+    let lines = ["MULTI".into(), format!("SET {one} 1"), format!("GET {one}"), "EXEC".into()];
+    assert_eq!(run(&mut client, &lines), ["+OK", "+QUEUED", "+QUEUED", "[+OK 1]"]);
+    // Refused when it is queued: it spoils the transaction.
+    let lines = ["MULTI".into(), format!("SET {elsewhere} 1"), "EXEC".into(), "EXEC".into()];
+    let replies = run(&mut client, &lines);
+    assert!(replies[1].starts_with(&format!("-MOVED {slot} 127.0.0.1:")), "{replies:?}");
+    let aborted = "-EXECABORT Transaction discarded because of previous errors.";
+    assert_eq!(replies[2..], [aborted, "-ERR EXEC without MULTI"]);
+    let lines = ["MULTI".into(), format!("MSET {one} 1 {two} 2"), "EXEC".into()];
+    let crossing = "-CROSSSLOT Keys in request don't hash to the same slot";
+    assert_eq!(run(&mut client, &lines), ["+OK", crossing, aborted]);
+    // Each of them is right, all together are not.
+    let lines = [
+        "MULTI".into(),
+        format!("SET {one} 2"),
+        format!("SET {two} 2"),
+        "EXEC".into(),
+        "EXEC".into(),
+        format!("GET {one}"),
+    ];
+    let replies = run(&mut client, &lines);
+    assert_eq!(replies[3..], [crossing, "-ERR EXEC without MULTI", "1"]);
+    // The control plane cannot answer in time for its place among the replies.
+    let lines = ["MULTI", "CLUSTER BUMPEPOCH", "CLUSTER MYID", "EXEC"];
+    let replies: Vec<String> = lines.iter().map(|line| client.line(line)).collect();
+    assert!(replies[3].starts_with("[-ERR Command not allowed inside a transaction "));
+    assert!(client.line("CLUSTER HELP").contains("KEYSLOT"));
+}
+
+#[test]
+fn the_key_behind_a_subcommand_has_its_slot() {
+    let up = Up::start();
+    let mut client = Client::connect(up.port);
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        let slot = client.integer(&format!("CLUSTER KEYSLOT {key}"));
+        let encoding = client.line(&format!("OBJECT ENCODING {key}"));
+        let usage = client.line(&format!("MEMORY USAGE {key}"));
+        if slot < 5461 {
+            assert_eq!(client.line(&format!("SET {key} 1")), "+OK");
+            assert_eq!(client.line(&format!("OBJECT ENCODING {key}")), "int");
+        } else {
+            let moved = format!("-MOVED {slot} 127.0.0.1:");
+            assert!(
+                encoding.starts_with(&moved) && usage.starts_with(&moved),
+                "{encoding} {usage}"
+            );
+        }
+    }
+}

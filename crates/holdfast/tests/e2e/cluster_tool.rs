@@ -1,0 +1,109 @@
+//! `redis-cli --cluster` beside Debian's, and what a move of slots costs the nodes.
+
+use crate::support::admin::Nodes;
+use crate::support::cluster_tool::output;
+use rustix::fs::inotify;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::process::Command;
+use testkit::client::{Client, requests, show};
+use testkit::server::{Program, Server, holdfast};
+
+/// Counts how often a node saves nodes.conf, which it replaces each time.
+struct Saves(OwnedFd);
+
+impl Saves {
+    fn of(folder: &Path) -> Self {
+        let watch = inotify::init(inotify::CreateFlags::NONBLOCK).expect("inotify");
+        // The system tells of two equal events only once, unless there is another between them.
+        let moves = inotify::WatchFlags::MOVED_FROM | inotify::WatchFlags::MOVED_TO;
+        inotify::add_watch(&watch, folder, moves).expect("a folder");
+        Saves(watch)
+    }
+
+    /// Since this was last asked.
+    fn count(&self) -> usize {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut events = inotify::Reader::new(&self.0, &mut buffer);
+        let mut count = 0;
+        while let Ok(event) = events.next() {
+            count += usize::from(event.file_name().is_some_and(|name| name == c"nodes.conf"));
+        }
+        count
+    }
+}
+
+#[test]
+fn slots_change_hands_with_few_saves() {
+    let nodes = Nodes::cluster(Program::Holdfast, 3);
+    let (seed, a, b) = (nodes.at(0), nodes.id(0), nodes.id(1));
+    let saves = Saves::of(&nodes.nodes[0].1.data());
+    let (mut first, mut second) = (Client::connect(nodes.port), Client::connect(nodes.port + 1));
+    let all = |client: &mut Client, slots: std::ops::Range<u16>, how: &str| -> Vec<String> {
+        let lines = slots.clone().map(|slot| format!("CLUSTER SETSLOT {slot} {how}"));
+        client.send(&requests(lines.collect::<Vec<_>>().iter().map(String::as_str)));
+        slots.map(|_| show(&client.read())).collect()
+    };
+    // Each is answered in its place: slots up to 5460 are the first one's.
+    let replies = all(&mut first, 5440..5525, &format!("IMPORTING {b}"));
+    let refused = replies.iter().take_while(|reply| reply.contains("already the owner")).count();
+    assert_eq!((refused, replies.iter().filter(|reply| *reply == "+OK").count()), (21, 64));
+    let given = all(&mut second, 5461..5525, &format!("MIGRATING {a}"));
+    assert!(given.iter().all(|reply| reply == "+OK"), "{given:?}");
+    saves.count();
+    let taken = all(&mut first, 5461..5525, &format!("NODE {a}"));
+    assert!(taken.iter().all(|reply| reply == "+OK"), "{taken:?}");
+    let count = saves.count();
+    assert!((1..32).contains(&count), "{count} saves for 64 slots");
+    let file = std::fs::read_to_string(nodes.nodes[0].1.file("nodes.conf")).expect("a file");
+    assert!(file.contains(" 0-5524"), "what was acknowledged is there: {file}");
+    all(&mut second, 5461..5525, &format!("NODE {a}"));
+
+    // The tool moves slots without keys side by side, and those with keys by themselves.
+    nodes.fill(300);
+    let keys = nodes.keys(&[0, 1, 2]);
+    saves.count();
+    let reshard = format!("reshard --from {b} --to {a} --slots 400 --yes {seed}");
+    let said = nodes.expect(0, &reshard, "Ready to move 400 slots.");
+    let count = saves.count();
+    assert!(count < 200, "{count} saves for 400 slots, of which a few have keys");
+    let moved: Vec<&str> = said.lines().filter(|line| line.starts_with("Moving slot ")).collect();
+    assert_eq!(moved.len(), 400, "{said}");
+    assert!(moved[0].starts_with("Moving slot 5525 from 127.0.0.1:"), "{said}");
+    assert_eq!(nodes.keys(&[0, 1, 2]), keys);
+    nodes.expect(0, &format!("check {seed} --search-multiple-owners"), "(5925 slots)");
+}
+
+#[test]
+fn a_password_comes_in_many_ways() {
+    let server =
+        Server::with(&["--cluster-enabled", "yes", "--save", "", "--requirepass", "pa:ss"]);
+    let call = |before: &str, auth: Option<&str>, input: &str| {
+        let mut command = Command::new(holdfast());
+        command.arg("cli").args(before.split_whitespace()).args(["--cluster", "call"]);
+        command.args([&format!("127.0.0.1:{}", server.port), "ping"]);
+        // `output` takes it from the environment.
+        let mut with = Command::new("env");
+        with.args(auth.map(|auth| format!("REDISCLI_AUTH={auth}")));
+        with.arg(command.get_program()).args(command.get_args());
+        output(with, input)
+    };
+    for (before, auth, input) in [
+        ("-a pa:ss", None, ""),
+        ("--no-auth-warning --user default --pass pa:ss", None, ""),
+        ("-u redis://default:pa%3Ass@elsewhere:1/3", None, ""),
+        ("--askpass", None, "pa:ss\n"),
+        ("", Some("pa:ss"), ""),
+        ("-a pa:ss", Some("wrong"), ""),
+    ] {
+        let (code, said, warned) = call(before, auth, input);
+        assert!(code == Some(0) && said.contains(": PONG"), "{before} {auth:?}: {said} {warned}");
+        let open = before.starts_with("-a") || before.starts_with("-u");
+        assert_eq!(warned.contains("may not be safe"), open, "{before}: {warned}");
+    }
+    let (code, said, _) = call("", None, "");
+    assert_eq!(code, Some(1));
+    let why = format!("[ERR] Node 127.0.0.1:{} NOAUTH Authentication required.\n", server.port);
+    assert_eq!(said, why);
+}

@@ -1,0 +1,99 @@
+//! Every tool takes the same connection options, and REDISCLI_AUTH.
+
+use crate::support::cluster::Up;
+use std::process::{Command, Output, Stdio};
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{Home, holdfast, until};
+
+const PASSWORD: &str = "s3:cr@t";
+const URI: &str = "redis://default:s3%3Acr%40t@127.0.0.1:PORT";
+/// Options, the value of REDISCLI_AUTH, and standard input.
+const WAYS: [(&[&str], Option<&str>, &str); 6] = [
+    (&["-a", PASSWORD], None, ""),
+    (&["--user", "default", "--pass", PASSWORD, "--no-auth-warning"], None, ""),
+    (&["-u", URI], None, ""),
+    (&["--askpass"], Some("wrong"), PASSWORD),
+    (&[], Some(PASSWORD), ""),
+    (&["-a", PASSWORD], Some("wrong"), ""),
+];
+/// A subcommand, and the arguments that follow the connection options.
+const TOOLS: [(&str, &str); 5] = [
+    ("cli", "-e -p PORT DBSIZE"),
+    ("bench", "-p PORT --cluster -q -c 3 -n 10 -t set"),
+    ("cluster", "check 127.0.0.1:PORT"),
+    ("check", "127.0.0.1:PORT --duration 1 --timeout-ms 60000"),
+    ("example", "127.0.0.1:PORT --count 1 --no-sleep"),
+];
+
+fn command(
+    (tool, arguments): (&str, &str),
+    (options, variable, input): (&[&str], Option<&str>, &str),
+    (home, port): (&Home, u16),
+) -> Command {
+    let words = options.iter().copied().chain(arguments.split(' '));
+    let mut command = Command::new(holdfast());
+    command.arg(tool).args(words.map(|word| word.replace("PORT", &port.to_string())));
+    command.env_remove("REDISCLI_AUTH").envs(variable.map(|value| ("REDISCLI_AUTH", value)));
+    std::fs::write(home.beside("input"), input).expect("a file");
+    command.stdin(std::fs::File::open(home.beside("input")).expect("the file"));
+    command.current_dir(home.data());
+    command
+}
+
+fn printed(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+}
+
+#[test]
+fn every_tool_authenticates_to_a_cluster_in_every_way() {
+    let options = ["--node-timeout", "15000", "--requirepass", PASSWORD];
+    let up = Up::start_at(ports::reserve_range(6), &options, |_| false, ());
+    let at = (&Home::new(), up.port);
+    for way in WAYS {
+        for tool in TOOLS {
+            let output = command(tool, way, at).output().expect("it runs");
+            assert!(output.status.success(), "{tool:?} {way:?}: {}", printed(&output));
+        }
+        let port = ports::reserve();
+        let arguments = format!("--cluster 127.0.0.1:PORT --port {port}");
+        let proxy = command(("proxy", &arguments), way, at).stdout(Stdio::null()).spawn();
+        let _proxy = testkit::server::Process::from(proxy.expect("it starts"));
+        let stream = until("the proxy", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+        let mut client = Client::over(stream);
+        assert_eq!(client.call(&["AUTH", PASSWORD]), "+OK", "{way:?}");
+        assert_eq!(client.line("SET proxied 1"), "+OK", "{way:?}");
+    }
+    // `example` retries for ever, as the tutorial's program does.
+    for tool in &TOOLS[..4] {
+        for (options, code) in [(&[][..], "NOAUTH"), (&["-a", "wrong"], "WRONGPASS")] {
+            let output = command(*tool, (options, None, ""), at).output().expect("it runs");
+            let text = printed(&output);
+            assert!(!output.status.success() && text.contains(code), "{tool:?}: {text}");
+        }
+    }
+}
+
+#[test]
+fn local_does_not_clean_under_servers_that_refuse_it() {
+    let (home, port) = (Home::new(), ports::reserve());
+    let configure = |options: &str| {
+        let text = format!("PORT={}\nNODES=1\nADDITIONAL_OPTIONS='{options}'\n", port - 1);
+        std::fs::write(home.file("config.sh"), text).expect("a file");
+    };
+    let local = |subcommand, options| {
+        command(("local", subcommand), (options, None, ""), (&home, port))
+            .output()
+            .expect("it runs")
+    };
+    configure("--requirepass secret");
+    let started = local("start", &[]);
+    configure("");
+    let cleaned = local("clean", &[]);
+    let kept = home.names();
+    let stopped = local("stop", &["-a", "secret"]);
+    assert!(started.status.success(), "{}", printed(&started));
+    assert!(printed(&cleaned).contains("still run"), "{}", printed(&cleaned));
+    assert!(kept.contains(&format!("nodes-{port}.conf")), "{kept:?}");
+    assert!(stopped.status.success() && local("clean", &[]).status.success());
+}

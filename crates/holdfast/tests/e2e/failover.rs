@@ -1,0 +1,25 @@
+//! Clients that know nothing of us go on when a primary of a cluster is killed.
+
+use crate::support::cluster::Up;
+use crate::support::failover::{benchmark, finish, total};
+use rustix::process::{Signal, kill_process};
+use std::process::Stdio;
+use testkit::server::holdfast;
+
+#[test]
+fn our_bench_goes_on() {
+    let up = Up::start();
+    // The run cannot end before the kill, since the requests to this node are not answered.
+    assert_eq!(up.say(0, &["client", "pause", "600000", "write"]).trim(), "OK");
+    let mut command = benchmark(holdfast(), &up);
+    command.args(["3000", "--json"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let child = command.spawn().expect("it starts");
+    // Each of the three threads has 1000 requests, so all have connected by then.
+    up.wait("load", |up| total(up) > 2000);
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    let output = finish(child);
+    assert!(output.status.success(), "{output:?}");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(printed.contains("\"requests\":3000,"), "{printed}");
+    assert!(!printed.contains("\"repeated\":0,"), "nothing was killed: {printed}");
+}

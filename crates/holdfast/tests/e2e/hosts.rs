@@ -1,0 +1,132 @@
+//! What a server meets on real machines: few files, closed terminals, rotated logs, filters.
+
+use crate::support::cluster::Up;
+use rustix::net::{SendFlags, send};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::net::TcpStream;
+use testkit::ports;
+use testkit::server::{Home, Program, Server, until};
+
+#[test]
+fn a_closed_terminal_ends_no_server() {
+    let mut server = Server::start();
+    server.process().signal(Signal::HUP);
+    assert_eq!(server.client().line("PING"), "+PONG");
+    assert_eq!(server.end(Signal::TERM).0.code(), Some(0));
+}
+
+/// Its nodes are servers, which no closed terminal ends.
+#[test]
+fn a_closed_terminal_ends_up_and_its_nodes() {
+    let up = Up::start();
+    let nodes: Vec<String> =
+        (0..6).map(|index| format!("/proc/{}", up.pid(index).as_raw_nonzero())).collect();
+    let status = fs::read_to_string(format!("{}/status", nodes[0])).expect("a node runs");
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
+    let parent = Pid::from_raw(parent.expect("a parent")).expect("a pid");
+    kill_process(parent, Signal::HUP).expect("it runs");
+    for node in nodes {
+        // Whoever looks after the process may take its time.
+        let runs =
+            || fs::read_to_string(format!("{node}/cmdline")).is_ok_and(|line| !line.is_empty());
+        until("the node ends", || (!runs()).then_some(()));
+    }
+}
+
+#[test]
+fn a_unix_socket_belongs_to_who_answers_there() {
+    let home = Home::new();
+    let path = home.beside("server.sock");
+    let name = path.to_str().expect("a path in text");
+    let first = Server::with(&["--save", "", "--unixsocket", name]);
+    let mut command = Program::Holdfast.command();
+    let port = ports::reserve().to_string();
+    command.args(["--save", "", "--bind", "127.0.0.1", "--port", &port, "--unixsocket", name]);
+    let output = command.output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1));
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(said.contains("another server answers there: choose another 'unixsocket'"), "{said}");
+    assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
+    // What a killed server leaves behind is in nobody's use.
+    first.end(Signal::KILL);
+    assert!(path.exists());
+    let next = Server::with(&["--save", "", "--unixsocket", name]);
+    assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
+    drop(next);
+}
+
+#[test]
+fn a_log_that_was_moved_away_is_begun_anew() {
+    let server = Server::with(&["--logfile", "server.log"]);
+    let (log, moved) = (server.home.file("server.log"), server.home.file("server.log.1"));
+    fs::rename(&log, &moved).expect("the log is moved");
+    let before = fs::read(&moved).expect("the old log");
+    assert_eq!(server.client().line("SAVE"), "+OK");
+    let text = until("there is a new log", || fs::read_to_string(&log).ok());
+    assert!(text.contains("Background saving"), "{text}");
+    assert_eq!(fs::read(&moved).expect("the old log"), before);
+}
+
+#[test]
+fn requests_behind_an_urgent_byte_are_read() {
+    let mut server = Server::start();
+    let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+    let mut client = server.client();
+    client.line("PING");
+    // All of it is there when the server looks.
+    server.process().signal(Signal::STOP);
+    for (bytes, flags) in [
+        (&b"SET a 1\r\n"[..], SendFlags::empty()),
+        (b"!", SendFlags::OOB),
+        (b"SET b 2\r\n", SendFlags::empty()),
+    ] {
+        assert_eq!(send(&stream, bytes, flags).expect("room"), bytes.len());
+    }
+    server.process().signal(Signal::CONT);
+    until("both are executed", || (client.line("MGET a b") == "[1 2]").then_some(()));
+}
+
+#[test]
+fn the_bus_listens_wherever_clients_do() {
+    let server = Server::run(Home::new(), |home, port| {
+        let mut command = Program::Holdfast.command();
+        command.args(["--port", &port.to_string(), "--cluster-enabled", "yes"]);
+        command.args(["--bind", "localhost", "127.0.0.2", "--dir"]).arg(home.data());
+        command
+    });
+    assert_eq!(server.client().line("CONFIG GET bind"), "[bind localhost 127.0.0.2]");
+    for host in ["127.0.0.1", "127.0.0.2"] {
+        assert!(TcpStream::connect((host, server.port)).is_ok(), "{host}");
+        assert!(TcpStream::connect((host, server.port + 10_000)).is_ok(), "{host}");
+    }
+    assert!(TcpStream::connect(("127.0.0.3", server.port + 10_000)).is_err());
+}
+
+#[test]
+fn new_connections_are_probed_as_the_settings_say() {
+    let server = Server::with(&["--save", "", "--tcp-keepalive", "0"]);
+    // The system lists which timer a socket has: 02 is that of keepalive.
+    let is_probed = |stream: &TcpStream| {
+        let port = |port: u16| format!(":{port:04X}");
+        let (own, peer) = (port(server.port), port(stream.local_addr().expect("a port").port()));
+        let table = fs::read_to_string("/proc/net/tcp").expect("the table of sockets");
+        let row = table.lines().find_map(|line| {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let found = words.get(1)?.ends_with(&own) && words.get(2)?.ends_with(&peer);
+            found.then(|| words[5].starts_with("02:"))
+        });
+        row.expect("the connection is listed")
+    };
+    let connect = || {
+        let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
+        // Who is answered on a later connection knows that this one was accepted.
+        assert_eq!(server.client().line("PING"), "+PONG");
+        stream
+    };
+    assert!(!is_probed(&connect()));
+    assert_eq!(server.client().line("CONFIG SET tcp-keepalive 100"), "+OK");
+    assert!(is_probed(&connect()));
+    assert_eq!(server.client().line("CONFIG SET tcp-keepalive 0"), "+OK");
+    assert!(!is_probed(&connect()));
+}

@@ -1,0 +1,106 @@
+//! A replica that could not apply a part of its primary's stream: the primary is played, and keeps
+//! what the replica says.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use testkit::client::request;
+use testkit::server::{PATIENCE, Server, until};
+
+const ID: &str = "0123456789abcdef0123456789abcdef01234567";
+/// A snapshot with one key, and without a checksum.
+const SNAPSHOT: &[u8] = b"REDIS0010\0\x01s\x01v\xff\0\0\0\0\0\0\0\0";
+
+/// What the replica says in one connection: PSYNC's words, then each position it confirms.
+fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
+    let mut reader = BufReader::new(&stream);
+    let (mut line, mut words) = (String::new(), Vec::new());
+    while reader.read_line(&mut line)? > 0 {
+        let word = std::mem::take(&mut line).trim_end().to_string();
+        if word.starts_with(['*', '$']) {
+            continue;
+        }
+        words.push(word.to_lowercase());
+        let last: Vec<&str> = words.iter().rev().take(3).rev().map(String::as_str).collect();
+        match last[..] {
+            [.., "ping"] => (&stream).write_all(b"+PONG\r\n")?,
+            [_, "psync", id] if id.len() == 40 || id == "?" => {}
+            ["psync", id, position] => {
+                let _ = heard.send(format!("psync {id} {position}"));
+                let header = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", SNAPSHOT.len());
+                (&stream).write_all(&[header.as_bytes(), SNAPSHOT].concat())?;
+            }
+            ["replconf", "ack", position] => {
+                let _ = heard.send(format!("ack {position}"));
+            }
+            // Names and values of what it introduces itself with.
+            ["replconf", "capa" | "listening-port" | "version", _] => {
+                (&stream).write_all(b"+OK\r\n")?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Takes what is heard up to this.
+fn await_line(heard: &Receiver<String>, wanted: &str) -> Vec<String> {
+    let mut all = Vec::new();
+    // It confirms its position every second, if nothing else.
+    while all.len() < 30 {
+        all.push(heard.recv_timeout(PATIENCE).expect("the replica goes on"));
+        if all.last().is_some_and(|line| line == wanted) {
+            return all;
+        }
+    }
+    panic!("no {wanted:?} in {all:?}");
+}
+
+#[test]
+fn what_is_not_level_is_never_confirmed() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("its address").port();
+    let (streams, incoming) = channel();
+    let (heard, hears) = channel();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let (other, heard) = (stream.try_clone().expect("the same socket"), heard.clone());
+            let _ = streams.send(stream);
+            thread::spawn(move || listen(other, &heard));
+        }
+    });
+    let replica = Server::start();
+    let mut client = replica.client();
+    assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
+    let mut primary: TcpStream = incoming.recv_timeout(PATIENCE).expect("it comes");
+    await_line(&hears, "ack 0");
+    let say = |primary: &mut TcpStream, lines: &[&str]| {
+        let bytes: Vec<u8> =
+            lines.iter().flat_map(|line| request(&line.split(' ').collect::<Vec<_>>())).collect();
+        primary.write_all(&bytes).expect("it listens");
+        bytes.len()
+    };
+    // All of this is understood, whatever it is about.
+    let sure = say(
+        &mut primary,
+        &[
+            "SELECT 0",
+            "SET a 1",
+            "FUNCTION LOAD #!lua",
+            "FUNCTION FLUSH",
+            "CLUSTER SYNCSLOTS FINISH STATE success NAME x",
+            "CLUSTER SETSLOT 7 STABLE",
+        ],
+    );
+    await_line(&hears, &format!("ack {sure}"));
+    say(&mut primary, &["MULTI", "SET a 2", "NOSUCH a", "EXEC"]);
+    // It confirms nothing more, and asks for a full resync by itself.
+    let said = await_line(&hears, "psync ? -1");
+    assert!(said.iter().all(|line| *line == format!("ack {sure}") || line.starts_with("psync")));
+    let again = await_line(&hears, "ack 0");
+    assert!(again.len() <= 2, "{again:?}");
+    assert_eq!([client.line("KEYS *"), client.info("master_link_status")], ["[s]", "up"]);
+    let logged = || replica.home.printed().contains("cannot apply the command 'NOSUCH'");
+    until("it is logged", || logged().then_some(()));
+}

@@ -1,0 +1,213 @@
+//! `holdfast proxy`: clients that know one address, in front of a cluster, of a pool, and of
+//! Sentinels.
+
+use crate::support::cluster::Up;
+use crate::support::proxy::proxy;
+use crate::support::sentinel::Watched;
+use rustix::process::{Signal, kill_process};
+use std::process::Command;
+use std::thread;
+use testkit::client::{Client, requests};
+use testkit::ports;
+use testkit::server::{Home, Program, Server, holdfast, until};
+
+#[test]
+fn a_primary_dies_behind_a_proxy() {
+    let up = Up::patient();
+    let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
+    let port = proxy.port;
+    let counted = thread::spawn(move || {
+        let (mut client, mut sure, mut errors) = (Client::connect(port), vec![0; 60], Vec::new());
+        for round in 0..400 {
+            for (key, sure) in sure.iter_mut().enumerate() {
+                match client.line(&format!("INCR counter{key}")) {
+                    reply if reply.starts_with('-') => errors.push(reply),
+                    reply => *sure = reply.trim_start_matches(':').parse().expect("a number"),
+                }
+            }
+            if round == 100 {
+                // The test kills a primary now.
+                client.line("SET now 1");
+            }
+        }
+        (sure, errors)
+    });
+    let mut client = proxy.client();
+    until("half of it is written", || (client.line("GET now") == "1").then_some(()));
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    let (sure, errors) = counted.join().expect("all is answered");
+    // Only what was under way may be in doubt, and nobody is sent elsewhere.
+    assert!(errors.len() <= 1, "{errors:?}");
+    assert!(errors.iter().all(|error| error.contains("may have been done")), "{errors:?}");
+    for (key, sure) in sure.into_iter().enumerate() {
+        let held: i64 = client.line(&format!("GET counter{key}")).parse().expect("a number");
+        assert!(held >= sure, "counter{key} was {sure}, and is {held}");
+    }
+}
+
+#[test]
+fn every_node_is_a_proxy_if_it_is_asked() {
+    let port = ports::reserve();
+    let node =
+        Server::with(&["--cluster-enabled", "yes", "--cluster-proxy-port", &port.to_string()]);
+    let mut client = Client::connect(port);
+    assert_eq!(node.client().line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    // It waits until there is an owner, and until that may write.
+    assert_eq!(client.line("MSET a a b b c c"), "+OK");
+    assert_eq!(client.line("MGET a b c"), "[a b c]");
+    assert!(node.client().line("MGET a b").starts_with("-CROSSSLOT"));
+}
+
+#[test]
+fn a_pool_is_one_server_to_its_clients() {
+    let servers = [(); 3].map(|()| Server::start());
+    // By their names it is decided where keys are.
+    let line = |(server, name): (&Server, &str)| {
+        let port = server.port;
+        format!(
+            "   - 127.0.0.1:{port}:1 {name}
+"
+        )
+    };
+    let list: Vec<String> = servers.iter().zip(["one", "two", "three"]).map(line).collect();
+    let pool = Server::run(Home::new(), |home, port| {
+        let file = home.file("nutcracker.yml");
+        let text = format!(
+            "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n  \
+             auto_eject_hosts: true\n  server_failure_limit: 1\n  \
+             server_retry_timeout: 600000\n  servers:\n{}",
+            list.concat()
+        );
+        std::fs::write(&file, text).expect("a file");
+        let mut command = Command::new(holdfast());
+        command.arg("proxy").arg(file);
+        command
+    });
+    let mut client = pool.client();
+    let keys: Vec<String> = (0..90).map(|n| format!("key{n}")).collect();
+    let pairs: Vec<String> = keys.iter().map(|key| format!("{key} {key}")).collect();
+    assert_eq!(client.line(&format!("MSET {}", pairs.join(" "))), "+OK");
+    let all = keys.join(" ");
+    assert_eq!(client.line(&format!("MGET {all}")), format!("[{all}]"));
+    let sizes = servers.iter().map(|server| server.client().integer("DBSIZE"));
+    assert!(sizes.clone().all(|size| size > 0), "a server has nothing");
+    assert_eq!(sizes.sum::<i64>(), 90);
+    assert_eq!(client.line(&format!("DEL {all} nobody")), ":90");
+    // A server dies: after an error its keys belong to the others.
+    let [first, _second, _third] = servers;
+    drop(first);
+    let refused = |client: &mut Client| {
+        keys.iter().filter(|key| client.line(&format!("SET {key} 1")).starts_with('-')).count()
+    };
+    until("the others have its keys", || (refused(&mut client) == 0).then_some(()));
+}
+
+#[test]
+fn the_primary_of_sentinels_has_one_address() {
+    let watched = Watched::start([Program::Holdfast; 3], 60_000);
+    // The first of them is nobody.
+    let sentinels = [ports::reserve(), watched.sentinels[1].port];
+    let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
+    let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
+    assert_eq!(proxy.client().line("SET a 1"), "+OK");
+    let new = watched.fail_over(0);
+    until("clients reach the new primary", || {
+        // Who comes just before the proxy hears of it is disconnected.
+        let mut client = proxy.client();
+        client.send(&requests(["ROLE", "SET a 2"]));
+        (client.rest_or_reply().starts_with("[master") && client.rest_or_reply() == "+OK")
+            .then_some(())
+    });
+    assert_eq!(watched.servers[new].client().line("GET a"), "2");
+}
+
+#[test]
+fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
+    let watched = Watched::start([Program::Holdfast; 3], 60_000);
+    for wrong in [watched.servers[1].port, ports::reserve()] {
+        let stale = Server::run(Home::new(), |home, port| {
+            let text = format!("port {port}\nsentinel monitor db 127.0.0.1 {wrong} 9\n");
+            std::fs::write(home.file("sentinel.conf"), text).expect("a file");
+            let mut command = Command::new(holdfast());
+            command.arg("sentinel").arg(home.file("sentinel.conf"));
+            command
+        });
+        let sentinels = [stale.port, watched.sentinels[0].port];
+        let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
+        let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
+        until("clients reach the primary", || {
+            let mut client = proxy.client();
+            client.send(&requests(["SET a 1"]));
+            (client.rest_or_reply() == "+OK").then_some(())
+        });
+    }
+}
+
+/// The settings of a pool of one server.
+fn settings_of(server: &Server, port: u16) -> String {
+    let server = server.port;
+    let listen = format!("pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n");
+    format!("{listen}  servers:\n   - 127.0.0.1:{server}:1\n")
+}
+
+/// A pool of one server.
+pub(crate) fn pool_of(server: &Server) -> Server {
+    Server::run(Home::new(), |home, port| {
+        let text = settings_of(server, port);
+        std::fs::write(home.file("nutcracker.yml"), text).expect("a file");
+        let mut command = Command::new(holdfast());
+        command.arg("proxy").arg(home.file("nutcracker.yml"));
+        command
+    })
+}
+
+#[test]
+fn who_takes_no_replies_slows_only_himself() {
+    let server = Server::start();
+    let pool = pool_of(&server);
+    let (mut idle, mut client) = (pool.client(), pool.client());
+    assert_eq!(client.call(&["SET", "large", &"x".repeat(1 << 20)]), "+OK");
+    // Two gibibytes, if all were fetched.
+    idle.send(&requests(["GET large"; 2000]));
+    for n in 0..1000 {
+        assert_eq!(client.line(&format!("SET key {n}")), "+OK");
+    }
+    let held = pool.resident() >> 20;
+    assert!(held < 200, "the proxy holds {held} MiB");
+}
+
+#[test]
+fn who_has_said_all_is_answered() {
+    let server = Server::start();
+    let pool = pool_of(&server);
+    let mut client = pool.client();
+    client.send(&requests(["SET a 1", "GET a"]));
+    client.finish();
+    assert_eq!(client.rest(), r"+OK\r\n$1\r\n1\r\n");
+    let mut client = pool.client();
+    client.send(&requests(["GET a", "QUIT", "GET a"]));
+    assert_eq!(client.rest(), r"$1\r\n1\r\n+OK\r\n");
+}
+
+#[test]
+fn settings_are_read_again_and_nobody_is_disconnected() {
+    let [old, new] = [(); 2].map(|()| Server::start());
+    assert_eq!([old.client().line("SET a old"), new.client().line("SET a new")], ["+OK", "+OK"]);
+    let mut pool = pool_of(&old);
+    let mut client = pool.client();
+    assert_eq!(client.line("GET a"), "old");
+    let write = |pool: &Server, text: &str| {
+        std::fs::write(pool.home.file("nutcracker.yml"), text).expect("a file");
+    };
+    write(&pool, "pool: nothing\n");
+    pool.process().signal(Signal::HUP);
+    until("it complains", || pool.home.printed().contains("stay as they are").then_some(()));
+    assert_eq!(client.line("GET a"), "old");
+    write(&pool, &settings_of(&old, new.port));
+    pool.process().signal(Signal::HUP);
+    until("the port is taken", || pool.home.printed().contains("failed").then_some(()));
+    until("it listens as before", || std::net::TcpStream::connect(("127.0.0.1", pool.port)).ok());
+    write(&pool, &settings_of(&new, pool.port));
+    pool.process().signal(Signal::HUP);
+    until("it asks the other server", || (client.line("GET a") == "new").then_some(()));
+}

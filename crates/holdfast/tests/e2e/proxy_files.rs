@@ -1,0 +1,112 @@
+//! The files of a proxy: its settings, its log and its pid file.
+//!
+//! Settings are right or wrong as they are for nutcracker, but for cases that are listed.
+
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use testkit::ports;
+use testkit::server::{Home, Server, holdfast, until};
+
+const PASSED_OVER: &str = "Pool \"cache\" is for memcached, and not served";
+
+/// Writes `pools.yml`: a pool for Redis that listens there, and one for memcached.
+fn write_pools(home: &Home, listen: &str) {
+    let servers = format!("  servers:\n   - {}:1\n", home.beside("server.sock").display());
+    let cache = format!("cache:\n  listen: {}\n{servers}", home.beside("cache.sock").display());
+    let text = format!("alpha:\n  listen: {listen}\n  redis: true\n{servers}{cache}");
+    fs::write(home.beside("pools.yml"), text).expect("a file");
+}
+
+/// Ours by the other name, with its stats at a port and its files in a home.
+fn nutcracker(home: &Home, port: u16) -> Command {
+    write_pools(home, &home.beside("alpha.sock").to_string_lossy());
+    let mut command = Command::new(holdfast());
+    command.arg0("sbin/nutcracker").current_dir(home.beside("."));
+    command.args("-c pools.yml -o log -p pid -a 127.0.0.1 -s".split(' ')).arg(port.to_string());
+    command
+}
+
+/// The exit status of a command, and its standard error.
+fn ended(command: &mut Command) -> (Option<i32>, String) {
+    let output = command.output().expect("it starts");
+    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+fn logged(home: &Home, text: &str) {
+    until(text, || fs::read_to_string(home.beside("log")).ok().filter(|log| log.contains(text)));
+}
+
+#[test]
+fn pools_for_memcached_are_named_whenever_the_file_is_read() {
+    let mut proxy = Server::run(Home::new(), |home, port| {
+        write_pools(home, &format!("127.0.0.1:{port}"));
+        let mut command = Command::new(holdfast());
+        command.arg("proxy").arg(home.beside("pools.yml"));
+        command
+    });
+    let said = |proxy: &Server| proxy.home.printed().matches(PASSED_OVER).count();
+    let before = said(&proxy);
+    assert_ne!(before, 0);
+    proxy.process().signal(Signal::HUP);
+    until("it is said again", || (said(&proxy) > before).then_some(()));
+    let (status, said) = ended(nutcracker(&Home::new(), ports::reserve()).arg("-t"));
+    assert!(status == Some(0) && said.contains(PASSED_OVER), "{said}");
+}
+
+#[test]
+fn a_port_beside_the_file_is_refused() {
+    let (_, said) = ended(Command::new(holdfast()).args(["proxy", "pools.yml", "--port", "1"]));
+    assert!(said.contains("cannot be used with"), "{said}");
+}
+
+#[test]
+fn signals_of_nutcracker_leave_a_line_in_the_log() {
+    let mut proxy = Server::run(Home::new(), nutcracker);
+    logged(&proxy.home, "Ready to accept connections");
+    logged(&proxy.home, PASSED_OVER);
+    for (signal, text) in [
+        (Signal::USR1, "SIGUSR1"),
+        (Signal::USR2, "SIGUSR2"),
+        (Signal::TTOU, "SIGTTOU: the level of the log is 4"),
+        (Signal::TTIN, "SIGTTIN: the level of the log is 5"),
+        (Signal::HUP, "SIGHUP"),
+        (Signal::SEGV, "crashed by signal: 11"),
+    ] {
+        fs::remove_file(proxy.home.beside("log")).expect("a log");
+        proxy.process().signal(signal);
+        logged(&proxy.home, text);
+    }
+}
+
+/// A process that is no child of ours, and ends with its owner all the same.
+struct Daemon(Pid);
+
+impl Drop for Daemon {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = kill_process(self.0, Signal::TERM);
+    }
+}
+
+#[test]
+fn the_pid_file_is_that_of_the_proxy_that_serves() {
+    let home = Home::new();
+    let port = until("a port is free", || {
+        let port = ports::reserve();
+        let (status, said) = ended(nutcracker(&home, port).arg("-d"));
+        assert!(status == Some(0) || said.contains("in use"), "{said}");
+        (status == Some(0)).then_some(port)
+    });
+    let read = || fs::read_to_string(home.beside("pid")).ok()?.trim().parse::<i32>().ok();
+    let pid = read().expect("a pid file as soon as the command has ended");
+    let daemon = Daemon(Pid::from_raw(pid).expect("a process"));
+    let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("it runs");
+    assert!(line.starts_with("sbin/nutcracker\0-c\0"), "{line:?}");
+    let (status, said) = ended(nutcracker(&home, port).arg("-d"));
+    assert!(status == Some(1) && said.contains("in use"), "{said}");
+    assert_eq!(read(), Some(pid));
+    drop(daemon);
+    until("the pid file is removed", || read().is_none().then_some(()));
+}

@@ -1,0 +1,102 @@
+//! Replication between real processes: ours with ours, and both ways with redis-server.
+
+use crate::support::replication::{count, follow, linked};
+use testkit::client::requests;
+use testkit::server::{Server, until};
+
+#[test]
+fn the_link_comes_from_where_it_is_told() {
+    let primary = Server::with(&["--bind", "0.0.0.0", "--protected-mode", "no"]);
+    let port = primary.port.to_string();
+    let replica = Server::with(&[
+        "--replicaof",
+        "127.0.0.1",
+        &port,
+        "--bind-source-addr",
+        "127.0.0.2",
+        "--repl-timeout",
+        "5",
+    ]);
+    let mut client = primary.client();
+    until("the replica comes from there", || {
+        client.info("slave0").starts_with("ip=127.0.0.2,").then_some(())
+    });
+    let log = replica.home.printed();
+    assert!(log.contains("repl-timeout (5) is not larger than repl-ping-replica-period (10)"));
+}
+
+#[test]
+fn a_scheduled_save_waits_for_the_data() {
+    let primary = Server::with(&["--enable-debug-command", "yes"]);
+    primary.client().line("DEBUG POPULATE 200000");
+    let slow = ["--enable-debug-command", "yes", "--rdb-key-save-delay", "1000"];
+    let replica = Server::with(&slow);
+    let mut client = replica.client();
+    client.line("DEBUG POPULATE 10000 own");
+    let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
+    client.send(&requests(["BGSAVE", "BGSAVE SCHEDULE", &follow]));
+    (0..3).for_each(|_| drop(client.read()));
+    until("it has the data", || (client.line("DBSIZE") == ":200000").then_some(()));
+    client.line("CONFIG SET rdb-key-save-delay 0");
+    until("all is saved", || (client.info("rdb_bgsave_in_progress") == "0").then_some(()));
+    let log = replica.home.printed();
+    let load = log.find("Loading DB in memory").expect("it was loaded");
+    let done = log[load..].find("Finished with success").expect("it was loaded") + load;
+    assert!(!log[load..done].contains("saving started"), "{log}");
+}
+
+/// Whether a server sends small output to a peer at once.
+fn sends_at_once(server: &mut Server, peer: u16) -> Option<bool> {
+    let id = server.process().id();
+    let pid = rustix::process::Pid::from_raw(id as i32)?;
+    let process = rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty());
+    let process = process.expect("a process");
+    let files = std::fs::read_dir(format!("/proc/{id}/fd")).expect("its files");
+    let numbers = files.flatten().filter_map(|file| file.file_name().to_str()?.parse().ok());
+    numbers.into_iter().find_map(|number| {
+        let flags = rustix::process::PidfdGetfdFlags::empty();
+        let file = rustix::process::pidfd_getfd(&process, number, flags).ok()?;
+        let address = rustix::net::getpeername(&file).ok()??;
+        let address = std::net::SocketAddr::try_from(address).ok()?;
+        (address.port() == peer).then_some(())?;
+        rustix::net::sockopt::tcp_nodelay(&file).ok()
+    })
+}
+
+#[test]
+fn the_stream_may_be_gathered_into_larger_packets() {
+    let mut primary = Server::start();
+    for (setting, at_once) in [("no", true), ("yes", false)] {
+        let set = format!("CONFIG SET repl-disable-tcp-nodelay {setting}");
+        assert_eq!(primary.client().line(&set), "+OK");
+        let mut replica = primary.client();
+        let port = replica.stream.local_addr().expect("an address").port();
+        assert_eq!(replica.line("PING"), "+PONG");
+        assert_eq!(sends_at_once(&mut primary, port), Some(true), "a client");
+        replica.send(b"PSYNC ? -1\r\n");
+        until("it is a replica", || (count(&primary, "connected_slaves") == 1).then_some(()));
+        assert_eq!(sends_at_once(&mut primary, port), Some(at_once), "{setting}");
+        drop(replica);
+        until("it is gone", || (count(&primary, "connected_slaves") == 0).then_some(()));
+    }
+}
+
+#[test]
+fn who_would_rather_end_than_differ_ends() {
+    let primary = Server::with(&["--save", "", "--enable-debug-command", "yes"]);
+    let mut client = primary.client();
+    for (behavior, ends) in [("ignore", false), ("panic-on-replicas", true), ("panic", true)] {
+        let mut replica = Server::with(&["--save", "", "--propagation-error-behavior", behavior]);
+        follow(&replica, primary.port);
+        linked(&replica);
+        assert_eq!(client.line("DEBUG REPLICATE ALL NOSUCH"), "+OK");
+        assert_eq!(client.line("SET k 1"), "+OK");
+        if ends {
+            assert!(!replica.process().wait().success());
+            let said = "This replica panicked sending an error to its master";
+            assert!(replica.home.printed().contains(said), "{behavior}");
+        } else {
+            until("it goes on", || (replica.client().line("GET k") == "1").then_some(()));
+        }
+    }
+}

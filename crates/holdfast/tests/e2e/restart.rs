@@ -1,0 +1,171 @@
+//! Restarts: partial resyncs from files, whatever is at the other end, and the restart policy.
+
+use rustix::process::Signal;
+use std::fs;
+use std::net::TcpStream;
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{Home, Process, Program, until};
+
+/// A server with a password and otherwise default settings, which keeps its port over restarts.
+struct Installed {
+    home: Home,
+    port: u16,
+    arguments: Vec<String>,
+    process: Process,
+}
+
+impl Installed {
+    fn new(more: &[&str]) -> Self {
+        // Redis's `masterauth` is needed only on replicas, and operators often set it only there.
+        let arguments = [&["--bind", "127.0.0.1", "--requirepass", "secret"], more].concat();
+        let arguments: Vec<String> = arguments.into_iter().map(String::from).collect();
+        let (home, port) = (Home::new(), ports::reserve());
+        let process = Self::spawn(&home, port, &arguments);
+        let installed = Installed { home, port, arguments, process };
+        installed.wait("loading", "0");
+        installed
+    }
+
+    fn replica_of(primary: &Installed) -> Self {
+        let port = primary.port.to_string();
+        let replica = Self::new(&["--masterauth", "secret", "--replicaof", "127.0.0.1", &port]);
+        replica.wait("master_link_status", "up");
+        replica
+    }
+
+    fn spawn(home: &Home, port: u16, arguments: &[String]) -> Process {
+        let mut command = Program::Holdfast.command();
+        command.args(["--port", &port.to_string(), "--dir"]).arg(home.data()).args(arguments);
+        let process = home.spawn(command);
+        until("the server listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+        process
+    }
+
+    fn client(&self) -> Client {
+        let mut client = Client::connect(self.port);
+        assert_eq!(client.line("AUTH secret"), "+OK");
+        client
+    }
+
+    fn wait(&self, field: &str, value: &str) {
+        let mut client = self.client();
+        until(field, || (client.info(field) == value).then_some(()));
+    }
+
+    /// Sets a key, and waits until the replica has it.
+    fn replicate(&self, key: &str) {
+        let mut client = self.client();
+        assert_eq!(client.line(&format!("SET {key} 1")), "+OK");
+        assert_eq!(client.integer("WAIT 1 0"), 1);
+    }
+
+    fn shut_down(&mut self, command: &str) {
+        self.client().send(format!("{command}\r\n").as_bytes());
+        assert!(self.process.wait().success());
+    }
+
+    fn kill(&mut self) {
+        self.process.signal(Signal::KILL);
+        self.process.wait();
+    }
+
+    fn start(&mut self) {
+        self.process = Self::spawn(&self.home, self.port, &self.arguments);
+        self.wait("loading", "0");
+    }
+
+    fn wait_for_keys(&self, expected: &str) {
+        let mut client = self.client();
+        until(expected, || (client.line("KEYS *") == expected).then_some(()));
+    }
+}
+
+#[test]
+fn a_backup_copied_over_the_dump_it_came_from_is_restored() {
+    let mut primary = Installed::new(&[]);
+    let replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    assert_eq!(primary.client().line("SAVE"), "+OK");
+    let dump = primary.home.file("dump.rdb");
+    let backup = fs::read(&dump).expect("a dump");
+    primary.replicate("new");
+    primary.shut_down("SHUTDOWN NOSAVE");
+    fs::write(&dump, &backup).expect("the backup is in place");
+    primary.start();
+    assert_eq!(primary.client().info("startup_data"), "restored");
+    replica.wait_for_keys("[old]");
+    assert_eq!(fs::read(&dump).expect("a dump"), backup);
+}
+
+#[test]
+fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
+    let mut primary = Installed::new(&[]);
+    let _replica = Installed::replica_of(&primary);
+    assert_eq!(primary.client().line("SAVE"), "+OK");
+    let dump = primary.home.file("dump.rdb");
+    let backup = fs::read(&dump).expect("a dump");
+    primary.replicate("new");
+    primary.kill();
+    fs::write(&dump, &backup).expect("the backup is in place");
+    primary.start();
+    primary.wait_for_keys("[new]");
+    assert_eq!(primary.client().line("SAVE"), "+OK");
+    let kept = primary.home.names().into_iter().find(|name| name.starts_with("dump-kept-"));
+    let kept = kept.expect("the backup is kept");
+    assert_eq!(fs::read(primary.home.file(&kept)).expect("the kept file"), backup);
+    until("it is logged", || primary.home.printed().contains(&kept).then_some(()));
+}
+
+#[test]
+fn a_primary_in_an_empty_directory_gets_its_data_back() {
+    let mut primary = Installed::new(&[]);
+    let replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    primary.kill();
+    primary.home = Home::new();
+    primary.start();
+    primary.wait_for_keys("[old]");
+    replica.wait("master_link_status", "up");
+    primary.replicate("new");
+    assert_eq!(replica.client().integer("DBSIZE"), 2);
+}
+
+#[test]
+fn a_replica_that_missed_flushall_is_emptied_after_a_crash_of_the_primary() {
+    let mut primary = Installed::new(&["--repl-ping-replica-period", "3600"]);
+    let mut replica = Installed::replica_of(&primary);
+    primary.replicate("old");
+    // WAIT has put a request for acknowledgements behind the write.
+    replica.wait("master_repl_offset", &primary.client().info("master_repl_offset"));
+    replica.shut_down("SHUTDOWN SAVE");
+    assert_eq!(primary.client().line("FLUSHALL"), "+OK");
+    primary.kill();
+    primary.start();
+    replica.start();
+    replica.wait("master_link_status", "up");
+    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+}
+
+#[test]
+fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
+    let cache = ["--save", "", "--repl-diskless-sync-delay", "0"];
+    let mut primary = Installed::new(&cache);
+    assert_eq!(primary.client().line("SET old 1"), "+OK");
+    let port = primary.port.to_string();
+    let link = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
+    let mut replica = Installed::new(&[&cache[..], &link].concat());
+    replica.wait("master_link_status", "up");
+    primary.replicate("new");
+    primary.shut_down("SHUTDOWN");
+    primary.start();
+    assert_eq!(primary.client().integer("DBSIZE"), 2, "copied from the running replica");
+
+    replica.shut_down("SHUTDOWN");
+    primary.shut_down("SHUTDOWN");
+    assert!(replica.home.file("dump.rdb").exists());
+    replica.start();
+    primary.start();
+    replica.wait("master_link_status", "up");
+    assert_eq!([&primary, &replica].map(|it| it.client().integer("DBSIZE")), [0, 0]);
+}

@@ -1,0 +1,140 @@
+//! Scripts that take long, or never end: what others get meanwhile, and what is left of them.
+
+use crate::support::cluster::Up;
+use crate::support::slow_scripts::{ENDLESS, begin};
+use rustix::process::Signal;
+use testkit::client::{Client, request};
+use testkit::server::{Program, Server, until};
+
+/// A node as another one sees it, in the words of CLUSTER NODES.
+fn seen(client: &mut Client, id: &str) -> Vec<String> {
+    let nodes = client.line("CLUSTER NODES");
+    let line = nodes.lines().find(|line| line.starts_with(id)).expect("it is known");
+    line.split(' ').map(str::to_owned).collect()
+}
+
+#[test]
+fn a_primary_stays_one_through_an_endless_script() {
+    const TIMEOUT: u64 = 2000;
+    let up = Up::start();
+    let [mut busy, mut other] = [0, 1].map(|index| Client::connect(up.port + index));
+    // As soon as its data plane is silent, so is the node.
+    assert_eq!(busy.line(&format!("CONFIG SET cluster-busy-timeout {TIMEOUT}")), "+OK");
+    let id = busy.line("CLUSTER MYID");
+    let epoch = |client: &mut Client| {
+        let info = client.line("CLUSTER INFO");
+        let line = info.lines().find(|line| line.starts_with("cluster_current_epoch"));
+        line.expect("an epoch").to_owned()
+    };
+    let answered = |node: &[String]| node[5].parse::<u64>().expect("a time");
+    let (before, era) = (seen(&mut other, &id), epoch(&mut other));
+    busy.send(&request(&["EVAL", ENDLESS, "0"]));
+    let after = until("it answers others for several node-timeouts", || {
+        let now = seen(&mut other, &id);
+        (answered(&now) > answered(&before) + 4 * TIMEOUT).then_some(now)
+    });
+    // Its flags, whom it follows, its epoch and its slots.
+    for part in [2, 3, 6, 8] {
+        assert_eq!(after[part], before[part], "{after:?}");
+    }
+    assert_eq!(epoch(&mut other), era);
+    assert_eq!(Client::connect(up.port).line("SCRIPT KILL"), "+OK");
+    assert!(busy.rest_or_reply().contains("Script killed by user"));
+    until("it takes writes", || (busy.line("SET hello 1") == "+OK").then_some(()));
+}
+
+#[test]
+fn nothing_is_left_of_a_client_that_goes_away_in_its_script() {
+    let server = Server::start();
+    let (mut client, mut other) = (server.client(), server.client());
+    client.line("HELLO 3");
+    for words in ["CLIENT SETNAME gone", "CLIENT TRACKING ON", "SUBSCRIBE a", "PSUBSCRIBE b*"] {
+        client.line(words);
+    }
+    assert_eq!(other.line("PUBSUB NUMSUB a"), "[a :1]");
+    assert!(other.line("CLIENT LIST").contains("name=gone"));
+    assert_eq!(other.info("tracking_clients"), "1");
+    begin(&server, &mut client);
+    drop(client);
+    assert_eq!(other.line("SCRIPT KILL"), "+OK");
+    until("the client is gone", || {
+        (!other.line("CLIENT LIST").contains("name=gone")).then_some(())
+    });
+    assert_eq!(other.line("PUBSUB NUMSUB a"), "[a :0]");
+    assert_eq!(other.line("PUBSUB NUMPAT"), ":0");
+    assert_eq!(other.info("tracking_clients"), "0");
+}
+
+#[test]
+fn others_are_answered_pong_and_then_busy() {
+    let server = Server::with(&["--save", "", "--busy-reply-threshold", "0"]);
+    let (mut client, mut other) = (server.client(), server.client());
+    let mut kill = |client: &mut Client| {
+        assert_eq!(other.line("SCRIPT KILL"), "+OK");
+        assert!(client.rest_or_reply().contains("Script killed by user"));
+    };
+    begin(&server, &mut client);
+    let mut third = server.client();
+    assert_eq!(third.line("PING"), "+PONG");
+    kill(&mut client);
+    assert_eq!(client.line("CONFIG SET busy-reply-threshold 300"), "+OK");
+    let begun = std::time::Instant::now();
+    begin(&server, &mut client);
+    let busy = until("it takes too long", || {
+        let reply = third.line("PING");
+        (reply != "+PONG").then_some(reply)
+    });
+    assert!(busy.starts_with("-BUSY Redis is busy running a script."), "{busy}");
+    assert!(begun.elapsed().as_millis() >= 300);
+    kill(&mut client);
+    assert_eq!(third.line("PING"), "+PONG");
+}
+
+/// It pauses between its writes, and says whether the file was being rewritten at its begin and at
+/// its end.
+const WRITES: &str = "
+    local function is_rewritten()
+        local info = redis.call('info', 'persistence')
+        return tonumber(string.match(info, 'aof_rewrite_in_progress:(%d)'))
+    end
+    local first = is_rewritten()
+    for i = 1, 20 do
+        redis.call('incr', 'n') redis.call('rpush', 'l', i)
+        for j = 1, 1e5 do end
+    end
+    return {first, is_rewritten()}";
+
+#[test]
+fn what_a_script_writes_in_a_rewrite_is_kept_once() {
+    const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
+    let mut server = Server::with(&LOG);
+    let script = request(&["EVAL", WRITES, "0"]);
+    for (round, meanwhile) in [(1, false), (2, true), (3, false)] {
+        let mut client = server.client();
+        // Every key takes ten seconds until that is changed.
+        client.line("CONFIG SET rdb-key-save-delay 10000000");
+        if meanwhile {
+            assert!(client.line("BGREWRITEAOF").starts_with("+Background"));
+            until("it is being rewritten", || {
+                (client.info("aof_rewrite_in_progress") == "1").then_some(())
+            });
+            client.send(&script);
+            assert_eq!(client.rest_or_reply(), "[:1 :1]");
+        } else {
+            // The script runs before the rewrite has begun.
+            client.send(&[request(&["BGREWRITEAOF"]), script.clone()].concat());
+            assert!(client.rest_or_reply().starts_with("+Background"));
+            client.read();
+        }
+        client.line("CONFIG SET rdb-key-save-delay 0");
+        until("it is rewritten", || {
+            let now = client.infos(["aof_rewrites", "aof_rewrite_in_progress"]);
+            (now == ["1", "0"]).then_some(())
+        });
+        let home = server.end(Signal::KILL).1;
+        server = Server::of(Program::Holdfast, home, &LOG);
+        let mut client = server.client();
+        assert_eq!(client.integer("LLEN l"), 20 * round);
+        assert_eq!(client.line("GET n"), (20 * round).to_string());
+    }
+}

@@ -1,0 +1,43 @@
+//! Streams between our servers and redis-server: in files, to replicas, in slots that move.
+
+use crate::support::moving::Pair;
+use testkit::client::{Client, requests, show};
+use testkit::server::{Program, Server, until};
+
+#[test]
+fn readers_that_wait_follow_their_stream_to_another_node() {
+    let pair = Pair::start([Program::Holdfast; 2]);
+    let ([from, to], port) = (&pair.names, pair.ports[1]);
+    pair.say(0, "XGROUP CREATE bar g $ MKSTREAM");
+    let [mut member, mut plain, mut watcher] = [(); 3].map(|()| Client::connect(pair.ports[0]));
+    let read = "XREADGROUP GROUP g c BLOCK 0 STREAMS bar >";
+    member.send(&requests([read]));
+    plain.send(&requests(["XREAD BLOCK 0 STREAMS bar $"]));
+    until("both wait", || (watcher.info("blocked_clients") == "2").then_some(()));
+    pair.say(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
+    pair.say(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
+    assert_eq!(pair.say(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 60000")), "+OK");
+    assert_eq!(show(&member.read()), format!("-ASK 5061 127.0.0.1:{port}"));
+    let mut member = Client::connect(port);
+    member.line("ASKING");
+    member.send(&requests([read]));
+    for node in [1, 0] {
+        pair.say(node, &format!("CLUSTER SETSLOT 5061 NODE {to}"));
+    }
+    assert_eq!(show(&plain.read()), format!("-MOVED 5061 127.0.0.1:{port}"));
+    until("it may write", || (pair.say(1, "XADD bar 1 a b") == "1-0").then_some(()));
+    assert_eq!(show(&member.read()), "[[bar [[1-0 [a b]]]]]");
+}
+
+#[test]
+fn keys_that_stand_at_no_fixed_place_are_found_in_a_cluster() {
+    let (pair, single) = (Pair::start([Program::Holdfast; 2]), Server::start());
+    let (mut node, mut single) = (Client::connect(pair.ports[0]), single.client());
+    let filling = "RPUSH @l 1 2 3 4;ZADD @z 1 a 2 b 3 c 4 d 5 e;SADD @s a;XADD @x 1 a b";
+    let lines = "LMPOP 1 @l LEFT;BLMPOP 1 1 @l LEFT;ZMPOP 1 @z MIN;BZMPOP 1 1 @z MIN;ZUNION 1 @z;\
+                 ZINTER 1 @z;ZDIFF 1 @z;ZINTERCARD 1 @z;SINTERCARD 1 @s;XREAD STREAMS @x 0;\
+                 XINFO STREAM @x;EVAL return(redis.call('zunion',1,KEYS[1])) 1 @z";
+    for line in format!("{filling};{lines};MULTI;{lines};EXEC").replace('@', "{bar}").split(';') {
+        assert_eq!(node.line(line), single.line(line), "{line}");
+    }
+}

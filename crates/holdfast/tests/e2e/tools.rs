@@ -1,0 +1,19 @@
+//! Redis's own tools work on our server as they are.
+
+use std::process::Command;
+use testkit::server::{Home, Program, Server, holdfast, until};
+
+#[test]
+fn cli_goes_over_a_unix_socket() {
+    let home = Home::new();
+    let path = home.beside("server.sock").to_string_lossy().into_owned();
+    let server = Server::of(Program::Holdfast, home, &["--unixsocket", &path]);
+    until("the socket stands", || std::path::Path::new(&path).exists().then_some(()));
+    let cli = |arguments: &[&str]| {
+        let output = Command::new(holdfast()).arg("cli").args(arguments).output().expect("it runs");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    assert_eq!(cli(&["-s", &path, "set", "a", "b"]), "OK\n");
+    assert_eq!(server.client().line("GET a"), "b");
+    assert!(cli(&["-s", "/nonexistent", "ping"]).starts_with("Could not connect to Redis at /non"));
+}

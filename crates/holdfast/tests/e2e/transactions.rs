@@ -1,0 +1,112 @@
+//! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
+
+use testkit::client::Client;
+use testkit::server::{Server, until};
+use wire::value::Value;
+
+#[test]
+fn a_read_only_replica_refuses_writes_when_queued_and_at_exec() {
+    let primary = Server::start();
+    let replica = Server::start();
+    let mut client = replica.client();
+    assert_eq!(client.line("MULTI"), "+OK");
+    assert_eq!(client.line("SET k 1"), "+QUEUED");
+    let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
+    assert_eq!(replica.client().line(&follow), "+OK");
+    let readonly = "READONLY You can't write against a read only replica.";
+    let error = format!("-EXECABORT Transaction discarded because of: {readonly}");
+    assert_eq!(client.line("EXEC"), error);
+    assert_eq!(client.line("EXEC"), "-ERR EXEC without MULTI");
+    assert_eq!(client.line("MULTI"), "+OK");
+    assert_eq!(client.line("SET k 1"), format!("-{readonly}"));
+    assert_eq!(client.line("GET k"), "+QUEUED");
+    let error = "-EXECABORT Transaction discarded because of previous errors.";
+    assert_eq!(client.line("EXEC"), error);
+}
+
+#[test]
+fn a_queue_has_a_limit_and_large_arguments_are_kept_whole() {
+    let server = Server::with(&["--save", "", "--client-query-buffer-limit", "1mb"]);
+    let mut client = server.client();
+    let large = "x".repeat(200 << 10);
+    assert_eq!(client.line("MULTI"), "+OK");
+    assert_eq!(client.call(&["SET", "k", &large]), "+QUEUED");
+    assert_eq!(client.line("STRLEN k"), "+QUEUED");
+    assert_eq!(client.line("EXEC"), "[+OK :204800]");
+    assert_eq!(client.call(&["GET", "k"]), large);
+    assert_eq!(client.line("MULTI"), "+OK");
+    let queued = (0..10).take_while(|_| {
+        client.send(&testkit::client::request(&["SET", "k", &large]));
+        client.try_read().is_some()
+    });
+    assert!((5..=6).contains(&queued.count()), "the connection ends at a megabyte");
+    assert_eq!(server.client().line("PING"), "+PONG");
+}
+
+#[test]
+fn what_was_watched_and_queued_is_forgotten_with_the_connection() {
+    let server = Server::start();
+    let mut client = server.client();
+    let before = client.integer("DBSIZE");
+    for _ in 0..20 {
+        let mut other = server.client();
+        for line in ["WATCH k", "MULTI", "SET k 1"] {
+            assert!(other.line(line).starts_with('+'), "{line}");
+        }
+    }
+    until("they are gone", || (client.info("connected_clients") == "1").then_some(()));
+    assert_eq!(client.line("SET k 2"), "+OK");
+    assert_eq!(client.integer("DBSIZE"), before + 1);
+}
+
+#[test]
+fn a_pipelined_transaction_is_answered_in_order() {
+    let server = Server::start();
+    let mut client: Client = server.client();
+    let lines = ["MULTI", "SET k 1", "INCR k", "EXEC", "GET k", "MULTI", "EXEC", "PING"];
+    client.send(&testkit::client::requests(lines));
+    let replies: Vec<String> =
+        lines.iter().map(|_| testkit::client::show(&client.read())).collect();
+    let expected = ["+OK", "+QUEUED", "+QUEUED", "[+OK :2]", "2", "+OK", "[]", "+PONG"];
+    assert_eq!(replies, expected);
+    let stats = client.info("cmdstat_exec");
+    assert!(stats.starts_with("calls=2,"), "{stats}");
+    assert!(client.info("cmdstat_incr").starts_with("calls=1,"));
+}
+
+#[test]
+fn a_key_changed_by_restore_or_by_the_primary_has_changed() {
+    let primary = Server::start();
+    let (mut client, mut other) = (primary.client(), primary.client());
+    assert_eq!(other.line("SET k 1"), "+OK");
+    let Value::Bulk(dump) = other.ask(&["DUMP", "k"]) else { panic!("DUMP answers a string") };
+    assert_eq!(client.line("WATCH n"), "+OK");
+    assert_eq!(other.call(&[&b"RESTORE"[..], b"n", b"0", &dump]), "+OK");
+    assert_eq!(client.line("MULTI"), "+OK");
+    assert_eq!(client.line("EXEC"), "(null)");
+
+    let replica = Server::start();
+    let (mut client, mut reader) = (replica.client(), replica.client());
+    let run =
+        |client: &mut Client| (client.line("MULTI"), client.line("GET k"), client.line("EXEC")).2;
+    // The primary's data takes the place of what was there, which was nothing.
+    assert_eq!(client.line("WATCH k"), "+OK");
+    let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
+    assert_eq!(reader.line(&follow), "+OK");
+    until("the data is there", || (reader.line("GET k") == "1").then_some(()));
+    assert_eq!(run(&mut client), "(null)");
+    assert_eq!(client.line("WATCH k"), "+OK");
+    assert_eq!(run(&mut client), "[1]");
+    assert_eq!(client.line("WATCH k"), "+OK");
+    assert_eq!(other.line("SET k 2"), "+OK");
+    until("the change is there", || (reader.line("GET k") == "2").then_some(()));
+    assert_eq!(run(&mut client), "(null)");
+    // All of a transaction arrives, or nothing; a failed part of it changes nothing.
+    assert_eq!(other.line("MULTI"), "+OK");
+    for line in ["SET k x", "INCR k", "SET last 1"] {
+        assert_eq!(other.line(line), "+QUEUED");
+    }
+    assert!(other.line("EXEC").starts_with("[+OK -ERR value is not an integer"));
+    until("the end is there", || (reader.line("GET last") == "1").then_some(()));
+    assert_eq!(reader.line("GET k"), "x");
+}

@@ -1,0 +1,222 @@
+//! `holdfast up --sentinel`, and `holdfast check --sentinel` through the death of a primary.
+
+use crate::support::cluster::figure;
+use rustix::net;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{holdfast, until};
+
+/// Servers, and as many Sentinels.
+const COUNT: u16 = 3;
+/// From a server's port to a Sentinel's.
+const OFFSET: u16 = 20_000;
+
+/// A group that ends with the test.
+struct Group {
+    process: Child,
+    /// Of the first server.
+    port: u16,
+    /// What it said until all stood.
+    said: String,
+}
+
+impl Group {
+    fn start(dir: &Path, port: u16) -> Self {
+        let mut process = Command::new(holdfast())
+            .args(["up", "--sentinel", "--port", &port.to_string(), "--dir"])
+            .arg(dir)
+            // On a busy machine those that live may be silent for long.
+            .args(["--node-timeout", "30000"])
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("it starts");
+        let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
+        let mut said = String::new();
+        for line in lines.by_ref().map_while(Result::ok) {
+            said += &format!("{line}\n");
+            if line.contains("Ctrl-C") {
+                break;
+            }
+        }
+        assert!(said.contains("Ctrl-C"), "it does not stand: {said}");
+        // Whoever does not read a pipe stops the writer in the end.
+        std::thread::spawn(move || lines.for_each(drop));
+        Group { process, port, said }
+    }
+
+    /// Ends it as Ctrl-C does.
+    fn stop(&mut self) {
+        // It may have ended already.
+        let _ = kill_process(Pid::from_child(&self.process), Signal::TERM);
+        let _ = self.process.wait();
+    }
+
+    fn sentinel(&self, index: u16) -> u16 {
+        self.port + OFFSET + index
+    }
+
+    /// The port of the primary, if all Sentinels name the same.
+    fn primary(&self) -> Option<u16> {
+        let ask = |index| {
+            let mut client = Client::connect(self.sentinel(index));
+            client.line("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
+        };
+        let first = ask(0);
+        let agreed = (1..COUNT).all(|index| ask(index) == first);
+        let port = first.trim_end_matches(']').split(' ').nth(1)?.parse().ok()?;
+        agreed.then_some(port)
+    }
+
+    /// Kills a primary until another has taken over: one that is back before remains the primary.
+    fn replace(&self, old: u16) -> u16 {
+        until("another is the primary", || {
+            let new = self.primary()?;
+            if new != old {
+                return Some(new);
+            }
+            let info = say(old, &["info", "server"]);
+            let pid = info.lines().find_map(|line| line.strip_prefix("process_id:"))?;
+            let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("not zero");
+            // It may be ending already.
+            let _ = kill_process(pid, Signal::KILL);
+            None
+        })
+    }
+}
+
+/// What a server answers that may be dead just now, or end the connection.
+fn say(port: u16, words: &[&str]) -> String {
+    let mut command = Command::new(holdfast());
+    let output = command.args(["cli", "-p", &port.to_string()]).args(words).output();
+    String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Runs a check through Sentinels at these addresses.
+fn check(addresses: &str, options: &[&str]) -> Command {
+    let mut command = Command::new(holdfast());
+    command.args(["check", "--json", "--sentinel", addresses]).args(options);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+#[test]
+fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut group = Group::start(dir.path(), ports::reserve_range(10));
+    let old = group.port;
+    assert_eq!(group.primary(), Some(old), "{}", group.said);
+    let sentinels: Vec<String> =
+        (0..COUNT).map(|index| format!("127.0.0.1:{}", group.sentinel(index))).collect();
+    let line = format!("holdfast check --sentinel {}", sentinels.join(","));
+    assert!(group.said.contains(&line), "{}", group.said);
+
+    // It learns of the other Sentinels from the one that it is told.
+    let process = check(&sentinels[0], &[]).spawn().expect("it starts");
+    until("it writes", || (Client::connect(old).integer("DBSIZE") > 0).then_some(()));
+    let new = group.replace(old);
+    let writes = |port| Client::connect(port).info("total_commands_processed");
+    let before = writes(new);
+    until("the check goes on there", || {
+        let count = |text: String| text.parse::<u64>().expect("a number");
+        (count(writes(new)) > count(before.clone()) + 2000).then_some(())
+    });
+    kill_process(Pid::from_child(&process), Signal::INT).expect("it runs");
+    let output = process.wait_with_output().expect("it ends");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(figure(&output, "lost"), 0.0);
+    assert!(figure(&output, "longest_unavailability_s") > 0.0, "{output:?}");
+
+    // The old one comes back as a replica. Then all of it stops, and goes on as it was.
+    until("it follows", || say(old, &["role"]).starts_with("slave").then_some(()));
+    assert_eq!(Client::connect(new).line("SET kept yes"), "+OK");
+    group.stop();
+    let group = Group::start(dir.path(), old);
+    assert_eq!(group.primary(), Some(new), "{}", group.said);
+    assert_eq!(Client::connect(new).line("GET kept"), "yes");
+    bad_input_is_explained(&group, &sentinels[0]);
+}
+
+/// An address where nobody listens, for as long as the socket is held.
+fn deaf_address() -> (OwnedFd, String) {
+    let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None);
+    let socket = socket.expect("a socket");
+    net::bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
+    let address = SocketAddr::try_from(net::getsockname(&socket).expect("an address"));
+    (socket, address.expect("of the internet").to_string())
+}
+
+/// What goes wrong before a check begins.
+fn bad_input_is_explained(group: &Group, sentinel: &str) {
+    let server = format!("127.0.0.1:{}", group.port);
+    let (_held, nobody) = deaf_address();
+    let refused = |addresses: &str, options: &[&str], parts: &[&str]| {
+        let Output { status, stderr, .. } = check(addresses, options).output().expect("it runs");
+        let said = String::from_utf8_lossy(&stderr);
+        assert_eq!(status.code(), Some(1), "{said}");
+        parts.iter().for_each(|part| assert!(said.contains(part), "no '{part}' in: {said}"));
+    };
+    refused(&nobody, &[], &["no Sentinel can be asked", &nobody, "up --sentinel"]);
+    refused(&server, &[], &["no Sentinel can be asked", &server, "from 26379 on"]);
+    refused("nowhere:port", &[], &["'nowhere:port'", "HOST:PORT"]);
+    refused(sentinel, &["--master", "other"], &["no 'other'", "mymaster"]);
+    let mut client = Client::connect(group.sentinel(0));
+    let monitor = format!("SENTINEL MONITOR other 127.0.0.1 {} 2", group.port);
+    assert_eq!(client.line(&monitor), "+OK");
+    refused(sentinel, &[], &["--master", "mymaster, other"]);
+
+    let mut primary = Client::connect(group.primary().expect("they agree"));
+    assert_eq!(primary.line("CONFIG SET requirepass secret"), "+OK");
+    let mine = ["--master", "mymaster"];
+    refused(sentinel, &mine, &["NOAUTH", "--pass"]);
+    refused(sentinel, &[&mine[..], &["--pass", "x"]].concat(), &["WRONGPASS", "--pass"]);
+    let right = [&mine[..], &["--pass", "secret", "--duration", "1"]].concat();
+    let several = format!("{nobody},{sentinel}");
+    let output = check(&several, &right).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// Runs `up` where it must refuse; what it says.
+fn refused(dir: &Path, port: u16, more: &[&str]) -> String {
+    let mut command = Command::new(holdfast());
+    command.args(["up", "--sentinel", "--port", &port.to_string(), "--dir"]).arg(dir).args(more);
+    let output = command.output().expect("it runs");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn what_is_in_the_way_is_named_before_anything_starts() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let port = ports::reserve_range(10);
+    let taken = port + OFFSET + 1;
+    let held = TcpListener::bind(("127.0.0.1", taken)).expect("a port");
+    let said = refused(dir.path(), port, &[]);
+    assert!(said.contains(&format!("port {taken} cannot be used by a Sentinel")), "{said}");
+    drop(held);
+    let said = refused(dir.path(), port, &["--", "--requirepass", "secret"]);
+    assert!(said.contains("leave out --requirepass"), "{said}");
+    // A replica would drop it for its primary's.
+    let replica = dir.path().join((port + 1).to_string());
+    fs::create_dir_all(&replica).expect("a folder");
+    fs::write(replica.join("dump.rdb"), "data").expect("a file");
+    let said = refused(dir.path(), port, &[]);
+    assert!(said.contains("dump.rdb") && said.contains("another --dir"), "{said}");
+    assert_eq!(fs::read(replica.join("dump.rdb")).expect("it is there"), b"data");
+    // As a group leaves it.
+    fs::write(replica.join("server.conf"), "").expect("a file");
+    let said = refused(dir.path(), port + 5, &[]);
+    assert!(said.contains("holds a primary with replicas"), "{said}");
+}

@@ -1,0 +1,258 @@
+//! The same lines for Debian's redis-benchmark and for ours: what is printed, but for the figures,
+//! what becomes of the data, and how they end.
+
+use crate::support::cluster::Up;
+use rustix::process::{Pid, Signal, kill_process};
+use std::ffi::OsStr;
+use std::io::Write;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, Stdio};
+use testkit::client::{Client, request};
+use testkit::server::{Home, Program, Server, holdfast, until};
+use wire::value::Value;
+
+/// Debian's program, then ours. Whoever runs the tests may have them ignore interrupts.
+fn programs() -> [Command; 2] {
+    let programs: [&[&str]; 2] = [&["redis-benchmark"], &[holdfast(), "bench"]];
+    programs.map(|words| {
+        let mut command = Command::new("env");
+        command.arg("--default-signal=INT").args(words);
+        command
+    })
+}
+
+/// What a run said and how it ended.
+#[derive(PartialEq, Eq, Debug)]
+struct Told {
+    status: Option<i32>,
+    out: Vec<String>,
+    errors: Vec<String>,
+}
+
+/// Runs a command with this input.
+fn tell(mut command: Command, input: &[u8]) -> Told {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("it starts");
+    // Who needs no input may have ended.
+    let _ = child.stdin.take().expect("it is piped").write_all(input);
+    let output = child.wait_with_output().expect("it ends");
+    Told { status: output.status.code(), out: lines(&output.stdout), errors: lines(&output.stderr) }
+}
+
+/// The lines without what differs from run to run: how it went meanwhile, and of the distribution
+/// all but its ends.
+fn lines(text: &[u8]) -> Vec<String> {
+    let text = String::from_utf8_lossy(text).replace('\r', "\n");
+    let told = |line: &&str| {
+        let inside = line.contains("% <= ") && !line.starts_with("100.000% <= ");
+        let meanwhile = line.contains("(overall: ") || line.starts_with("clients: ");
+        !(line.trim().is_empty() || meanwhile || inside)
+    };
+    let mut lines: Vec<String> = text.lines().filter(told).map(without_figures).collect();
+    lines.dedup();
+    lines
+}
+
+/// Puts `#` for numbers with a point, and for the blanks before them. A run may take no time.
+fn without_figures(line: &str) -> String {
+    let figure = |word: &str| {
+        let word = word.trim_matches('"').trim_start_matches("p50=");
+        word == "inf" || word.contains('.') && word.parse::<f64>().is_ok()
+    };
+    let words = line.split([' ', ',']).filter(|word| !word.is_empty());
+    words.map(|word| if figure(word) { "#" } else { word }).collect::<Vec<_>>().join(" ")
+}
+
+/// A client, once the server has noticed that others have gone.
+fn client_of(server: &Server) -> Client {
+    until("there is room for one more", || {
+        let mut client = server.client();
+        client.send(&request(&["AUTH", "secret"]));
+        let reply = client.rest_or_reply();
+        (!reply.is_empty() && !reply.starts_with("-ERR max number")).then_some(client)
+    })
+}
+
+/// Keys and values, and how often each command was called.
+fn state(server: &Server) -> Vec<String> {
+    let mut client = client_of(server);
+    let calls = client.call(&["INFO", "commandstats"]);
+    let calls = calls.lines().filter_map(|line| line.split_once(",usec="));
+    // What connections begin with does not count: there may be more of them than have work.
+    let ours = ["info", "auth", "client|tracking", "config", "flushall", "hello", "select"];
+    let mut state: Vec<String> = calls
+        .map(|(calls, _)| calls.to_string())
+        .filter(|calls| !ours.iter().any(|name| calls.starts_with(&format!("cmdstat_{name}"))))
+        .collect();
+    state.sort();
+    for db in ["0", "3"] {
+        client.line(&format!("SELECT {db}"));
+        for key in ["key:__rand_int__", "key:000000000000", "own", "\u{fe}"] {
+            state.push(client.call(&["GET", key]));
+        }
+        state.push(client.line("DBSIZE"));
+    }
+    state
+}
+
+/// Runs both on this server, each on empty databases, and compares.
+fn compare(server: &Server, arguments: &[&OsStr], input: &[u8]) -> Told {
+    let [theirs, ours] = programs().map(|mut command| {
+        let mut client = client_of(server);
+        client.line("FLUSHALL");
+        client.line("CONFIG RESETSTAT");
+        command.args(["-h", "127.0.0.1", "-p", &server.port.to_string()]).args(arguments);
+        let told = tell(command, input);
+        // How far one comes that fails is chance.
+        let state = if told.status == Some(0) { state(server) } else { Vec::new() };
+        (told, state)
+    });
+    assert_eq!(ours, theirs, "{arguments:?}");
+    ours.0
+}
+
+fn words(line: &str) -> Vec<&OsStr> {
+    line.split(' ').map(OsStr::new).collect()
+}
+
+fn with_password(program: Program) -> Server {
+    Server::of(program, Home::new(), &["--save", "", "--requirepass", "secret"])
+}
+
+#[test]
+fn reports_and_data_are_those_of_redis_benchmark() {
+    for program in [Program::Redis, Program::Holdfast] {
+        let server = with_password(program);
+        for line in [
+            "-n 100 -c 5",
+            "-n 100 -c 5 -q",
+            "-n 100 -c 5 --csv --precision 1 -t set,get,lrange_300",
+            "-n 100 -c 5 --threads 2 -t PING,mset -3",
+            "-n 160 -c 5 -P 16 -d 2000 -t set",
+            "-n 100 -c 1 -r 1 -t set,zadd",
+            "-n 100 -c 1 -r -7 --dbnum 3 -q SET own __rand_int__",
+            "-n 10 -c 5 -t get -d -1 -P 0",
+            "-n 100 -c 5 -t get SET own 1",
+        ] {
+            let told = compare(&server, &words(&format!("-a secret {line}")), b"");
+            assert_eq!(told.status, Some(0), "{line}: {told:?}");
+        }
+    }
+}
+
+#[test]
+fn arguments_may_be_any_bytes() {
+    let server = with_password(Program::Holdfast);
+    let bytes = OsStr::from_bytes;
+    let start = words("-a secret -n 10 -c 2");
+    let any = [bytes(b"SET"), bytes(b"\xc3\xbe"), bytes(b"a\xff")];
+    assert_eq!(compare(&server, &[&start[..], &any].concat(), b"").status, Some(0));
+    let last = [&start[..], &words("-q -x SET own")].concat();
+    let long = [&b"\xff\r\n"[..], &[b'x'; 100_000]].concat();
+    assert_eq!(compare(&server, &last, &long).status, Some(0));
+    // Theirs ends a value before a byte of nought.
+    let [_, mut ours] = programs();
+    ours.args(["-p", &server.port.to_string()]).args(last);
+    assert_eq!(tell(ours, b"a\0b").status, Some(0));
+    assert_eq!(client_of(&server).ask(&["GET", "own"]), Value::Bulk(b"a\0b".to_vec()));
+}
+
+#[test]
+fn an_address_in_one_word_says_all() {
+    let server = with_password(Program::Holdfast);
+    let port = server.port;
+    for (uri, status) in [
+        (format!("redis://default:secret@127.0.0.1:{port}/3"), 0),
+        (format!("REDIS://default:%73ecre%74@127.0.0.1:{port}"), 0),
+        (format!("redis://secret@127.0.0.1:{port}/0"), 0),
+        (format!("redis://default:wrong@127.0.0.1:{port}"), 1),
+        (format!("redis://127.0.0.1:{port}"), 1),
+        (format!("redis://a%@127.0.0.1:{port}"), 1),
+        (format!("redis://a%4x@127.0.0.1:{port}"), 1),
+        (format!("127.0.0.1:{port}"), 1),
+    ] {
+        let told = compare(&server, &words(&format!("-u {uri} -n 10 -c 2 -t set")), b"");
+        assert_eq!(told.status, Some(status), "{uri}: {told:?}");
+    }
+}
+
+#[test]
+fn what_goes_wrong_ends_with_the_same_words() {
+    let server = with_password(Program::Holdfast);
+    for line in ["-q", "-a wrong", "-a secret -q -n 10 NOSUCH", "-a secret -q -n 10 --dbnum 99"] {
+        let told = compare(&server, &words(line), b"");
+        assert_eq!(told.status, Some(1), "{line}: {told:?}");
+    }
+    // Whether the server can do that or not.
+    compare(&server, &words("-a secret -q -n 10 --enable-tracking -t set"), b"");
+    for line in ["--nosuch", "-q -n", "-u", "-r -x 1"] {
+        let [theirs, ours] = programs().map(|mut command| {
+            command.args(words(line));
+            let told = tell(command, b"");
+            // The options themselves are told in words of our own.
+            (told.status, told.errors, told.out[0].clone())
+        });
+        assert_eq!(ours, theirs, "{line}");
+    }
+    let [_, mut ours] = programs();
+    ours.args(["-q", "--cacert", "file"]);
+    let told = tell(ours, b"");
+    assert_eq!(told.status, Some(1));
+    assert_eq!(told.errors, ["--cacert is not supported: TLS is not built"]);
+}
+
+/// A child that ends with its owner.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn an_interrupt_ends_it_and_a_lost_terminal_does_not() {
+    let server = Server::start();
+    let mut client = server.client();
+    for line in ["-l -q -n 1000 -t set -c 9", "-I -c 9"] {
+        for mut command in programs() {
+            command.args(["-p", &server.port.to_string()]).args(words(line));
+            command.stdin(Stdio::null()).stdout(Stdio::null());
+            let mut child = Running(command.spawn().expect("it starts"));
+            until("its connections", || (client.info("connected_clients") == "10").then_some(()));
+            let pid = Pid::from_child(&child.0);
+            for signal in [Signal::HUP, Signal::INT] {
+                kill_process(pid, signal).expect("it runs");
+            }
+            let status = until("it ends", || child.0.try_wait().expect("its status"));
+            assert_eq!(status.signal(), Some(Signal::INT.as_raw()), "{command:?}");
+            until("they are closed", || (client.info("connected_clients") == "1").then_some(()));
+        }
+    }
+}
+
+#[test]
+fn idle_connections_that_are_refused_end_it() {
+    for program in [Program::Redis, Program::Holdfast] {
+        let server = with_password(program);
+        client_of(&server).line("CONFIG SET maxclients 5");
+        let told = compare(&server, &words("-a secret -I -c 10"), b"");
+        assert_eq!(told.status, Some(1));
+        assert_eq!(told.errors, ["Error from server: ERR max number of clients reached"]);
+    }
+}
+
+#[test]
+fn a_cluster_is_reported_alike() {
+    let up = Up::start();
+    let port = up.port.to_string();
+    let [theirs, ours] = programs().map(|mut command| {
+        command.args(["-p", &port, "--cluster", "-c", "6", "-n", "300", "-t", "set,lpush"]);
+        tell(command, b"")
+    });
+    assert_eq!(ours, theirs);
+    assert!(ours.out.iter().any(|line| line == "cluster mode: yes (3 masters)"), "{ours:?}");
+}

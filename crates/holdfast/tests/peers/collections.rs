@@ -1,0 +1,148 @@
+//! Lists, sets, hashes and sorted sets on their ways between processes, compared by their digests.
+
+use crate::replication::PAIRS;
+use crate::support::replication::{Stop, follow, linked, start, start_in};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use testkit::client::{Client, request, show};
+use testkit::server::{Program, Server, until};
+
+/// Makes values of every form: small, at a border, and large.
+fn fill(client: &mut Client) {
+    for (size, count) in [("small", 3), ("border", 128), ("middle", 513), ("large", 20_000)] {
+        let numbers = || (0..count).map(|n| (n * 7919).to_string());
+        let texts = || (0..count).map(|n| format!("text {n} {}", "x".repeat(n % 70)));
+        let pairs = || numbers().zip(texts()).flat_map(|(number, text)| [number, text]);
+        add(client, &["RPUSH", &format!("list:{size}")], texts());
+        add(client, &["RPUSH", &format!("numbers:{size}")], numbers());
+        add(client, &["SADD", &format!("integers:{size}")], numbers());
+        add(client, &["SADD", &format!("set:{size}")], texts());
+        add(client, &["HSET", &format!("hash:{size}")], pairs());
+        add(client, &["ZADD", &format!("zset:{size}")], pairs());
+    }
+    for len in [100, 5000, 300_000] {
+        let text = "long".repeat(len / 4);
+        for line in ["RPUSH list", "SADD set", "HSET hash field", "ZADD zset 1.5"] {
+            let (line, key) = line.split_once(' ').expect("two words");
+            let (key, between) = key.split_once(' ').unwrap_or((key, ""));
+            let key = format!("{key}:of:{len}");
+            let words = [line, &key, between, &text];
+            client.send(&request(&words.into_iter().filter(|w| !w.is_empty()).collect::<Vec<_>>()));
+            assert_eq!(show(&client.read()), ":1");
+        }
+    }
+    assert_eq!(client.line("PEXPIREAT hash:middle 7000000000123"), ":1");
+}
+
+fn add(client: &mut Client, words: &[&str], args: impl Iterator<Item = String>) {
+    let args: Vec<String> = args.collect();
+    for args in args.chunks(1000) {
+        let args = args.iter().map(String::as_str);
+        client.send(&request(&words.iter().copied().chain(args).collect::<Vec<_>>()));
+        let reply = show(&client.read());
+        assert!(reply.starts_with(':'), "{words:?}: {reply}");
+    }
+}
+
+fn digest(server: &Server) -> String {
+    server.client().line("DEBUG DIGEST")
+}
+
+const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
+
+#[test]
+fn collections_survive_every_way_to_where_they_go() {
+    let ours = start(Program::Holdfast, &DEBUG);
+    let mut client = ours.client();
+    fill(&mut client);
+    let redis = start(Program::Redis, &DEBUG);
+    fill(&mut redis.client());
+    let content = digest(&ours);
+    assert_eq!(content, digest(&redis), "the same commands make the same data");
+    assert_eq!(client.line("DEBUG RELOAD"), "+OK");
+    assert_eq!(digest(&ours), content);
+    assert_eq!(client.line("SAVE"), "+OK");
+    let ours = start_in(ours.into_home(), Program::Holdfast, &DEBUG);
+    assert_eq!(digest(&ours), content);
+    assert_eq!(ours.client().line("SAVE"), "+OK");
+    let theirs = start_in(ours.into_home(), Program::Redis, &DEBUG);
+    assert_eq!(digest(&theirs), content);
+    assert_eq!(theirs.client().line("SAVE"), "+OK");
+    let ours = start_in(theirs.into_home(), Program::Holdfast, &DEBUG);
+    assert_eq!(digest(&ours), content);
+    carry(&ours, &redis, &content);
+}
+
+/// Copies and migrates every key, there and back.
+fn carry(ours: &Server, redis: &Server, content: &str) {
+    let mut client = ours.client();
+    let keys = client.line("KEYS *");
+    let keys: Vec<&str> = keys.trim_matches(['[', ']']).split_whitespace().collect();
+    assert_eq!(keys.len(), 36);
+    for key in &keys {
+        let copy = format!("{key}:copy");
+        assert_eq!(client.line(&format!("COPY {key} {copy}")), ":1");
+        let value =
+            |client: &mut Client, key: &str| client.line(&format!("DEBUG DIGEST-VALUE {key}"));
+        assert_eq!(value(&mut client, key), value(&mut client, &copy));
+        assert_eq!(client.line(&format!("DEL {copy}")), ":1");
+    }
+    assert_eq!(digest(ours), content);
+    assert_eq!(redis.client().line("FLUSHALL"), "+OK");
+    let keys = keys.join(" ");
+    for (from, to) in [(ours, redis), (redis, ours)] {
+        let line = format!("MIGRATE 127.0.0.1 {} NOTHING 0 60000 KEYS {keys}", to.port);
+        let line: Vec<&str> =
+            line.split(' ').map(|word| if word == "NOTHING" { "" } else { word }).collect();
+        let mut client = from.client();
+        client.send(&request(&line));
+        assert_eq!(show(&client.read()), "+OK");
+        assert_eq!(client.line("DBSIZE"), ":0");
+        assert_eq!(digest(to), content);
+    }
+}
+
+#[test]
+fn replicas_get_collections_while_they_change() {
+    for (of_primary, of_replica) in PAIRS {
+        let primary = start(of_primary, &DEBUG);
+        fill(&mut primary.client());
+        let replica = start(of_replica, &DEBUG);
+        let stop = AtomicBool::new(false);
+        thread::scope(|scope| {
+            let _stop = Stop(&stop);
+            scope.spawn(|| change(primary.port, &stop));
+            follow(&replica, primary.port);
+            linked(&replica);
+        });
+        let at = |server: &Server| server.client().info("master_repl_offset");
+        until("the replica is where its primary is", || {
+            (at(&replica) == at(&primary)).then_some(())
+        });
+        assert_eq!(digest(&replica), digest(&primary), "{of_primary:?} {of_replica:?}");
+    }
+}
+
+/// Changes large and small values until told to stop.
+fn change(port: u16, stop: &AtomicBool) {
+    let mut client = Client::connect(port);
+    for round in (0usize..).take_while(|_| !stop.load(Relaxed)) {
+        let number = round * 7919 % 30_000;
+        let lines = [
+            format!("HSET hash:large {number} {round}"),
+            format!("HDEL hash:large {}", number / 2),
+            format!("SADD integers:large m{number}"),
+            format!("SREM set:middle text{number}"),
+            format!("ZADD zset:large {round} m{number}"),
+            format!("ZREMRANGEBYRANK zset:large {0} {0}", number % 1000),
+            format!("RPUSH list:large {round}"),
+            "LPOP list:large".to_owned(),
+            format!("LSET list:large 77 {round}"),
+            format!("HSET hash:small {} {round}", number % 10),
+            format!("SADD set:new:{} {round}", round % 50),
+        ];
+        client.send(&testkit::client::requests(lines.each_ref().map(String::as_str)));
+        lines.iter().for_each(|_| drop(client.read()));
+    }
+}

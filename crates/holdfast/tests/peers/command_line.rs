@@ -1,0 +1,35 @@
+//! The command line: what is accepted, what is refused, and in which words.
+
+use crate::support::command_line::texts;
+use std::process::Command;
+use testkit::server::holdfast;
+
+#[test]
+fn a_refused_directive_is_told_as_redis_tells_it() {
+    for (arguments, line, why) in [
+        (&["--bogus", "1"][..], "bogus \"1\"", "Bad directive or wrong number of arguments"),
+        (&["--port"], "port", "wrong number of arguments"),
+        (&["--port", "x"], "port \"x\"", "argument couldn't be parsed into an integer"),
+        (&["--port", "65536"], "port \"65536\"", "argument must be between 0 and 65535 inclusive"),
+        (&["--save", "60"], "save \"60\"", "Invalid save parameters"),
+        (
+            &["--rdbcompression", "maybe"],
+            "rdbcompression \"maybe\"",
+            "argument must be 'yes' or 'no'",
+        ),
+    ] {
+        for program in ["redis-server", holdfast()] {
+            let mut command = Command::new(program);
+            if program == holdfast() {
+                command.arg("server");
+            }
+            let output = command.args(arguments).output().expect("the program runs");
+            assert_eq!(output.status.code(), Some(1), "{program} {arguments:?}");
+            let (_, err) = texts(&output);
+            let lines: Vec<&str> = err.trim().lines().collect();
+            assert!(lines[0].starts_with("*** FATAL CONFIG FILE ERROR (Redis 7."), "{err}");
+            assert!(lines[1].starts_with("Reading the configuration file, at line "), "{err}");
+            assert_eq!(lines[2..], [&format!(">>> '{line}'"), why], "{program} {arguments:?}");
+        }
+    }
+}

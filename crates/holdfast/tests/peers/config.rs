@@ -1,0 +1,250 @@
+//! Directives: the table beside Redis's own, what is refused, and CONFIG REWRITE.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+use testkit::client::{Client, show};
+use testkit::ports;
+use testkit::server::{Home, Program, Server, holdfast, until};
+use wire::value::Value;
+
+/// In 7.2 and not in 7.0, or ours.
+const MORE: &[&str] = &[
+    "aof-rewrite-cpulist",
+    "bgsave-cpulist",
+    "bio-cpulist",
+    "cluster-announce-human-nodename",
+    "cluster-busy-timeout",
+    "cluster-fast-failover",
+    "cluster-proxy-port",
+    "locale-collate",
+    "replica-accept-empty-primary",
+    "server-cpulist",
+    "set-max-listpack-entries",
+    "set-max-listpack-value",
+];
+
+fn all(server: &Server) -> BTreeMap<String, String> {
+    let Value::Array(items) = server.client().ask(&["CONFIG", "GET", "*"]) else {
+        panic!("no list");
+    };
+    let texts: Vec<String> = items.iter().map(show).collect();
+    texts.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect()
+}
+
+#[test]
+fn names_and_defaults_are_those_of_redis() {
+    let ours = Server::of(Program::Holdfast, Home::new(), &[]);
+    let theirs = Server::of(Program::Redis, Home::new(), &[]);
+    let (mut ours, mut theirs) = (all(&ours), all(&theirs));
+    // Given on the command line, and different for each.
+    for name in ["port", "dir"] {
+        assert!(ours.remove(name).is_some() && theirs.remove(name).is_some());
+    }
+    for name in MORE {
+        assert!(ours.remove(*name).is_some(), "{name}");
+    }
+    for (name, value) in &theirs {
+        assert_eq!(ours.get(name), Some(value), "{name}");
+    }
+    assert_eq!(ours.len(), theirs.len());
+}
+
+#[test]
+fn config_set_is_refused_and_taken_as_by_redis() {
+    let ours = Server::start();
+    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let (mut ours, mut theirs) = (ours.client(), theirs.client());
+    for words in [
+        &["maxmemory", "10x"][..],
+        &["maxmemory-policy", "foo"],
+        &["maxmemory-clients", "101%"],
+        &["client-output-buffer-limit", "foo 1 2"],
+        &["client-output-buffer-limit", "normal 1"],
+        &["client-output-buffer-limit", "foo 1 2 3"],
+        &["client-output-buffer-limit", "pubsub 1mb 2kb 3"],
+        &["save", "x"],
+        &["nope", "1"],
+        &["hz", "10", "hz", "11"],
+        &["slave-priority", "10", "slave-priority", "11"],
+        &["daemonize", "yes"],
+        &["dir", "/"],
+        &["notify-keyspace-events", "KQ"],
+        &["notify-keyspace-events", "KEA"],
+        &["notify-keyspace-events", "Kgl"],
+        &["oom-score-adj-values", "1 2"],
+        &["databases", "3"],
+        &["hz", "abc"],
+        &["timeout", "7", "hz", "abc"],
+        &["latency-tracking-info-percentiles", "50 60.5"],
+        &["latency-tracking-info-percentiles", "50 101"],
+        &["latency-tracking-info-percentiles", "50%"],
+        &["client-output-buffer-limit", ""],
+        &["cluster-link-sendbuf-limit", "9223372036854775808"],
+        &["maxclients", "3000000"],
+        &["hz", "0"],
+        &["hz", "1000"],
+        &["hz", "-1"],
+        &["maxmemory-samples", "100"],
+        &["cluster-node-timeout", "0"],
+        &["oom-score-adj-values", "3 2 1"],
+        &["oom-score-adj-values", "3 2 2001"],
+        &["crash-log-enabled", "no"],
+    ] {
+        let call = [&["CONFIG", "SET"], words].concat();
+        assert_eq!(ours.call(&call), theirs.call(&call), "{words:?}");
+        // Each has a folder of its own.
+        let set = Some(words[0]).filter(|name| *name != "dir");
+        let others = ["timeout", "client-output-buffer-limit", "notify-keyspace-events"];
+        for name in others.into_iter().chain(set) {
+            let get = ["CONFIG", "GET", name];
+            assert_eq!(ours.call(&get), theirs.call(&get), "{words:?}");
+        }
+    }
+    for words in [&["slave-p*y"][..], &["no-such", "slave-priority"], &["no-such"]] {
+        let call = [&["CONFIG", "GET"], words].concat();
+        assert_eq!(ours.call(&call), theirs.call(&call), "{words:?}");
+    }
+}
+
+#[test]
+fn a_password_may_be_any_bytes() {
+    let servers = [Program::Holdfast, Program::Redis].map(|program| {
+        let home = Home::new();
+        let file = home.beside("redis.conf");
+        let text = b"# K\xe4se\ninclude part.conf\nrequirepass K\xe4se\n";
+        fs::write(&file, text).expect("a file");
+        fs::write(home.file("part.conf"), "maxmemory 64mb\n").expect("a file");
+        Server::run(home, move |home, port| {
+            let mut command = program.command();
+            // What a file includes is looked for where the server was started.
+            command.current_dir(home.data()).arg(&file).args(["--port", &port.to_string()]);
+            command.args(["--masterauth", "pw", "--save", "", "--bind", "127.0.0.1"]);
+            command
+        })
+    });
+    for server in &servers {
+        let mut client = server.client();
+        assert_eq!(client.call(&[&b"AUTH"[..], "Käse".as_bytes()]), client.line("AUTH x"));
+        assert_eq!(client.call(&[&b"AUTH"[..], b"K\xe4se"]), "+OK");
+        assert_eq!(client.line("CONFIG GET maxmemory"), "[maxmemory 67108864]");
+        assert_eq!(client.call(&[&b"CONFIG"[..], b"SET", b"masterauth", b"\xff "]), "+OK");
+        assert_eq!(client.line("CONFIG REWRITE"), "+OK");
+        let text = fs::read(server.home.beside("redis.conf")).expect("a file");
+        assert!(text.starts_with(b"# K\xe4se\ninclude part.conf\nrequirepass \"K\\xe4se\"\n"));
+        let line = b"\nmasterauth \"\\xff \"\n";
+        assert!(text.windows(line.len()).any(|part| part == line));
+    }
+}
+
+#[test]
+fn misspelt_lines_are_refused_with_a_hint() {
+    let home = Home::new();
+    let file = home.beside("redis.conf");
+    for (line, meant) in [
+        ("port 6379 //默认", "port 6379"),
+        ("repl-backlog-size lmb", "repl-backlog-size 1mb"),
+        ("min-slave-to-write 2", "min-slaves-to-write"),
+        ("slave-server-stale-data yes", "slave-serve-stale-data"),
+        ("cluster-conf-file x", "cluster-config-file"),
+        ("replica-migration-barrier 1", "cluster-migration-barrier"),
+    ] {
+        fs::write(&file, format!("{line}\n")).expect("a file");
+        let said = |program: &str, arguments: &[&str]| {
+            let mut command = Command::new(program);
+            let output = command.args(arguments).arg(&file).output().expect("it runs");
+            assert_eq!(output.status.code(), Some(1), "{line}");
+            String::from_utf8_lossy(&output.stderr).trim().to_string()
+        };
+        let (ours, theirs) = (said(holdfast(), &["server"]), said("redis-server", &[]));
+        let block = |text: &str| text.lines().skip(1).map(String::from).collect::<Vec<_>>();
+        let (mut ours, theirs) = (block(&ours), block(&theirs));
+        assert_eq!(ours.pop(), Some(format!("did you mean '{meant}'?")));
+        assert_eq!(ours, theirs);
+    }
+}
+
+#[test]
+fn commands_are_renamed_as_at_redis() {
+    let text = "rename-command CONFIG \"\"\nrename-command get fetch\nrename-command DEL Get\n\
+                rename-command set \"store it\"\nrepl-diskless-sync-delay 0\n";
+    let server = |program| {
+        let home = Home::new();
+        let file = home.beside("redis.conf");
+        fs::write(&file, text).expect("a file");
+        let name = file.to_string_lossy().into_owned();
+        Server::run(home, move |home, port| {
+            let mut command = Program::command(program);
+            command.arg(&name).args(["--port", &port.to_string(), "--dir"]).arg(home.data());
+            command
+        })
+    };
+    let (ours, theirs) = (server(Program::Holdfast), server(Program::Redis));
+    let replica = Server::with(&["--replicaof", "127.0.0.1", &ours.port.to_string()]);
+    let (mut ours, mut theirs) = (ours.client(), theirs.client());
+    for words in [
+        &["CONFIG", "GET", "port"][..],
+        &["SET", "a", "1"],
+        &["store it", "a", "1"],
+        &["FETCH", "a"],
+        &["Fetch"],
+        &["INCR", "a"],
+        &["MULTI"],
+        &["fetch", "a"],
+        &["store it", "b", "2"],
+        &["set", "c", "3"],
+        &["EXEC"],
+        &["STORE IT", "b", "2"],
+        &["GET", "a"],
+        &["fetch", "a"],
+    ] {
+        assert_eq!(ours.call(words), theirs.call(words), "{words:?}");
+    }
+    let mut replica = replica.client();
+    until("the replica has it", || (replica.line("GET b") == "2").then_some(()));
+    assert_eq!(replica.line("GET a"), "(null)");
+    for line in ["rename-command nosuch x", "rename-command get set"] {
+        let said = |program: Program| {
+            let home = Home::new();
+            let file = home.beside("redis.conf");
+            fs::write(&file, format!("{line}\n")).expect("a file");
+            let output = program.command().arg(&file).output().expect("it runs");
+            assert_eq!(output.status.code(), Some(1), "{line}");
+            let text = String::from_utf8_lossy(&output.stderr).into_owned();
+            text.lines().last().unwrap_or_default().to_string()
+        };
+        assert_eq!(said(Program::Holdfast), said(Program::Redis), "{line}");
+    }
+}
+
+#[test]
+fn a_server_moves_to_another_port_and_address() {
+    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, Home::new(), &[]));
+    let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let taken = holder.local_addr().expect("an address").port();
+    for server in [&ours, &theirs] {
+        let (old, new) = (server.port, ports::reserve());
+        let mut client = server.client();
+        assert_eq!(client.line(&format!("CONFIG SET port {new}")), "+OK");
+        assert!(std::net::TcpStream::connect(("127.0.0.1", old)).is_err());
+        assert_eq!(Client::connect(new).line("PING"), "+PONG");
+        assert_eq!(
+            client.line(&format!("CONFIG SET port {taken}")),
+            "-ERR CONFIG SET failed (possibly related to argument 'port') - Unable to listen on \
+             this port. Check server logs."
+        );
+        assert_eq!(client.line("CONFIG GET port"), format!("[port {new}]"));
+        assert_eq!(Client::connect(new).line("PING"), "+PONG");
+        assert_eq!(
+            client.line("CONFIG SET bind 999.999.999.999"),
+            "-ERR CONFIG SET failed (possibly related to argument 'bind') - Failed to bind to \
+             specified addresses."
+        );
+        assert_eq!(client.call(&["CONFIG", "SET", "bind", "* -::*", "timeout", "77"]), "+OK");
+        let from_elsewhere = std::net::TcpStream::connect(("127.0.0.2", new));
+        assert!(from_elsewhere.is_ok());
+        assert_eq!(client.line("CONFIG GET timeout"), "[timeout 77]");
+        assert_eq!(client.line("CONFIG SET bind 127.0.0.1"), "+OK");
+        assert!(std::net::TcpStream::connect(("127.0.0.2", new)).is_err());
+    }
+}

@@ -1,0 +1,28 @@
+//! Files that are damaged or cannot be written.
+
+use std::fs;
+use testkit::server::{Home, Program, Server};
+
+#[test]
+fn a_file_that_cannot_be_made_is_not_turned_on() {
+    for program in [Program::Holdfast, Program::Redis] {
+        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let mut client = server.client();
+        let folder = server.home.file("appendonlydir");
+        fs::write(&folder, "a file").expect("it is in the way");
+        let set = "CONFIG SET maxclients 77 appendonly yes";
+        assert_eq!(
+            client.line(set),
+            "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn \
+             on AOF. Check server logs."
+        );
+        assert_eq!(client.info("aof_enabled"), "0");
+        assert_eq!(client.line("CONFIG GET appendonly"), "[appendonly no]");
+        assert_ne!(client.line("CONFIG GET maxclients"), "[maxclients 77]");
+        assert!(server.home.printed().contains("appendonlydir: "), "{program:?}");
+        fs::remove_file(&folder).expect("it is there");
+        assert_eq!(client.line(set), "+OK");
+        assert_eq!(client.info("aof_enabled"), "1");
+        assert_eq!(client.line("CONFIG GET maxclients"), "[maxclients 77]");
+    }
+}

@@ -1,0 +1,32 @@
+//! WAITAOF between real processes, and beside redis-server 7.0, which does not know of it.
+
+use crate::replication::PAIRS;
+use crate::support::replication::{follow, linked, start};
+use testkit::server::Program;
+
+const LOG: [&str; 2] = ["--appendonly", "yes"];
+
+#[test]
+fn replicas_tell_of_their_disks_who_can_hear_it() {
+    for (ours, theirs) in PAIRS {
+        let (primary, replica) = (start(ours, &LOG), start(theirs, &LOG));
+        follow(&replica, primary.port);
+        linked(&replica);
+        let mut client = primary.client();
+        assert_eq!(client.line("SET a 1"), "+OK");
+        match (ours, theirs) {
+            (Program::Holdfast, Program::Holdfast) => {
+                assert_eq!(client.line("WAITAOF 1 1 0"), "[:1 :1]");
+            }
+            // It never speaks of its disk.
+            (Program::Holdfast, _) => {
+                assert_eq!(client.line("WAITAOF 1 0 0"), "[:1 :0]");
+                assert_eq!(client.line("WAITAOF 1 1 200"), "[:1 :0]");
+            }
+            // It passes over what it is told of ours.
+            _ => assert_eq!(client.info("total_error_replies"), "0"),
+        }
+        assert_eq!(client.line("WAIT 1 0"), ":1", "{ours:?} and {theirs:?}");
+        assert_eq!(replica.client().info("master_link_status"), "up");
+    }
+}

@@ -1,0 +1,83 @@
+//! Clients that know nothing of us go on when a primary of a cluster is killed.
+
+use crate::support::cluster::Up;
+use crate::support::failover::{benchmark, finish, total};
+use rustix::process::{Signal, kill_process};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use testkit::Script;
+
+/// From the crash until a client works again: the cluster's own time and what clients add to it.
+const BACK: Duration = Duration::from_secs(15);
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/redis_py.py");
+
+#[test]
+fn redis_py_goes_on() {
+    let up = Up::start();
+    let mut command = Command::new("/usr/bin/python3");
+    command.args([SCRIPT, &up.port.to_string()]);
+    let mut client = Script::start(&mut command).expect("it starts");
+    client.line("working").expect("it works");
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    let killed = Instant::now();
+    client.tell("killed").expect("it reads");
+    client.line("back").expect("it works again");
+    assert!(killed.elapsed() < BACK, "back after {:?}", killed.elapsed());
+    client.close();
+    let figures = client.line("figures").expect("it ends");
+    let words: Vec<f64> =
+        figures.split(' ').skip(1).map(|word| word.parse().expect("a number")).collect();
+    // Whether it noticed anything depends on when it was in whose slots.
+    assert!(words[0] >= 400.0, "{figures}");
+    assert!(words[2] < BACK.as_secs_f64(), "errors for too long: {figures}");
+    assert!(client.wait().expect("it ends").success());
+}
+
+#[test]
+fn redis_cli_goes_on() {
+    let up = Up::start();
+    let mut command = Command::new("redis-cli");
+    command.args(["-c", "-p", &up.port.to_string()]);
+    let mut cli = Script::start(&mut command).expect("it starts");
+    // In the slots of the first primary.
+    cli.tell("set hello 1").expect("it reads");
+    assert_eq!(cli.next(BACK).as_deref(), Some("OK"));
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    let killed = Instant::now();
+    // What it cannot send it tells on its standard error; no line of output answers then.
+    loop {
+        cli.tell("set hello 2").expect("it reads");
+        if cli.next(Duration::from_millis(200)).is_some_and(|line| line == "OK") {
+            break;
+        }
+        assert!(killed.elapsed() < BACK, "it does not come back");
+    }
+    cli.tell("set hello done\nget hello").expect("it reads");
+    cli.line("done").expect("an answer");
+    cli.tell("set foo bar").expect("it reads");
+    cli.line("OK").expect("an answer");
+}
+
+/// With Redis, a lost connection or a refused one ends redis-benchmark; it must not hang here, and
+/// must work as soon as the replica has taken over.
+#[test]
+fn redis_benchmark_ends_and_works_again() {
+    let up = Up::start();
+    let mut command = benchmark("redis-benchmark", &up);
+    command.arg("100000000").stdout(Stdio::piped()).stderr(Stdio::piped());
+    let child = command.spawn().expect("it starts");
+    up.wait("load", |up| total(up) > 100);
+    let replica = up.replica_of(0);
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    let output = finish(child);
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let error = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(error.contains("Server closed the connection") || error.contains("reset"), "{error}");
+    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
+    up.wait("all slots", |up| up.say(5, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait("the old primary", |up| up.say(0, &["role"]).starts_with("slave"));
+    let output = benchmark("redis-benchmark", &up).args(["5000", "-q"]).output().expect("it runs");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{output:?}");
+    assert!(printed.contains("SET: ") && printed.contains("requests per second"), "{printed}");
+}

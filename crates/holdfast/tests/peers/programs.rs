@@ -1,0 +1,199 @@
+//! Programs as people write them, in Python with redis-py and in JavaScript with ioredis, go on
+//! when a primary of their cluster is killed and comes back, and what each relies on holds.
+//! `cargo systest interop/applications` plays more of them.
+
+use crate::support::cluster::Up;
+use rustix::process::{Signal, kill_process};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use testkit::server::{Program, Server};
+use testkit::{Script, npm};
+
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+pub(crate) const IOREDIS: &str = "ioredis@6.2.0";
+pub(crate) const NODE_REDIS: &str = "redis@6.4.0";
+/// What programs with scripts need.
+const WITH_SCRIPTS: [&str; 4] =
+    [IOREDIS, "redlock@4.2.0", "bull@4.16.5", "rate-limiter-flexible@11.6.2"];
+
+/// What a program found: whole numbers by name.
+pub(crate) struct Figures(pub(crate) String);
+
+impl Figures {
+    pub(crate) fn get(&self, name: &str) -> i64 {
+        let json = self.0.trim_start_matches("figures");
+        let figures: serde_json::Value = serde_json::from_str(json).expect(&self.0);
+        figures[name].as_i64().unwrap_or_else(|| panic!("no {name} in {}", self.0))
+    }
+
+    /// These must be nought.
+    pub(crate) fn none(&self, names: &[&str]) {
+        for name in names {
+            assert_eq!(self.get(name), 0, "{name} in {}", self.0);
+        }
+    }
+
+    /// There must be as many or more.
+    fn many(&self, name: &str, least: i64) {
+        assert!(self.get(name) >= least, "{name} in {}", self.0);
+    }
+}
+
+#[test]
+fn programs_with_redis_py_go_on_when_a_primary_is_killed() {
+    go_on_when_a_primary_is_killed(python);
+}
+
+#[test]
+fn programs_with_ioredis_go_on_when_a_primary_is_killed() {
+    let modules = modules(IOREDIS);
+    go_on_when_a_primary_is_killed(|name| node(&modules, name));
+}
+
+#[test]
+fn subscribers_by_redis_py_hear_again_when_their_server_is_back() {
+    hear_again_when_a_primary_is_killed(python("subscribers"));
+}
+
+#[test]
+fn subscribers_by_ioredis_hear_again_from_another_server() {
+    hear_again_when_a_primary_is_killed(node(&modules(IOREDIS), "subscribers"));
+}
+
+#[test]
+fn a_cache_of_node_redis_is_never_stale() {
+    let server = Server::start();
+    let mut command = node(&modules(NODE_REDIS), "cached_reads");
+    let port = server.port.to_string();
+    let mut program = Script::start(command.args([&port, "single"])).expect("it starts");
+    program.line("working").expect("it works");
+    let (_, home) = server.end(Signal::KILL);
+    program.tell("killed").expect("it reads");
+    let mut again = Program::Holdfast.command();
+    again.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(home.data());
+    let _server = home.spawn(again);
+    program.line("back").expect("it works again");
+    program.tell("well").expect("it reads");
+    let figures = Figures(program.line("figures").expect("it ends"));
+    figures.none(&["stale", "unused"]);
+    figures.many("reads", 3000);
+}
+
+#[test]
+fn a_lock_of_redlock_is_nobody_elses() {
+    let figures = work_on_one_server("locks", &[]);
+    figures.none(&["shared", "expired"]);
+    figures.many("taken", 400);
+}
+
+#[test]
+fn jobs_of_bull_are_done_once_and_in_time() {
+    let figures = work_on_one_server("jobs", &["bull"]);
+    figures.none(&["lost", "twice", "again", "wrong", "early", "disordered"]);
+    figures.many("done", 500);
+    figures.many("retried", 100);
+}
+
+#[test]
+fn as_many_pass_as_rate_limiter_flexible_lets_through() {
+    let figures = work_on_one_server("limits", &["flexible"]);
+    figures.none(&["failed", "excess", "short", "late"]);
+    figures.many("passed", 1000);
+}
+
+/// What a program with scripts finds on a server that lives: it is told of no death, only to go on.
+fn work_on_one_server(name: &str, more: &[&str]) -> Figures {
+    let server = Server::start();
+    let mut command = with_scripts(name);
+    command.args([&server.port.to_string(), "single"]).args(more);
+    let mut program = Script::start(&mut command).expect("it starts");
+    for line in ["working", "back"] {
+        program.line(line).expect("it works");
+        program.tell("go on").expect("it reads");
+    }
+    Figures(program.line("figures").expect("it ends"))
+}
+
+fn with_scripts(name: &str) -> Command {
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    node(&npm::modules(cache, &WITH_SCRIPTS).expect("packages"), name)
+}
+
+pub(crate) fn python(name: &str) -> Command {
+    let mut command = Command::new("/usr/bin/python3");
+    // Nothing is left beside the scripts.
+    command.args(["-B", &format!("{PROGRAMS}/{name}.py")]);
+    command
+}
+
+pub(crate) fn node(modules: &Path, name: &str) -> Command {
+    let mut command = Command::new("node");
+    command.env("NODE_PATH", modules).arg(format!("{PROGRAMS}/{name}.js"));
+    command
+}
+
+/// The folder to find this package in.
+pub(crate) fn modules(package: &str) -> PathBuf {
+    npm::modules(Path::new(env!("CARGO_TARGET_TMPDIR")), &[package]).expect("a package")
+}
+
+/// `program` gives the command of a program, which is told the cluster's first port.
+fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
+    let up = Up::start();
+    let names = ["work_queue", "leader_board", "sessions", "rate_limiter"];
+    let mut programs =
+        names.map(|name| Script::start(program(name).arg(up.port.to_string())).expect("it starts"));
+    for program in &programs {
+        program.line("working").expect("it works");
+    }
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    for program in &mut programs {
+        program.tell("killed").expect("it reads");
+    }
+    let [queue, board, sessions, limiter] =
+        programs.each_ref().map(|program| Figures(program.line("figures").expect("it ends")));
+    for figures in [&queue, &board, &sessions, &limiter] {
+        println!("{}", figures.0);
+        // Each has worked with the primary that died.
+        assert!(figures.get("unanswered") + figures.get("errors") > 0, "{}", figures.0);
+    }
+    queue.none(&["lost", "left"]);
+    queue.many("pushed", 300);
+    queue.many("woken", 1);
+    board.none(&["low", "high", "wrong", "unsorted"]);
+    board.many("points", 10_000);
+    sessions.none(&["wrong", "lost", "endless", "overdue"]);
+    sessions.many("written", 300);
+    limiter.none(&["excess", "short"]);
+    limiter.many("full", 1);
+    limiter.many("refused", 1);
+    // The log's limit.
+    assert_eq!(limiter.get("most"), 10, "{}", limiter.0);
+    up.wait("the killed primary back as a replica", follows);
+}
+
+/// Subscribers miss messages around the kill only, and get none twice.
+fn hear_again_when_a_primary_is_killed(command: Command) {
+    let figures = work_on_when_a_primary_is_killed(command, &[]);
+    figures.none(&["lost", "twice", "disordered"]);
+    figures.many("got", 2000);
+}
+
+/// What a program finds that works with a cluster while a primary is killed and comes back.
+fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Figures {
+    let up = Up::start();
+    command.args([&up.port.to_string(), "cluster"]).args(more);
+    let mut program = Script::start(&mut command).expect("it starts");
+    program.line("working").expect("it works");
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    program.tell("killed").expect("it reads");
+    program.line("back").expect("it works again");
+    up.wait("the killed primary back as a replica", follows);
+    program.tell("well").expect("it reads");
+    Figures(program.line("figures").expect("it ends"))
+}
+
+/// Whether the first node has become a replica, and has its primary's data.
+fn follows(up: &Up) -> bool {
+    up.say(0, &["info", "replication"]).contains("master_link_status:up")
+}

@@ -1,0 +1,216 @@
+//! Keys behind a proxy are where nutcracker has put them.
+//!
+//! nutcracker passes requests on to servers that answer with their own address, and each answer is
+//! compared with what our ring says of the same file.
+
+use proxy::pools::{Distribution, Place, Pool, Ring, Settings};
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+use testkit::client::{request, show};
+use testkit::server::{Home, PATIENCE, Server, until};
+use wire::value::decode;
+
+const HASHES: [&str; 12] = [
+    "one_at_a_time",
+    "md5",
+    "crc16",
+    "crc32",
+    "crc32a",
+    "fnv1_64",
+    "fnv1a_64",
+    "fnv1_32",
+    "fnv1a_32",
+    "hsieh",
+    "murmur",
+    "jenkins",
+];
+const KEYS: u32 = 10_000;
+
+/// Answers every request with `name`, until the other end closes.
+fn answer(mut stream: impl Read + Write, name: &str) -> std::io::Result<()> {
+    let reply = format!("+{name}\r\n");
+    let (mut input, mut chunk) = (Vec::new(), vec![0; 1 << 16]);
+    loop {
+        let got = stream.read(&mut chunk)?;
+        if got == 0 {
+            return Ok(());
+        }
+        input.extend_from_slice(&chunk[..got]);
+        let (mut read, mut replies) = (0, String::new());
+        while let Some((_, len)) = decode(&input[read..]).expect("a request") {
+            read += len;
+            replies += &reply;
+        }
+        input.drain(..read);
+        stream.write_all(replies.as_bytes())?;
+    }
+}
+
+/// Starts a server at a port of its own; its address.
+fn tcp_server() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let name = listener.local_addr().expect("its address").to_string();
+    let own = name.clone();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let name = own.clone();
+            // nutcracker may end at any time.
+            thread::spawn(move || answer(stream, &name));
+        }
+    });
+    name
+}
+
+/// Starts a server at a path, which is its address.
+fn unix_server(path: &Path) -> String {
+    let listener = UnixListener::bind(path).expect("a socket");
+    let name = path.display().to_string();
+    let own = name.clone();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let name = own.clone();
+            thread::spawn(move || answer(stream, &name));
+        }
+    });
+    name
+}
+
+/// nutcracker with a file, and the same file as we read it.
+fn nutcracker(home: Home, file: &str) -> (Server, Settings) {
+    let path = home.beside("nutcracker.yml");
+    std::fs::write(&path, file).expect("a file");
+    let server = Server::run(home, |_, port| {
+        let mut command = Command::new("nutcracker");
+        command.arg("-c").arg(&path).args(["-o", "/dev/stderr", "-a", "127.0.0.1", "-s"]);
+        command.arg(port.to_string());
+        command
+    });
+    (server, Settings::read(file.as_bytes()).expect("a good file"))
+}
+
+/// Keys as programs have them, and some that are any bytes at all.
+fn keys() -> Vec<Vec<u8>> {
+    let mut state = 1u32;
+    let mut draw = move || {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        state >> 16
+    };
+    let key = |n: u32| match n % 4 {
+        0 => format!("user:{n}").into_bytes(),
+        1 => format!("a{{{}}}b{{c}}$x$", n % 1000).into_bytes(),
+        2 => format!("größe$${n}$").into_bytes(),
+        _ => (0..1 + draw() % 40).map(|_| draw() as u8).collect(),
+    };
+    (0..KEYS).map(key).collect()
+}
+
+/// Who answers for each key in a pool.
+fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
+    let Place::Unix(path) = &pool.listen.place else { panic!("not a path") };
+    let mut stream = until("the pool listens", || UnixStream::connect(path).ok());
+    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let requests: Vec<u8> = keys.iter().flat_map(|key| request(&[b"GET", &key[..]])).collect();
+    stream.write_all(&requests).expect("nutcracker reads");
+    let (mut input, mut chunk) = (Vec::new(), vec![0; 1 << 16]);
+    let (mut read, mut answers) = (0, Vec::new());
+    while answers.len() < keys.len() {
+        let got = testkit::steadily(|| stream.read(&mut chunk)).expect("replies");
+        assert_ne!(got, 0, "closed after {} replies", answers.len());
+        input.extend_from_slice(&chunk[..got]);
+        while let Some((value, len)) = decode(&input[read..]).expect("a reply") {
+            read += len;
+            answers.push(show(&value));
+        }
+    }
+    answers
+}
+
+/// Checks that each key is where the ring says; how many each server has.
+fn compare(pool: &Pool, ring: &Ring, keys: &[Vec<u8>]) -> Vec<u32> {
+    let mut seen = vec![0; pool.servers.len()];
+    for (key, answer) in keys.iter().zip(answers(pool, keys)) {
+        let at = ring.place(key, 0).expect("a live server");
+        seen[at] += 1;
+        let place = match &pool.servers[at].place {
+            Place::Tcp(target) => format!("+{}:{}", target.host, target.port),
+            Place::Unix(path) => format!("+{path}"),
+        };
+        assert_eq!(place, answer, "{} in pool {}", key.escape_ascii(), pool.name);
+    }
+    seen
+}
+
+#[test]
+fn every_hash_and_distribution_finds_the_keys_of_nutcracker() {
+    let home = Home::new();
+    let servers = format!(
+        "   - {}:1\n   - {}:3\n   - {}:2 gamma\n   - {}:1 a\n   - {}:2\n",
+        tcp_server(),
+        tcp_server(),
+        tcp_server(),
+        tcp_server(),
+        unix_server(&home.beside("redis.sock")),
+    );
+    let mut file = String::new();
+    for hash in HASHES {
+        for (distribution, tag) in [("ketama", "{}"), ("modula", "$$")] {
+            let name = format!("{hash}-{distribution}");
+            let path = home.beside(&name);
+            file += &format!(
+                "{name}:\n  listen: {}\n  hash: {hash}\n  distribution: {distribution}\n  \
+                 hash_tag: \"{tag}\"\n  redis: true\n  servers:\n{servers}",
+                path.display()
+            );
+        }
+    }
+    let (_nutcracker, settings) = nutcracker(home, &file);
+    assert_eq!(settings.pools.len(), 2 * HASHES.len());
+    let keys = keys();
+    for pool in &settings.pools {
+        let seen = compare(pool, &Ring::new(pool), &keys);
+        // On the ring all numbers of 15 bits are before the first point: crc32 fills one server.
+        let is_spread = pool.distribution == Distribution::Modula;
+        assert!(!is_spread || !seen.contains(&0), "{}: {seen:?}", pool.name);
+    }
+}
+
+#[test]
+fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
+    let home = Home::new();
+    let missing = home.beside("missing.sock");
+    let servers = format!(
+        "   - {}:1\n   - {}:2\n   - {}:3 a\n   - {}:2 b\n",
+        tcp_server(),
+        tcp_server(),
+        missing.display(),
+        tcp_server(),
+    );
+    let mut file = String::new();
+    for distribution in ["ketama", "modula"] {
+        let path = home.beside(distribution);
+        file += &format!(
+            "{distribution}:\n  listen: {}\n  distribution: {distribution}\n  redis: true\n  \
+             auto_eject_hosts: true\n  server_failure_limit: 1\n  \
+             server_retry_timeout: 2000000000\n  servers:\n{servers}",
+            path.display()
+        );
+    }
+    let (_nutcracker, settings) = nutcracker(home, &file);
+    let keys = keys();
+    for pool in &settings.pools {
+        let live: Vec<bool> = pool.servers.iter().map(|server| server.name != "a").collect();
+        let mut ring = Ring::new(pool);
+        let lost = |key: &&Vec<u8>| ring.place(key, 0).is_some_and(|at| !live[at]);
+        let lost = keys.iter().find(lost).expect("a key of the missing server").clone();
+        // The first request finds that the server is missing.
+        until("the server is left out", || {
+            (!answers(pool, std::slice::from_ref(&lost))[0].starts_with('-')).then_some(())
+        });
+        ring.rebuild(&live);
+        compare(pool, &ring, &keys);
+    }
+}

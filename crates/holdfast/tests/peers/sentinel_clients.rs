@@ -1,0 +1,90 @@
+//! Programs that know nothing but our Sentinels go on through a failover and the death of a
+//! primary, with redis-py, ioredis, node-redis and redis-rs. Those that subscribe hear again.
+
+mod redis_rs;
+
+use crate::programs::{Figures, IOREDIS, NODE_REDIS, modules, node, python};
+use crate::support::sentinel::Watched;
+use rustix::process::Signal;
+use std::process::Command;
+use std::sync::mpsc::channel;
+use std::thread;
+use std::time::Duration;
+use testkit::Script;
+use testkit::server::{PATIENCE, Program, until};
+
+/// A program that counts, and never stops telling how far it is.
+struct Counting {
+    name: &'static str,
+    subscribes: bool,
+    /// Its next line, if one comes in this time.
+    next: Box<dyn Fn(Duration) -> Option<String>>,
+}
+
+impl Counting {
+    fn script(name: &'static str, mut command: Command, sentinels: &[u16]) -> Self {
+        let script = Script::start(command.args(sentinels.iter().map(u16::to_string)));
+        let script = script.expect("it starts");
+        Counting { name, subscribes: true, next: Box::new(move |within| script.next(within)) }
+    }
+
+    fn redis_rs(sentinels: [u16; 3]) -> Self {
+        let (sender, lines) = channel();
+        // It ends with whoever reads the lines.
+        thread::spawn(move || redis_rs::count(&sentinels, &sender));
+        let next = Box::new(move |within| lines.recv_timeout(within).ok());
+        Counting { name: "redis-rs", subscribes: false, next }
+    }
+
+    fn figures(&self) -> Figures {
+        Figures((self.next)(PATIENCE).unwrap_or_else(|| panic!("{} says nothing", self.name)))
+    }
+
+    /// Waits until it has written and heard for a while, all of it from now on.
+    fn goes_on(&self) -> Figures {
+        while (self.next)(Duration::ZERO).is_some() {}
+        // What it says next may be from before.
+        self.figures();
+        let start = self.figures();
+        until(&format!("{} goes on from {}", self.name, start.0), || {
+            let now = self.figures();
+            let more = |figure| now.get(figure) - start.get(figure);
+            let done = more("writes") >= 100 && (!self.subscribes || more("heard") >= 10);
+            done.then_some(now)
+        })
+    }
+}
+
+#[test]
+fn clients_of_four_libraries_follow_a_failover_and_a_death() {
+    // On a busy machine those that live may be silent for long.
+    let mut group = Watched::start([Program::Holdfast; 3], 30_000);
+    let ports = group.sentinels.each_ref().map(|sentinel| sentinel.port);
+    let programs = [
+        Counting::script("redis-py", python("counting_by_redis_py"), &ports),
+        Counting::script("ioredis", node(&modules(IOREDIS), "counting_by_ioredis"), &ports),
+        Counting::script(
+            "node-redis",
+            node(&modules(NODE_REDIS), "counting_by_node_redis"),
+            &ports,
+        ),
+        Counting::redis_rs(ports),
+    ];
+    let all_go_on = |after: &str| {
+        programs.each_ref().map(|program| {
+            let figures = program.goes_on();
+            println!("{after}, {}: {}", program.name, figures.0);
+            figures
+        })
+    };
+    all_go_on("at first");
+    let new = group.fail_over(0);
+    for figures in all_go_on("after a failover") {
+        figures.none(&["lost"]);
+        // What was left without an answer may have been carried out.
+        assert!(figures.get("counter") >= figures.get("writes"), "{}", figures.0);
+    }
+    group.servers[new].process().signal(Signal::KILL);
+    group.other(new);
+    all_go_on("after a death");
+}

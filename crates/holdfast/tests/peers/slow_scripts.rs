@@ -1,0 +1,23 @@
+//! Scripts that take long, or never end: what others get meanwhile, and what is left of them.
+
+use crate::support::slow_scripts::begin;
+use rustix::process::Signal;
+use testkit::server::{Program, Server, until};
+
+#[test]
+fn signals_end_a_server_whose_script_does_not_end() {
+    for program in [Program::Holdfast, Program::Redis] {
+        let mut server = Server::of(program, Default::default(), &["--save", ""]);
+        let mut client = server.client();
+        begin(&server, &mut client);
+        server.process().signal(Signal::TERM);
+        // It ends when the script has ended; whoever cannot wait says so.
+        until("the signal has come", || {
+            server.home.printed().contains("Received SIGTERM scheduling shutdown").then_some(())
+        });
+        assert!(server.process().ended().is_none());
+        server.process().signal(Signal::INT);
+        assert_eq!(server.process().wait().code(), Some(1), "{program:?}");
+        assert!(server.home.printed().contains("You insist... exiting now."));
+    }
+}

@@ -1,0 +1,56 @@
+//! Streams between our servers and redis-server: in files, to replicas, in slots that move.
+
+use rustix::process::Signal;
+use testkit::client::Client;
+use testkit::server::{Home, Program, Server, until};
+
+const BOTH_WAYS: [[Program; 2]; 2] =
+    [[Program::Holdfast, Program::Redis], [Program::Redis, Program::Holdfast]];
+
+fn work(client: &mut Client) {
+    client.line("XGROUP CREATE s g 0 MKSTREAM");
+    for n in 0..300 {
+        let id = client.line(&format!("XADD s MAXLEN ~ 150 LIMIT 500 * field{} {n}", n % 7 / 6));
+        client.line(&format!("XREADGROUP GROUP g c{} STREAMS s >", n % 3));
+        let line = match n % 9 {
+            0 => format!("XDEL s {id}"),
+            1 => format!("XCLAIM s g other 0 {id}"),
+            2 => String::from("XAUTOCLAIM s g heir 0 0 COUNT 2"),
+            _ => format!("XACK s g {id}"),
+        };
+        assert!(!client.line(&line).starts_with('-'), "{line}");
+    }
+}
+
+fn state(server: &Server) -> [String; 2] {
+    ["XRANGE s - +", "XPENDING s g"].map(|line| server.client().line(line))
+}
+
+#[test]
+fn replicas_of_the_other_make_have_the_same() {
+    for programs in BOTH_WAYS {
+        let start =
+            |program| Server::of(program, Home::new(), &["--repl-diskless-sync-delay", "0"]);
+        let [primary, replica] = programs.map(start);
+        let mut client = primary.client();
+        work(&mut client);
+        replica.client().line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
+        until("it has the snapshot", || (state(&replica) == state(&primary)).then_some(()));
+        work(&mut client);
+        until("it has the changes", || (state(&replica) == state(&primary)).then_some(()));
+        assert_eq!(client.info("sync_full"), "1");
+    }
+}
+
+#[test]
+fn files_of_the_other_make_are_loaded() {
+    for ([writer, reader], log) in BOTH_WAYS.into_iter().flat_map(|way| [(way, "no"), (way, "yes")])
+    {
+        let server = Server::of(writer, Home::new(), &["--appendonly", log]);
+        work(&mut server.client());
+        assert_eq!(server.client().line("SAVE"), "+OK");
+        let before = state(&server);
+        let (_, home) = server.end(Signal::KILL);
+        assert_eq!(state(&Server::of(reader, home, &["--appendonly", log])), before);
+    }
+}

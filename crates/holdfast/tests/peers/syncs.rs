@@ -1,0 +1,115 @@
+//! All ways that a snapshot can take, between servers of either kind.
+
+use crate::replication::{PAIRS, assert_equal, under_writes};
+use crate::support::replication::{count, follow, linked, start};
+use crate::support::syncs::sync;
+use std::io::Read;
+use std::process::Command;
+use testkit::server::{Home, Program, Server, until};
+
+#[test]
+fn every_way_out_and_every_way_in() {
+    for (of_primary, of_replica) in PAIRS {
+        for straight in ["yes", "no"] {
+            let primary = start(of_primary, &["--repl-diskless-sync", straight]);
+            for load in ["disabled", "on-empty-db", "swapdb"] {
+                let replica = start(of_replica, &["--repl-diskless-load", load]);
+                assert_eq!(replica.client().line("SET own 1"), "+OK");
+                under_writes(&primary, || {
+                    follow(&replica, primary.port);
+                    linked(&replica);
+                });
+                assert_equal(&replica, &primary);
+                assert_eq!(replica.client().line("GET own"), "(null)");
+            }
+            let (full, partial) =
+                (count(&primary, "sync_full"), count(&primary, "sync_partial_ok"));
+            assert_eq!((full, partial), (3, 0), "{of_primary:?} {of_replica:?} {straight}");
+        }
+    }
+}
+
+#[test]
+fn a_tool_fetches_a_file_that_redis_loads() {
+    let server = Server::start();
+    let mut client = server.client();
+    for n in 0..1000 {
+        assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
+    }
+    let home = Home::new();
+    let port = server.port.to_string();
+    let file = home.file("dump.rdb");
+    let output = Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file).output();
+    let output = output.expect("redis-cli");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    until("it is gone", || (client.info("connected_slaves") == "0").then_some(()));
+    let redis = Server::of(Program::Redis, home, &["--save", ""]);
+    assert_eq!(redis.client().line("DBSIZE"), ":1000");
+    assert_eq!(redis.client().line("GET key:77"), "77");
+}
+
+#[test]
+fn who_has_replies_to_come_gets_no_snapshot_among_them() {
+    let answers = |program: Program| {
+        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let answer = |request: &[u8]| {
+            let mut client = server.client();
+            client.send(request);
+            client.finish();
+            client.rest()
+        };
+        [&b"PING\r\nPSYNC ? -1\r\n"[..], b"PING\r\nSYNC\r\n", b"REPLCONF x\r\nPSYNC ? -1\r\n"]
+            .map(answer)
+    };
+    let ours = answers(Program::Holdfast);
+    assert!(ours[0].ends_with(r"-ERR SYNC and PSYNC are invalid with pending output\r\n"));
+    assert_eq!(ours, answers(Program::Redis));
+}
+
+#[test]
+fn the_heartbeat_is_that_of_redis_byte_for_byte() {
+    for program in [Program::Holdfast, Program::Redis] {
+        let period = ["--save", "", "--repl-ping-replica-period", "1"];
+        let server = Server::of(program, Home::new(), &period);
+        let (mut reader, _) = sync(server.port);
+        let mut heartbeat = [0; 14];
+        reader.read_exact(&mut heartbeat).expect("a heartbeat");
+        assert_eq!(&heartbeat, b"*1\r\n$4\r\nping\r\n", "{program:?}");
+    }
+}
+
+#[test]
+fn who_wants_no_keys_gets_none() {
+    for program in [Program::Holdfast, Program::Redis] {
+        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let mut client = server.client();
+        for n in 0..1000 {
+            assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
+        }
+        let home = Home::new();
+        let port = server.port.to_string();
+        let file = home.file("dump.rdb");
+        let output =
+            Command::new("redis-cli").args(["-p", &port, "--functions-rdb"]).arg(&file).output();
+        let output = output.expect("redis-cli");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let snapshot = std::fs::read(file).expect("a file");
+        assert!(snapshot.starts_with(b"REDIS0010"));
+        assert!(!snapshot.windows(4).any(|window| window == b"key:"), "{program:?}");
+        let redis = Server::of(Program::Redis, home, &["--save", ""]);
+        assert_eq!(redis.client().line("DBSIZE"), ":0");
+        for (words, reply) in [
+            ("REPLCONF rdb-filter-only functions", "+OK"),
+            ("REPLCONF rdb-filter-only keys", "-ERR Unsupported rdb-filter-only option: keys"),
+            ("PSYNC ? -1", "-ERR Filtered replica requires EOF capability"),
+            ("REPLCONF rdb-only 2", "-ERR value is out of range, value must between 0 and 1"),
+            ("REPLCONF rdb-only x", "-ERR value is not an integer or out of range"),
+            ("REPLCONF colour red", "-ERR Unrecognized REPLCONF option: colour"),
+        ] {
+            assert_eq!(client.line(words), reply, "{program:?}");
+        }
+        let long = format!("REPLCONF ip-address {}", "a".repeat(300));
+        let reply = "-ERR REPLCONF ip-address provided by replica instance is too long: 300 bytes";
+        assert_eq!(client.line(&long), reply, "{program:?}");
+    }
+}

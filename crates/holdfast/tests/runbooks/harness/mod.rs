@@ -1,0 +1,42 @@
+//! Deployments of real processes, their data, and the client that writes to them.
+
+mod cluster;
+mod connection;
+mod dataset;
+mod deployment;
+mod node;
+mod sentinel;
+mod writer;
+
+pub(crate) use cluster::Tool;
+pub(crate) use connection::{NEW_PASSWORD, PASSWORD, connect};
+pub(crate) use dataset::tag;
+pub(crate) use deployment::{Deployment, Topology};
+
+use std::time::{Duration, Instant};
+use testkit::server::Program;
+
+/// Only ends a test that hangs. Default timeouts add up to a minute in some procedures.
+const PATIENCE: Duration = Duration::from_secs(180);
+
+/// The server under test.
+pub(crate) fn program() -> Program {
+    match std::env::var("RUNBOOK_SERVER").as_deref() {
+        Err(_) | Ok("holdfast") => Program::Holdfast,
+        Ok("redis") => Program::Redis,
+        Ok(other) => panic!("RUNBOOK_SERVER is 'holdfast' or 'redis', not '{other}'"),
+    }
+}
+
+/// Waits until `check` succeeds. Its last error explains a failure.
+#[track_caller]
+pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match check() {
+            Ok(result) => return result,
+            Err(why) => assert!(Instant::now() < deadline, "waiting for {what}: {why:#}"),
+        }
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}

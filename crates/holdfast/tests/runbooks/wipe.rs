@@ -1,0 +1,55 @@
+//! FLUSHALL on every primary, while one replica is disconnected and the others are not.
+
+use crate::harness::{Deployment, Topology};
+use rustix::process::Signal;
+
+fn wipe(topology: Topology) {
+    let mut deployment = Deployment::start(topology);
+    let shards = deployment.quiesce();
+    let away = &deployment.servers[shards[0].replicas[0]];
+    away.signal(Signal::STOP);
+    deployment.servers[shards[0].primary].run("CLIENT KILL TYPE replica");
+    overflow_backlog(&deployment, shards[0].primary, shards[0].slots[0]);
+    for shard in &shards {
+        deployment.servers[shard.primary].run("FLUSHALL");
+    }
+    away.signal(Signal::CONT);
+
+    // The writer stays paused: the replica has to accept an empty snapshot.
+    for (before, after) in shards.iter().zip(deployment.quiesce()) {
+        assert_eq!(before.primary, after.primary, "FLUSHALL causes no failover");
+    }
+    for (_, node) in deployment.running() {
+        assert_eq!(node.run("DBSIZE"), ":0", "port {}", node.port);
+    }
+    let flushed = deployment.writer.split_off(0);
+    deployment.has_dataset = false;
+    deployment.verify();
+    deployment.verify_absent(&flushed);
+}
+
+/// Writes more than the replication backlog holds.
+fn overflow_backlog(deployment: &Deployment, primary: usize, slot: u16) {
+    let size = deployment.servers[primary].info("repl_backlog_size").expect("INFO");
+    let size: usize = size.parse().expect("a size");
+    let command = format!("SET filler:{{{}}} {}", crate::harness::tag(slot), "x".repeat(1 << 16));
+    let mut connection = deployment.connect(primary);
+    for _ in 0..=(2 * size) >> 16 {
+        assert_eq!(connection.show(&command).expect("a reply"), "+OK");
+    }
+}
+
+#[test]
+fn standalone() {
+    wipe(Topology::Standalone);
+}
+
+#[test]
+fn sentinel() {
+    wipe(Topology::Sentinel);
+}
+
+#[test]
+fn cluster() {
+    wipe(Topology::Cluster);
+}

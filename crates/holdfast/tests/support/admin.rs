@@ -1,0 +1,174 @@
+//! Fixtures for the tests in the modules named `admin`.
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{Home, Process, Program, holdfast, until};
+
+/// Some nodes that are to be a cluster.
+pub(crate) struct Nodes {
+    pub(crate) port: u16,
+    pub(crate) nodes: Vec<(Process, Home)>,
+}
+
+impl Nodes {
+    pub(crate) fn start(program: Program, count: u16) -> Self {
+        let port = ports::reserve_range(10);
+        let start = |port: u16| {
+            let home = Home::new();
+            let mut command = program.command();
+            command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
+            command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
+            command.arg(home.data()).args(["--repl-diskless-sync-delay", "0"]);
+            (home.spawn(command), home)
+        };
+        let nodes = Nodes { port, nodes: (port..port + count).map(start).collect() };
+        for index in 0..count {
+            until("the node answers", || {
+                let open = std::net::TcpStream::connect(("127.0.0.1", port + index)).is_ok();
+                (open && nodes.say(index, "PING") == "+PONG").then_some(())
+            });
+        }
+        nodes
+    }
+
+    /// The first three, made a cluster.
+    pub(crate) fn cluster(program: Program, count: u16) -> Self {
+        let nodes = Self::start(program, count);
+        let all: Vec<String> = (0..3).map(|index| nodes.at(index)).collect();
+        let (code, said) = nodes.tool(&format!("create --yes {}", all.join(" ")));
+        assert_eq!(code, 0, "{said}");
+        nodes
+    }
+
+    pub(crate) fn at(&self, index: u16) -> String {
+        format!("127.0.0.1:{}", self.port + index)
+    }
+
+    pub(crate) fn say(&self, index: u16, line: &str) -> String {
+        Client::connect(self.port + index).line(line)
+    }
+
+    pub(crate) fn id(&self, index: u16) -> String {
+        self.say(index, "CLUSTER MYID")
+    }
+
+    /// `holdfast cluster` with these words: its exit status, and what it printed.
+    pub(crate) fn tool(&self, line: &str) -> (i32, String) {
+        self.answered(line, "")
+    }
+
+    /// The same, with answers to what it asks.
+    pub(crate) fn answered(&self, line: &str, answers: &str) -> (i32, String) {
+        let mut command = Command::new(holdfast());
+        command.arg("cluster").args(line.split_whitespace());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().expect("it starts");
+        let mut input = child.stdin.take().expect("it is piped");
+        // Whoever does not ask does not read.
+        let _ = input.write_all(answers.as_bytes());
+        drop(input);
+        let output = child.wait_with_output().expect("it ends");
+        let text = [output.stdout, output.stderr].concat();
+        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// The exit status must be this, and this must be said.
+    pub(crate) fn expect(&self, code: i32, line: &str, text: &str) -> String {
+        let (status, said) = self.tool(line);
+        assert_eq!(status, code, "{line}: {said}");
+        assert!(said.contains(text), "{line}: no {text:?} in {said}");
+        said
+    }
+
+    /// Gives keys to the cluster, wherever they belong.
+    pub(crate) fn fill(&self, keys: u32) {
+        let port = self.port.to_string();
+        let mut command = Command::new(holdfast());
+        command.args(["cli", "-c", "-p", &port]).stdin(Stdio::piped()).stdout(Stdio::null());
+        let mut child = command.spawn().expect("it starts");
+        let lines: String = (0..keys).map(|n| format!("set key:{n} {n}\n")).collect();
+        child.stdin.take().expect("it is piped").write_all(lines.as_bytes()).expect("it reads");
+        assert!(child.wait().expect("it ends").success());
+    }
+
+    /// How many keys all of these nodes have.
+    pub(crate) fn keys(&self, indexes: &[u16]) -> u32 {
+        let count = |index: &u16| -> u32 {
+            self.say(*index, "DBSIZE").trim_start_matches(':').parse().expect("a number")
+        };
+        indexes.iter().map(count).sum()
+    }
+}
+
+pub(crate) fn interrupted(nodes: &Nodes) {
+    let (seed, a, c) = (nodes.at(0), nodes.id(0), nodes.id(2));
+    // Slot 12182 is the third's.
+    for key in ["{foo}1", "{foo}2", "{foo}3"] {
+        assert_eq!(nodes.say(2, &format!("SET {key} 1")), "+OK");
+    }
+    nodes.say(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {c}"));
+    nodes.say(2, &format!("CLUSTER SETSLOT 12182 MIGRATING {a}"));
+    let port = nodes.port;
+    assert_eq!(nodes.say(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}1 0 5000 COPY")), "+OK");
+    assert_eq!(nodes.say(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}2 0 5000")), "+OK");
+    let said = nodes.expect(1, &format!("check {seed}"), "has slots in migrating state 12182.");
+    assert!(said.contains("has slots in importing state 12182."), "{said}");
+    let reshard = format!("reshard {seed} --from all --to {a} --slots 1 --yes");
+    nodes.expect(1, &reshard, "*** Please fix your cluster problems before resharding");
+    let said = nodes.expect(0, &format!("fix {seed}"), "Case 1: Moving slot 12182 from");
+    // The first of the keys is at both ends, as when a move is interrupted at the worst moment.
+    assert!(said.contains("*** Target key exists"), "{said}");
+    assert_eq!((nodes.keys(&[0]), nodes.keys(&[2])), (3, 0));
+    nodes.expect(0, &format!("check {seed}"), "[OK] All 16384 slots covered.");
+
+    // The target has a key that it never acknowledged, and knows of no move after its restart: it
+    // gets the others, too, since clients would miss what was moved if the slot was closed first.
+    let (b, to) = (nodes.id(1), nodes.port + 1);
+    nodes.say(1, &format!("CLUSTER SETSLOT 12182 IMPORTING {a}"));
+    nodes.say(0, &format!("CLUSTER SETSLOT 12182 MIGRATING {b}"));
+    assert_eq!(nodes.say(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}1 0 5000 COPY")), "+OK");
+    assert_eq!(nodes.say(0, "INCR {foo}1"), ":2");
+    assert_eq!(nodes.say(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}2 0 5000")), "+OK");
+    nodes.say(1, "CLUSTER SETSLOT 12182 STABLE");
+    let said = nodes.expect(0, &format!("fix {seed}"), "Keys(s):\n    - {foo}1\n[WARNING]");
+    assert!(said.contains("Case 1: Moving slot 12182") && said.contains("Replacing"), "{said}");
+    assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (0, 3));
+    assert_eq!(nodes.say(1, "GET {foo}1"), "2", "what the owner served counts");
+
+    // Importing what nobody gives.
+    nodes.say(2, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
+    nodes.expect(1, &format!("check {seed}"), "The following slots are open: 12182.");
+    nodes.expect(0, &format!("fix {seed}"), "Setting 12182 as STABLE in");
+
+    // Keys that nobody is served: what the owner has too, but otherwise, is for people to decide.
+    let port = nodes.port;
+    nodes.say(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
+    for key in 1..=3 {
+        let line = format!("MIGRATE 127.0.0.1 {port} {{foo}}{key} 0 5000 COPY");
+        assert_eq!(nodes.say(1, &line), "+OK");
+    }
+    nodes.say(0, "CLUSTER SETSLOT 12182 STABLE");
+    nodes.say(1, "DEL {foo}2");
+    nodes.say(1, "INCR {foo}3");
+    let search = format!("fix {seed} --search-multiple-owners");
+    let said = nodes.expect(1, &search, "1 key(s) that nobody is served differ");
+    assert!(said.contains(&format!("    - {{foo}}3 at {seed}")), "{said}");
+    assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (1, 3), "the others were brought, or gone");
+    nodes.expect(0, &format!("{search} --cluster-replace"), "Setting 12182 as STABLE in");
+    assert_eq!((nodes.keys(&[0]), nodes.say(1, "GET {foo}3")), (0, String::from("1")));
+
+    // Slots that nobody owns.
+    for index in 0..3 {
+        assert_eq!(nodes.say(index, "CLUSTER DELSLOTS 7 8 12182"), "+OK");
+    }
+    nodes.expect(1, &format!("check {seed}"), "[ERR] Not all 16384 slots are covered by nodes.");
+    let (code, said) = nodes.answered(&format!("fix {seed}"), "no\n");
+    assert!(code == 1 && said.contains("[7-8]"), "{said}");
+    assert!(said.contains("The input ended before"), "{said}");
+    let said = nodes.expect(0, &format!("fix --yes {seed}"), "Covering slot 12182 with");
+    assert!(said.contains("have keys in just one node"), "{said}");
+    nodes.expect(0, &format!("check {seed} --search-multiple-owners"), "No multiple owners found");
+    assert_eq!(nodes.keys(&[0, 1, 2]), 3);
+}

@@ -1,0 +1,59 @@
+//! Fixtures for the tests in the modules named `check_aof`.
+
+use std::fs;
+use std::io::Write;
+use std::process::{Command, Stdio};
+use testkit::server::{Home, holdfast};
+use wire::request::encode;
+
+/// Files by their names.
+pub(crate) type Files<'a> = [(&'a str, Vec<u8>)];
+/// How a program ended, what it printed, and the files after it.
+pub(crate) type Ended = (Option<i32>, Vec<String>, Vec<String>);
+
+pub(crate) fn ours() -> Command {
+    let mut command = Command::new(holdfast());
+    command.arg("check-aof");
+    command
+}
+
+pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
+    let home = Home::new();
+    for (name, bytes) in files {
+        fs::write(home.file(name), bytes).expect("a file");
+    }
+    command.args(args).current_dir(home.data()).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.stderr(Stdio::null()).spawn().expect("it runs");
+    // Who is not asked does not read.
+    let _ = child.stdin.take().expect("a pipe").write_all(answer.as_bytes());
+    let output = child.wait_with_output().expect("it ends");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let lines = text.lines().map(alike).filter(|line| !line.is_empty());
+    let read = |name| fs::read(home.file(name)).expect("it is still there");
+    let after = files.iter().map(|(name, _)| read(name).escape_ascii().to_string());
+    (output.status.code(), lines.collect(), after.collect())
+}
+
+/// A line without what is chance in Redis's: the process and the time before what it logs, and
+/// what its memory holds behind the end of a line that was cut.
+pub(crate) fn alike(line: &str) -> String {
+    let logged = line.split_once(" # ").filter(|(before, _)| before.contains(":C "));
+    let line = logged.map_or(line, |(_, text)| text);
+    match line.split_once("got: 00") {
+        Some((before, _)) => format!("{before}got: 00"),
+        None => line.to_string(),
+    }
+}
+
+pub(crate) fn commands(lines: &[&str]) -> Vec<u8> {
+    let mut file = Vec::new();
+    for line in lines {
+        if line.starts_with('#') {
+            file.extend_from_slice(format!("{line}\r\n").as_bytes());
+        } else {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            encode(&words, &mut file);
+        }
+    }
+    file
+}

@@ -1,0 +1,23 @@
+//! Fixtures that the tests with and without other programs share.
+#![allow(dead_code, reason = "each test binary uses some of the fields and methods")]
+
+pub(crate) mod admin;
+pub(crate) mod aof;
+pub(crate) mod aof_replay;
+pub(crate) mod bench;
+pub(crate) mod check_aof;
+pub(crate) mod cluster;
+pub(crate) mod cluster_tool;
+pub(crate) mod command_line;
+pub(crate) mod debug;
+pub(crate) mod failover;
+pub(crate) mod moving;
+pub(crate) mod proxy;
+pub(crate) mod replication;
+pub(crate) mod replies;
+pub(crate) mod saving;
+pub(crate) mod scripts;
+pub(crate) mod sentinel;
+pub(crate) mod sentinel_process;
+pub(crate) mod slow_scripts;
+pub(crate) mod syncs;

@@ -1,0 +1,114 @@
+//! Fixtures for the tests in the modules named `moving`.
+
+use std::process::Command;
+use std::thread;
+use testkit::client::Client;
+use testkit::ports;
+use testkit::server::{Home, Process, Program, until};
+
+/// Two primaries in one cluster: the first has the lower half of the slots.
+pub(crate) struct Pair {
+    pub(crate) nodes: Vec<(Process, Home)>,
+    pub(crate) ports: [u16; 2],
+    pub(crate) names: [String; 2],
+}
+
+impl Pair {
+    pub(crate) fn start(programs: [Program; 2]) -> Self {
+        let first = ports::reserve_range(10);
+        let ports = [first, first + 1];
+        let start = |(program, port): (Program, u16)| {
+            let home = Home::new();
+            let mut command = program.command();
+            command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
+            command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
+            command.arg(home.data());
+            (home.spawn(command), home)
+        };
+        let nodes = programs.into_iter().zip(ports).map(start).collect();
+        let names = ports.map(|port| {
+            until("the node listens", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+            let mut client = Client::connect(port);
+            until("its name", || Some(client.line("CLUSTER MYID")).filter(|id| id.len() == 40))
+        });
+        let pair = Pair { nodes, ports, names };
+        for (index, range) in ["0 8191", "8192 16383"].iter().enumerate() {
+            assert_eq!(pair.say(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
+            pair.say(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
+        }
+        pair.say(0, &format!("CLUSTER MEET 127.0.0.1 {}", ports[1]));
+        for port in ports {
+            let mut client = Client::connect(port);
+            until("the cluster is up", || {
+                let info = client.line("CLUSTER INFO");
+                info.contains("cluster_state:ok").then_some(())
+            });
+        }
+        // Links of nodes that have just met may be made anew, and a lease dies with them: writers
+        // wait for the next one.
+        for (port, key) in ports.into_iter().zip(["bar", "foo"]) {
+            let mut client = Client::connect(port);
+            for _ in 0..100 {
+                assert_eq!(client.line(&format!("SET {key} 0")), "+OK");
+            }
+            client.line(&format!("DEL {key}"));
+        }
+        pair
+    }
+
+    pub(crate) fn say(&self, index: usize, words: &str) -> String {
+        Client::connect(self.ports[index]).line(words)
+    }
+
+    /// The slots that a node says it has, and those it says are open, names as numbers.
+    pub(crate) fn slots(&self, index: usize) -> String {
+        let text = self.say(index, "CLUSTER NODES");
+        let line = text.lines().find(|line| line.contains("myself")).expect("itself");
+        let slots: Vec<&str> = line.split(' ').skip(8).collect();
+        slots.join(" ").replace(&self.names[0], "0").replace(&self.names[1], "1")
+    }
+
+    /// `redis-cli --cluster` with the first node; what it printed, and whether it succeeded.
+    pub(crate) fn tool(&self, words: &[&str]) -> (bool, String) {
+        let output = Command::new("redis-cli")
+            .args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])])
+            .args(&words[1..])
+            .output()
+            .expect("redis-cli runs");
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    pub(crate) fn reshard(&self, from: usize, to: usize, slots: u32) {
+        let (from, to) = (&self.names[from], &self.names[to]);
+        let slots = slots.to_string();
+        let words = [
+            "--cluster-from",
+            from,
+            "--cluster-to",
+            to,
+            "--cluster-slots",
+            &slots,
+            "--cluster-yes",
+        ];
+        let (done, printed) = self.tool(&[&["reshard"], &words[..]].concat());
+        assert!(done, "{printed}");
+    }
+
+    pub(crate) fn check(&self) {
+        until("the nodes agree", || self.tool(&["check"]).0.then_some(()));
+        let (_, printed) = self.tool(&["check"]);
+        assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
+        assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
+        assert!(!printed.contains("WARNING"), "{printed}");
+    }
+}
+
+impl Drop for Pair {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            for (_, home) in &self.nodes {
+                eprintln!("--- a node printed:\n{}", home.printed());
+            }
+        }
+    }
+}

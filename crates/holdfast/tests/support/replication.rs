@@ -1,0 +1,42 @@
+//! Fixtures for the tests in the modules named `replication`.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use testkit::server::{Home, Program, Server, until};
+
+pub(crate) fn start(program: Program, more: &[&str]) -> Server {
+    start_in(Home::new(), program, more)
+}
+
+/// The same, in a folder that may hold data.
+pub(crate) fn start_in(home: Home, program: Program, more: &[&str]) -> Server {
+    let directives = [
+        ["--save", ""],
+        ["--repl-backlog-size", "256mb"],
+        ["--repl-ping-replica-period", "1"],
+        ["--repl-diskless-sync-delay", "0"],
+    ];
+    Server::of(program, home, &[directives.as_flattened(), more].concat())
+}
+
+pub(crate) fn follow(replica: &Server, port: u16) {
+    assert_eq!(replica.client().line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
+}
+
+pub(crate) fn linked(replica: &Server) {
+    let mut client = replica.client();
+    until("the link is up", || (client.info("master_link_status") == "up").then_some(()));
+}
+
+pub(crate) fn count(server: &Server, field: &str) -> u64 {
+    server.client().info(field).parse().expect("a number")
+}
+
+/// Ends the writer also when a test fails: its thread would be waited for.
+pub(crate) struct Stop<'s>(pub(crate) &'s AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}

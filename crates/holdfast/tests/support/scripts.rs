@@ -1,0 +1,18 @@
+//! Fixtures for the tests in the modules named `scripts`.
+
+use testkit::client::Client;
+use testkit::server::{Home, Program, Server, until};
+
+/// A cluster of one.
+pub(crate) fn cluster(program: Program) -> (Server, Client) {
+    let server = Server::of(program, Home::new(), &["--cluster-enabled", "yes", "--save", ""]);
+    let mut client = server.client();
+    assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
+    until("it serves", || (client.line("SET ready 1") == "+OK").then_some(()));
+    (server, client)
+}
+
+pub(crate) fn eval(client: &mut Client, text: &str, keys: &[&str]) -> String {
+    let count = keys.len().to_string();
+    client.call(&[&["EVAL", text, &count], keys].concat())
+}

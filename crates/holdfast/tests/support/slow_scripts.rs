@@ -1,0 +1,15 @@
+//! Fixtures for the tests in the modules named `slow_scripts`.
+
+use testkit::client::{Client, request};
+use testkit::server::{Server, until};
+
+/// It says in the log that it runs.
+pub(crate) const ENDLESS: &str = "redis.log(redis.LOG_WARNING, 'it runs') while true do end";
+
+/// Begins a script that never ends, and waits until it runs.
+pub(crate) fn begin(server: &Server, client: &mut Client) {
+    let runs = || server.home.printed().matches("it runs").count();
+    let before = runs();
+    client.send(&request(&["EVAL", ENDLESS, "0"]));
+    until("the script runs", || (runs() > before).then_some(()));
+}

@@ -1,0 +1,423 @@
+//! `holdfast up`: a local cluster in the foreground, watched over; or a primary with its replicas
+//! and Sentinels, in [`group`].
+
+mod folder;
+mod group;
+mod process;
+
+use admin::Node;
+use admin::create::Plan;
+use process::Process;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tool_client::reply::info_field;
+use tool_client::{ConnectionOptions, Connector, Credentials, cluster_nodes, wait_until};
+
+/// More processes than this are a mistake in the arguments.
+const MOST_NODES: u16 = 100;
+/// How much higher the port is at which a node's clients reach the whole cluster.
+const PROXIES: u16 = 500;
+const HOST: &str = "127.0.0.1";
+const TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the cluster may take until all slots are served.
+const START: Duration = Duration::from_secs(60);
+/// How long a bus port is tried at the start where somebody answers, and where nobody does: the
+/// system keeps the port of a connection that has ended for a minute.
+const BUS_PATIENCE: Duration = Duration::from_millis(1500);
+const LEFTOVER: Duration = Duration::from_secs(65);
+/// The first pause in between, and the longest; each is twice the one before.
+const BUS_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Options of the command.
+#[derive(clap::Args, Debug)]
+pub struct Options {
+    /// A primary with two replicas, and three Sentinels that watch over them, instead of a cluster
+    #[arg(long)]
+    sentinel: bool,
+    /// Primaries of the cluster
+    #[arg(long, default_value_t = 3, conflicts_with = "sentinel")]
+    primaries: u16,
+    /// Replicas of each primary
+    #[arg(long, default_value_t = 1, conflicts_with = "sentinel")]
+    replicas: u16,
+    /// Port of the first node; the others follow. Each bus port is 10000 higher; the Sentinels'
+    /// ports are 20000 higher, and the first port is 6379 with them
+    #[arg(long, default_value_t = 30001, default_value_if("sentinel", "true", "6379"))]
+    port: u16,
+    /// Folder for the data of all nodes; with --sentinel it is holdfast-data/sentinel
+    #[arg(long, default_value = "holdfast-data")]
+    #[arg(default_value_if("sentinel", "true", "holdfast-data/sentinel"))]
+    dir: PathBuf,
+    /// Milliseconds of silence after which a node counts as dead; 3000 with --sentinel, where the
+    /// first start in a folder decides
+    #[arg(long, default_value_t = 2000, default_value_if("sentinel", "true", "3000"))]
+    node_timeout: u64,
+    /// Leave a dead node dead
+    #[arg(long)]
+    no_restart: bool,
+    /// Directives for every server: --directive value ... With --requirepass, or a password among
+    /// the connection options, the cluster requires that password
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    directives: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// Runs until Ctrl-C.
+pub fn run(options: &Options) -> Result<(), String> {
+    if options.sentinel {
+        return group::run(options);
+    }
+    let nodes = u32::from(options.primaries) * (u32::from(options.replicas) + 1);
+    if options.primaries < 3 {
+        return Err(String::from(
+            "a cluster needs at least 3 primaries: a majority of them must be able to agree that \
+             one is dead",
+        ));
+    }
+    let count = u16::try_from(nodes).ok().filter(|count| *count <= MOST_NODES);
+    let Some(count) = count else {
+        return Err(format!("{nodes} nodes are too many for one host; at most {MOST_NODES}"));
+    };
+    let highest = 65_535 - 10_000 - count + 1;
+    if options.port == 0 || options.port > highest {
+        return Err(format!("--port must be between 1 and {highest} for {count} nodes"));
+    }
+    let _lock = lock(&options.dir)?;
+    folder::check_left_over(&options.dir)?;
+    folder::check_shape(&options.dir, options.port, options.primaries, count)?;
+    check_ports(options.port, count)?;
+    let stop = stop_at_signals()?;
+    let mut cluster = Cluster::start(options, count)?;
+    let result = cluster.form(options, &stop).map(|()| {
+        cluster.show();
+        cluster.watch(options, &stop);
+    });
+    process::stop(&mut cluster.nodes);
+    if result.is_ok() {
+        say_end(&options.dir);
+    }
+    if result.is_err() && cluster.unfinished {
+        cluster.undo();
+    }
+    result
+}
+
+/// The credentials of the new deployment. REDISCLI_AUTH alone gives it no password.
+fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
+    let credentials = crate::credentials(&options.connection, &options.directives)?;
+    let directive = crate::requirepass(&options.directives);
+    match (credentials, directive) {
+        (Some(Credentials { user: Some(user), .. }), _) if user != b"default" => {
+            Err(String::from("the servers that 'up' starts have only the default user"))
+        }
+        (Some(given), Some(required)) if given.password != required.as_bytes() => {
+            Err(String::from("the password differs from that of --requirepass; give only one"))
+        }
+        (_, None) if !options.connection.has_password() => Ok(None),
+        (credentials, _) => Ok(credentials),
+    }
+}
+
+/// Set when somebody wants the end.
+fn stop_at_signals() -> Result<Arc<AtomicBool>, String> {
+    let stop = Arc::new(AtomicBool::new(false));
+    // The nodes outlive a closed terminal, so they must be ended then, too.
+    for signal in [SIGHUP, SIGINT, SIGTERM] {
+        signal_hook::flag::register(signal, Arc::clone(&stop))
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(stop)
+}
+
+fn say_end(dir: &Path) {
+    let dir = dir.display();
+    // Whoever read this may be gone.
+    let _ = writeln!(io::stdout(), "All nodes have stopped. `up` goes on with the data in {dir}.");
+}
+
+/// Holds the data folder, so that two clusters never share it.
+fn lock(dir: &Path) -> Result<File, String> {
+    fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+    let path = dir.join("up.lock");
+    let file = File::create(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+    rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).map_err(
+        |_| {
+            format!(
+                "{} is in use by another 'holdfast up'; stop it, or choose another --dir",
+                dir.display()
+            )
+        },
+    )?;
+    Ok(file)
+}
+
+/// Ports must be free. A bus port may be some connection's for a moment: the default ones lie where
+/// the system takes ports for outgoing connections. The nodes themselves try again as well.
+fn check_ports(first: u16, count: u16) -> Result<(), String> {
+    for port in (first..first + count).flat_map(|port| [port, port + 10_000]) {
+        let (began, mut pause) = (Instant::now(), BUS_PAUSE);
+        while let Err(error) = TcpListener::bind((HOST, port)) {
+            let patience = match port >= first + 10_000 {
+                true if TcpStream::connect((HOST, port)).is_ok() => BUS_PATIENCE,
+                // Nobody is there: it is what a connection has left behind.
+                true => LEFTOVER,
+                false => Duration::ZERO,
+            };
+            if began.elapsed() >= patience {
+                return Err(format!("port {port} cannot be used ({error}); choose another --port"));
+            }
+            println!("bus port {port} is taken; trying again in {} ms", pause.as_millis());
+            std::thread::sleep(pause);
+            pause = (pause * 2).min(LONGEST_BUS_PAUSE);
+        }
+    }
+    Ok(())
+}
+
+/// The nodes' processes.
+struct Cluster {
+    nodes: Vec<Process>,
+    /// Where clients that know no clusters reach all of it, first of all.
+    proxy: Option<u16>,
+    connector: Connector,
+    /// A cluster is being made of new nodes; what there is of it is worth nothing yet.
+    unfinished: bool,
+}
+
+impl Cluster {
+    fn start(options: &Options, count: u16) -> Result<Self, String> {
+        let ports = options.port + PROXIES..options.port + PROXIES + count;
+        // Whoever has them may keep them: few need these.
+        let proxies = ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
+        let proxy = proxies.then_some(ports.start);
+        let credentials = credentials(options)?;
+        let password = credentials.as_ref().map(|it| String::from_utf8_lossy(&it.password));
+        let connector = Connector::new(credentials.clone(), TIMEOUT);
+        let mut cluster = Cluster { nodes: Vec::new(), proxy, connector, unfinished: false };
+        for port in options.port..options.port + count {
+            let dir = options.dir.join(port.to_string());
+            let mut args: Vec<String> = vec!["server".into()];
+            for (name, value) in [
+                ("--port", port.to_string()),
+                ("--bind", HOST.to_string()),
+                ("--dir", dir.display().to_string()),
+                ("--logfile", "node.log".to_string()),
+                ("--cluster-enabled", "yes".to_string()),
+                ("--appendonly", "yes".to_string()),
+                // Nobody waits here for more replicas to join a sync.
+                ("--repl-diskless-sync-delay", "0".to_string()),
+                ("--enable-debug-command", "local".to_string()),
+                ("--cluster-config-file", "nodes.conf".to_string()),
+                ("--cluster-node-timeout", options.node_timeout.to_string()),
+            ] {
+                args.extend([name.to_string(), value]);
+            }
+            if proxies {
+                args.extend(["--cluster-proxy-port".into(), (port + PROXIES).to_string()]);
+            }
+            if let Some(password) = password.as_deref() {
+                args.extend(
+                    ["--requirepass", password, "--masterauth", password].map(String::from),
+                );
+            }
+            args.extend(options.directives.iter().cloned());
+            let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?;
+            if let Err(error) = process.spawn() {
+                process::stop(&mut cluster.nodes);
+                return Err(format!("cannot start a node: {error}"));
+            }
+            cluster.nodes.push(process);
+        }
+        Ok(cluster)
+    }
+
+    /// Waits for the nodes, makes a cluster of new ones, and waits until it serves all slots.
+    fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
+        let stopped = || stop.load(Ordering::Relaxed);
+        let mut dead = None;
+        wait_until(START, || {
+            dead = self.nodes.iter_mut().find_map(Process::death);
+            dead.is_some() || stopped() || self.answering() == self.nodes.len()
+        });
+        if let Some(why) = dead {
+            return Err(why);
+        }
+        let addresses: Vec<_> =
+            self.nodes.iter().map(|node| (HOST.to_string(), node.port)).collect();
+        let is_alone = |node: &Process| self.view_of(node).is_some_and(|nodes| nodes.len() == 1);
+        let fresh = self.nodes.iter().all(is_alone);
+        if stopped() {
+            return Err(String::from("stopped before the cluster stood"));
+        }
+        if fresh {
+            let plan = Plan::new(&addresses, usize::from(options.replicas))?;
+            let credentials = &self.connector.credentials;
+            cluster_manager::check_empty(&plan, credentials.clone())
+                .map_err(|it| it.to_string())?;
+            // From here on the nodes hold nothing but what is being made now.
+            self.unfinished = true;
+            let show = |step: &str| println!("{}...", step.trim_start_matches(">>> "));
+            cluster_manager::form(&plan, credentials.clone(), show).map_err(|it| it.to_string())?;
+        }
+        let primaries = usize::from(options.primaries);
+        let serving = wait_until(START, || stopped() || self.is_serving(primaries));
+        if stopped() {
+            return Err(String::from("stopped before the cluster served all slots"));
+        }
+        if !serving {
+            return Err(format!(
+                "the cluster does not serve all slots after {} s; see node.log in {}",
+                START.as_secs(),
+                options.dir.display()
+            ));
+        }
+        self.unfinished = false;
+        Ok(())
+    }
+
+    /// Takes back a cluster that was never finished, so that the next start begins anew. Data is
+    /// never touched: whatever a dump holds, it is not ours to judge.
+    fn undo(&self) {
+        for node in &self.nodes {
+            // What is not there need not be removed.
+            let _ = fs::remove_file(node.dir.join("nodes.conf"));
+        }
+    }
+
+    fn answering(&self) -> usize {
+        self.nodes.iter().filter_map(|node| self.view_of(node)).count()
+    }
+
+    /// Every primary takes a write: one that has no lease yet says that the cluster is down.
+    fn takes_writes(&self) -> bool {
+        let view = self.view().unwrap_or_default();
+        view.iter().filter(|node| !node.slots.is_empty()).all(|node| {
+            let owned = |key: &String| {
+                let slot = wire::slot::slot(key.as_bytes());
+                node.slots.contains(slot)
+            };
+            // Of a key that nobody has, so that nothing is changed.
+            let key = (0..1_000_000).map(|n| format!("holdfast:up:{n}")).find(owned);
+            key.is_some_and(|key| self.connector.query((HOST, node.port), &["DEL", &key]).is_ok())
+        })
+    }
+
+    /// Every node says that all slots are served, and every replica follows its primary.
+    fn is_serving(&self, primaries: usize) -> bool {
+        self.nodes.iter().all(|node| {
+            let [state, size] = ["cluster_state", "cluster_size"]
+                .map(|name| self.field(node, &["CLUSTER", "INFO"], name).unwrap_or_default());
+            let link = self.field(node, &["INFO", "replication"], "master_link_status");
+            state == "ok" && size == primaries.to_string() && link.as_deref() != Some("down")
+        }) && self.takes_writes()
+    }
+
+    /// The view of the first node that answers.
+    fn view(&self) -> Option<Vec<Node>> {
+        self.nodes.iter().find_map(|node| self.view_of(node))
+    }
+
+    fn view_of(&self, node: &Process) -> Option<Vec<Node>> {
+        cluster_nodes(&mut self.connector.connect((HOST, node.port)).ok()?).ok()
+    }
+
+    /// A field of a node's reply to INFO or CLUSTER INFO.
+    fn field(&self, node: &Process, command: &[&str], name: &str) -> Option<String> {
+        let info = self.connector.query_text((HOST, node.port), command).ok()?;
+        info_field(&info, name).map(String::from)
+    }
+
+    fn show(&self) {
+        let Some(mut view) = self.view() else { return };
+        view.sort_by_key(|node| node.port);
+        let ports: BTreeMap<String, u16> =
+            view.iter().map(|node| (node.id.clone(), node.port)).collect();
+        println!();
+        println!(
+            "{:<17} {:<8} {:>6}  {:<12} {:<11} pid",
+            "address", "role", "slots", "range", "replica of"
+        );
+        for node in &view {
+            let of = node.primary.as_ref().and_then(|id| ports.get(id));
+            let process = self.nodes.iter().find(|process| process.port == node.port);
+            let count = node.slots.len();
+            println!(
+                "{:<17} {:<8} {:>6}  {:<12} {:<11} {}",
+                format!("{}:{}", node.host, node.port),
+                if of.is_some() { "replica" } else { "primary" },
+                if count > 0 { count.to_string() } else { String::from("-") },
+                if count > 0 { node.slots.plain() } else { String::from("-") },
+                of.map_or(String::from("-"), u16::to_string),
+                process.map_or(String::from("-"), Process::pid),
+            );
+        }
+        println!();
+        println!(
+            "All 16384 slots are served. Connect with: redis-cli -c -p {}",
+            self.nodes[0].port
+        );
+        if let Some(port) = self.proxy {
+            println!("Clients that know no clusters connect to port {port}: redis-cli -p {port}");
+        }
+        let aof = self.field(&self.nodes[0], &["INFO", "persistence"], "aof_enabled");
+        if aof.as_deref() == Some("1") {
+            println!(
+                "What is answered is in the append-only files: kill any node, or all of them."
+            );
+        }
+        if self.connector.credentials.is_some() {
+            println!("Clients need the password: set REDISCLI_AUTH, or pass -a.");
+        }
+        println!("Ctrl-C stops all nodes.");
+        println!();
+    }
+
+    /// Shows changes, and starts dead nodes again.
+    fn watch(&mut self, options: &Options, stop: &AtomicBool) {
+        let began = Instant::now();
+        let mut last: BTreeMap<u16, String> = BTreeMap::new();
+        let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
+        while !stop.load(Ordering::Relaxed) {
+            for node in &mut self.nodes {
+                if let Some(text) = node.tend(!options.no_restart) {
+                    say(text);
+                }
+            }
+            if let Some(view) = self.view() {
+                for (port, state) in states(&view) {
+                    let before = last.insert(port, state.clone());
+                    if before.is_some_and(|before| before != state) {
+                        say(format!("{HOST}:{port} is {state}"));
+                    }
+                }
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+}
+
+/// Each node's state in a word or two.
+fn states(view: &[Node]) -> Vec<(u16, String)> {
+    let port = |id: &String| view.iter().find(|node| node.id == *id).map(|node| node.port);
+    view.iter()
+        .map(|node| {
+            let role = match &node.primary {
+                Some(id) => format!("a replica of {}", port(id).unwrap_or(0)),
+                None if node.slots.is_empty() => String::from("a primary without slots"),
+                None => format!("a primary of {} slots", node.slots.len()),
+            };
+            let state = if node.failing() { format!("failing, {role}") } else { role };
+            (node.port, state)
+        })
+        .collect()
+}

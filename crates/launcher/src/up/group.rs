@@ -1,0 +1,368 @@
+//! `holdfast up --sentinel`: a primary with two replicas, and three Sentinels that watch over them.
+//!
+//! Each process has a settings file, written once: from then on it is theirs. Who is the primary
+//! stands in those of the Sentinels.
+
+use super::process::{self, Process};
+use super::{HOST, Options, START, TIMEOUT, folder};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tool_client::reply::{field, info_field};
+use tool_client::{Connector, Sentinels, wait_until};
+use wire::value::Value;
+
+/// Servers, and as many Sentinels.
+const COUNT: u16 = 3;
+/// From a server's port to a Sentinel's.
+const OFFSET: u16 = 20_000;
+/// What the Sentinels call the primary.
+const NAME: &str = "mymaster";
+/// The settings file of a Sentinel.
+const SENTINEL: &str = "sentinel.conf";
+/// What a newcomer types to ask a Sentinel.
+const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME";
+/// Two Sentinels agree that the primary is dead.
+const QUORUM: u16 = 2;
+/// An election that nobody won is repeated after twice this time, in milliseconds.
+const FAILOVER_TIMEOUT: u64 = 10_000;
+/// Between two looks at everybody.
+const LOOK: Duration = Duration::from_millis(100);
+/// How long a Sentinel stays dead at first, and how long a server does: a primary that is back at
+/// once remains the primary, and nobody sees another take over.
+const PAUSE: Duration = Duration::from_secs(1);
+const SERVER_PAUSE: Duration = Duration::from_secs(3);
+
+/// The processes.
+struct Group {
+    servers: Vec<Process>,
+    watchers: Vec<Process>,
+}
+
+/// Runs until Ctrl-C.
+pub(super) fn run(options: &Options) -> Result<(), String> {
+    let highest = u16::MAX - OFFSET - COUNT + 1;
+    if options.port == 0 || options.port > highest {
+        return Err(format!("--port must be between 1 and {highest} with --sentinel"));
+    }
+    if options.connection.has_password() || crate::requirepass(&options.directives).is_some() {
+        return Err(String::from(
+            "'up --sentinel' looks after servers without a password; leave out --requirepass. \
+             docs/sentinel.md shows a group with one",
+        ));
+    }
+    let _lock = super::lock(&options.dir)?;
+    folder::check_left_over(&options.dir)?;
+    folder::check_group(&options.dir, options.port, COUNT)?;
+    check_ports(options.port)?;
+    let mut group = Group::prepare(options)?;
+    let stop = super::stop_at_signals()?;
+    let result = group.form(&stop).map(|()| {
+        group.show();
+        group.watch(!options.no_restart, &stop);
+    });
+    // The Sentinels first: they must not see servers end.
+    process::stop(&mut group.watchers);
+    process::stop(&mut group.servers);
+    if result.is_ok() {
+        super::say_end(&options.dir);
+    }
+    result
+}
+
+fn check_ports(first: u16) -> Result<(), String> {
+    for (from, who) in [(first, "a server"), (first + OFFSET, "a Sentinel")] {
+        for port in from..from + COUNT {
+            TcpListener::bind((HOST, port)).map_err(|error| {
+                format!(
+                    "port {port} cannot be used by {who} ({error}); choose another --port. The \
+                     Sentinels' ports are {OFFSET} higher"
+                )
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes a settings file unless there is one: that knows better who is the primary.
+fn write_once(path: &Path, text: &str) -> Result<(), String> {
+    if path.exists() {
+        return Ok(());
+    }
+    fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+}
+
+impl Group {
+    /// All files are there, and nothing runs yet.
+    fn prepare(options: &Options) -> Result<Self, String> {
+        let mut group = Group { servers: Vec::new(), watchers: Vec::new() };
+        let first = options.port;
+        for port in first..first + COUNT {
+            let more = [
+                ("--appendonly", "yes"),
+                // Nobody waits here for more replicas to join a sync.
+                ("--repl-diskless-sync-delay", "0"),
+                ("--enable-debug-command", "local"),
+            ];
+            let more = more.iter().flat_map(|(name, value)| [*name, *value]);
+            let more = more.chain(options.directives.iter().map(String::as_str));
+            let server = node("server", (options, port), folder::SERVER, more, SERVER_PAUSE)?;
+            write_once(&server.dir.join(folder::SERVER), "")?;
+            group.servers.push(server);
+        }
+        let text = format!(
+            "sentinel monitor {NAME} {HOST} {first} {QUORUM}\n\
+             sentinel down-after-milliseconds {NAME} {}\n\
+             sentinel failover-timeout {NAME} {FAILOVER_TIMEOUT}\n",
+            options.node_timeout
+        );
+        for port in first + OFFSET..first + OFFSET + COUNT {
+            let watcher = node("sentinel", (options, port), SENTINEL, [].into_iter(), PAUSE)?;
+            write_once(&watcher.dir.join(SENTINEL), &text)?;
+            group.watchers.push(watcher);
+        }
+        let remembered = group
+            .watchers
+            .iter()
+            .filter_map(|node| remembered(&fs::read_to_string(node.dir.join(SENTINEL)).ok()?));
+        let primary = remembered.max().map_or(first, |(_, port)| port);
+        group.assign(primary);
+        Ok(group)
+    }
+
+    /// From its next start on each server is the primary, or follows it.
+    fn assign(&mut self, primary: u16) {
+        for node in &mut self.servers {
+            let words = match node.port == primary {
+                true => ["--replicaof", "no", "one"].map(String::from),
+                false => ["--replicaof".into(), HOST.into(), primary.to_string()],
+            };
+            node.for_now = words.into();
+        }
+    }
+
+    /// Starts the servers, then the Sentinels, and waits until they know each other.
+    fn form(&mut self, stop: &AtomicBool) -> Result<(), String> {
+        println!("Starting a primary and its replicas...");
+        start(&mut self.servers)?;
+        self.wait(stop, "the replicas do not follow their primary", Group::is_linked)?;
+        println!("Starting the Sentinels...");
+        start(&mut self.watchers)?;
+        self.wait(stop, "the Sentinels do not agree", Group::is_watched)
+    }
+
+    fn wait(
+        &mut self,
+        stop: &AtomicBool,
+        missing: &str,
+        done: impl Fn(&Group) -> bool,
+    ) -> Result<(), String> {
+        let stopped = || stop.load(Ordering::Relaxed);
+        let mut dead = None;
+        let there = wait_until(START, || {
+            let started = self.servers.iter_mut().chain(&mut self.watchers);
+            dead = started.filter(|node| node.was_started()).find_map(Process::death);
+            dead.is_some() || stopped() || done(self)
+        });
+        match dead {
+            Some(why) => Err(why),
+            None if stopped() => Err(String::from("stopped before all stood")),
+            None if there => Ok(()),
+            None => Err(format!("{missing} after {} s; see the node.log of each", START.as_secs())),
+        }
+    }
+
+    /// Every server has its data, and every replica its primary's.
+    fn is_linked(&self) -> bool {
+        self.servers.iter().all(|node| {
+            connector().query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
+                info_field(&info, "loading") == Some("0")
+                    && info_field(&info, "master_link_status") != Some("down")
+            })
+        })
+    }
+
+    /// Every Sentinel knows all others and the same primary, which takes writes.
+    fn is_watched(&self) -> bool {
+        let Some(primary) = self.primary() else { return false };
+        let port = primary.to_string();
+        let (replicas, others) = ((COUNT - 1).to_string(), (COUNT - 1).to_string());
+        let wanted = [
+            ("port", &*port),
+            ("flags", "master"),
+            ("num-slaves", &*replicas),
+            ("num-other-sentinels", &*others),
+        ];
+        let agree = self.watchers.iter().all(|node| {
+            let fields = say(node.port, &["SENTINEL", "MASTER", NAME]);
+            fields.is_ok_and(|fields| {
+                wanted.iter().all(|(name, value)| field(&fields, name).as_deref() == Some(value))
+            })
+        });
+        // Of a key that nobody has, so that nothing is changed.
+        agree && say(primary, &["DEL", "holdfast:up"]).is_ok() && self.is_linked()
+    }
+
+    /// The port to which the Sentinels send clients.
+    fn primary(&self) -> Option<u16> {
+        let addresses = self.watchers.iter().map(|node| (HOST.to_string(), node.port)).collect();
+        let primary = Sentinels::new(addresses, connector()).primary(NAME);
+        primary.ok().map(|(_, port)| port)
+    }
+
+    /// What each server is just now, if it answers.
+    fn roles(&self) -> Vec<(u16, Role)> {
+        let role =
+            |node: &Process| Some((node.port, Role::read(&say(node.port, &["ROLE"]).ok()?)?));
+        self.servers.iter().filter_map(role).collect()
+    }
+
+    fn show(&self) {
+        println!();
+        println!("{:<17} {:<8} {:<11} pid", "address", "role", "replica of");
+        let line = |node: &Process, role: &str, of: &str| {
+            println!("{:<17} {role:<8} {of:<11} {}", format!("{HOST}:{}", node.port), node.pid());
+        };
+        let roles: BTreeMap<u16, Role> = self.roles().into_iter().collect();
+        for node in &self.servers {
+            match roles.get(&node.port) {
+                Some(Role::Primary) => line(node, "primary", "-"),
+                Some(Role::ReplicaOf(port)) => line(node, "replica", &port.to_string()),
+                None => line(node, "-", "-"),
+            }
+        }
+        self.watchers.iter().for_each(|node| line(node, "Sentinel", "-"));
+        let ports: Vec<u16> = self.watchers.iter().map(|node| node.port).collect();
+        let all: Vec<String> = ports.iter().map(|port| format!("{HOST}:{port}")).collect();
+        println!();
+        println!("Clients ask the Sentinels for '{NAME}': {}", all.join(", "));
+        println!();
+        println!("Who is the primary?     holdfast cli -p {} {ASK} {NAME}", ports[0]);
+        println!("Is anything ever lost?  holdfast check --sentinel {}", all.join(","));
+        println!();
+        println!("Kill any process: it is started again. Ctrl-C stops all.");
+        println!();
+    }
+
+    /// Shows changes, and starts dead processes again.
+    fn watch(&mut self, restart: bool, stop: &AtomicBool) {
+        let began = Instant::now();
+        let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
+        let mut last: BTreeMap<u16, Role> = self.roles().into_iter().collect();
+        let mut named = self.primary();
+        while !stop.load(Ordering::Relaxed) {
+            for node in self.servers.iter_mut().chain(&mut self.watchers) {
+                if let Some(text) = node.tend(restart) {
+                    say(text);
+                }
+            }
+            for (port, role) in self.roles() {
+                if last.insert(port, role) != Some(role) {
+                    say(format!("{HOST}:{port} is {role}"));
+                }
+            }
+            if let primary @ Some(port) = self.primary()
+                && primary != named
+            {
+                named = primary;
+                self.assign(port);
+                say(format!("the Sentinels send clients to {HOST}:{port}"));
+            }
+            std::thread::sleep(LOOK);
+        }
+    }
+}
+
+/// Which primary a Sentinel's file names, behind how new that is.
+fn remembered(text: &str) -> Option<(u64, u16)> {
+    let value = |name: &str| {
+        let begin = format!("sentinel {name} {NAME} ");
+        text.lines().find_map(|line| line.strip_prefix(&begin))
+    };
+    let port = value("monitor")?.split(' ').nth(1)?.parse().ok()?;
+    Some((value("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0), port))
+}
+
+/// One of the processes, in a folder named by its port; `file`: its settings there.
+fn node<'a>(
+    what: &'static str,
+    (options, port): (&Options, u16),
+    file: &str,
+    more: impl Iterator<Item = &'a str>,
+    pause: Duration,
+) -> Result<Process, String> {
+    let dir = options.dir.join(port.to_string());
+    let dir = std::path::absolute(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let mut args = vec![what.to_string(), dir.join(file).display().to_string()];
+    for (name, value) in [
+        ("--port", port.to_string()),
+        ("--bind", HOST.to_string()),
+        ("--dir", dir.display().to_string()),
+        ("--logfile", "node.log".to_string()),
+    ] {
+        args.extend([name.to_string(), value]);
+    }
+    args.extend(more.map(String::from));
+    Process::new(what, (port, dir), args, pause)
+}
+
+fn start(nodes: &mut [Process]) -> Result<(), String> {
+    let mut started = nodes.iter_mut().map(Process::spawn);
+    started.try_for_each(|result| result).map_err(|error| format!("cannot start a node: {error}"))
+}
+
+fn connector() -> Connector {
+    Connector::new(None, TIMEOUT)
+}
+
+fn say(port: u16, words: &[&str]) -> tool_client::Result<Value> {
+    connector().query((HOST, port), words)
+}
+
+/// What a server takes itself for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Primary,
+    ReplicaOf(u16),
+}
+
+impl Role {
+    /// From the answer to ROLE.
+    fn read(answer: &Value) -> Option<Self> {
+        let Value::Array(words) = answer else { return None };
+        match words.first()?.as_bytes()? {
+            b"master" => Some(Role::Primary),
+            _ => match words.get(2)? {
+                Value::Integer(port) => Some(Role::ReplicaOf(u16::try_from(*port).ok()?)),
+                _ => None,
+            },
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Role::Primary => out.write_str("a primary"),
+            Role::ReplicaOf(port) => write!(out, "a replica of {port}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_primary_is_read_from_what_a_sentinel_remembers() {
+        let text = "sentinel monitor mymaster 127.0.0.1 6380 2\n";
+        assert_eq!(remembered(text), Some((0, 6380)));
+        let text = format!("port 1\n{text}sentinel config-epoch mymaster 12\n");
+        assert_eq!(remembered(&text), Some((12, 6380)));
+        assert_eq!(remembered("sentinel monitor other 127.0.0.1 6380 2\n"), None);
+    }
+}

@@ -1,0 +1,127 @@
+//! A process that `up` has started: looked after, and started again when it has ended.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tool_client::wait_until;
+
+/// How long a process may take to end.
+const STOP: Duration = Duration::from_secs(20);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// A process that ran this long has recovered: its next restart waits the shortest pause again.
+const STEADY: Duration = Duration::from_secs(60);
+
+/// See the module's documentation.
+pub(super) struct Process {
+    /// What it is called.
+    what: &'static str,
+    pub(super) port: u16,
+    pub(super) dir: PathBuf,
+    args: Vec<String>,
+    /// More arguments, which may be others at the next start.
+    pub(super) for_now: Vec<String>,
+    child: Option<Child>,
+    started: Instant,
+    /// How long it stays dead at first; each time after it is twice the one before.
+    first_pause: Duration,
+    pause: Duration,
+    /// When to start it again.
+    due: Option<Instant>,
+}
+
+impl Process {
+    /// One that is not running yet, in a folder that is made here.
+    pub(super) fn new(
+        what: &'static str,
+        (port, dir): (u16, PathBuf),
+        args: Vec<String>,
+        pause: Duration,
+    ) -> Result<Self, String> {
+        fs::create_dir_all(&dir)
+            .map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+        let started = Instant::now();
+        let (for_now, child, due) = (Vec::new(), None, None);
+        let first_pause = pause;
+        Ok(Process { what, port, dir, args, for_now, child, started, first_pause, pause, due })
+    }
+
+    /// Starts it.
+    pub(super) fn spawn(&mut self) -> io::Result<()> {
+        let child = Command::new(std::env::current_exe()?)
+            .args(&self.args)
+            .args(&self.for_now)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(File::options().create(true).append(true).open(self.dir.join("node.err"))?)
+            .spawn()?;
+        self.child = Some(child);
+        self.started = Instant::now();
+        self.due = None;
+        Ok(())
+    }
+
+    /// Whether it runs, or has ended since somebody looked.
+    pub(super) fn was_started(&self) -> bool {
+        self.child.is_some()
+    }
+
+    /// Its number, or a dash.
+    pub(super) fn pid(&self) -> String {
+        self.child.as_ref().map_or(String::from("-"), |child| child.id().to_string())
+    }
+
+    /// Why the process is not running, if it is not.
+    pub(super) fn death(&mut self) -> Option<String> {
+        let Some(child) = &mut self.child else {
+            return Some(format!("{} {} is not running", self.what, self.port));
+        };
+        let status = child.try_wait().ok()??;
+        self.child = None;
+        let log = self.dir.join("node.log");
+        Some(format!("{} {} ended ({status}); see {}", self.what, self.port, log.display()))
+    }
+
+    /// Looks after the process; what happened, if anything did.
+    pub(super) fn tend(&mut self, restart: bool) -> Option<String> {
+        if self.child.is_some() {
+            let why = self.death()?;
+            if !restart {
+                return Some(why);
+            }
+            if self.started.elapsed() >= STEADY {
+                self.pause = self.first_pause;
+            }
+            self.due = Some(Instant::now() + self.pause);
+            let text = format!("{why}; starting it again in {} s", self.pause.as_secs());
+            self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+            return Some(text);
+        }
+        if self.due? > Instant::now() {
+            return None;
+        }
+        Some(match self.spawn() {
+            Ok(()) => format!("{} {} started again", self.what, self.port),
+            Err(error) => {
+                self.due = Some(Instant::now() + self.pause);
+                format!("{} {} cannot be started: {error}", self.what, self.port)
+            }
+        })
+    }
+}
+
+/// Ends processes in order, all at the same time.
+pub(super) fn stop(processes: &mut [Process]) {
+    for child in processes.iter().filter_map(|process| process.child.as_ref()) {
+        if let Some(pid) = rustix::process::Pid::from_raw(child.id() as i32) {
+            // One that is gone already needs no signal.
+            let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
+        }
+    }
+    wait_until(STOP, || processes.iter_mut().all(|process| process.death().is_some()));
+    for child in processes.iter_mut().filter_map(|process| process.child.as_mut()) {
+        let _ = child.kill();
+        let _ = child.wait();
+    }
+}

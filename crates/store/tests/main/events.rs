@@ -1,0 +1,121 @@
+//! What commands say happens to keys, against a table of what Redis says.
+
+use crate::support::harness::Store;
+use crate::support::peer::Peer;
+use std::collections::BTreeMap;
+use std::path::Path;
+use store::command::{Expired, handler};
+use wire::command::flag;
+
+const TABLE: &str = include_str!("events.txt");
+const LETTERS: &str = "g$lshzxetdmn";
+
+/// A line of the table: a command line and its events, with their classes.
+fn split(line: &str) -> (&str, &str) {
+    line.split_once(" -> ").unwrap_or((line, ""))
+}
+
+/// The arguments of a command line.
+fn arguments(line: &str) -> Vec<Vec<u8>> {
+    let argument = |word: &str| match word {
+        "EMPTY" => Vec::new(),
+        "PAYLOAD" => payload(),
+        _ => word.into(),
+    };
+    line.split(' ').map(argument).collect()
+}
+
+/// The string "v" as DUMP gives it.
+fn payload() -> Vec<u8> {
+    let mut store = Store::new(false);
+    store.line("set k v");
+    let reply = store.line("dump k").reply;
+    let start = reply.iter().position(|byte| *byte == b'\n').expect("a length") + 1;
+    reply[start..reply.len() - 2].to_vec()
+}
+
+/// Asks a Redis for the events of each line, those of some classes.
+fn ask(peer: &mut Peer, classes: &str) -> Vec<Vec<String>> {
+    let classes = format!("E{classes}");
+    let mut say = |words: &[&[u8]]| {
+        peer.send(words);
+        peer.reply();
+        peer.events()
+    };
+    say(&[b"config", b"set", b"notify-keyspace-events", classes.as_bytes()]);
+    let mut events = Vec::new();
+    for line in TABLE.lines() {
+        events.push(match split(line).0 {
+            "" => say(&[b"flushall"]),
+            line if line.starts_with('#') => Vec::new(),
+            line => say(&arguments(line).iter().map(Vec::as_slice).collect::<Vec<_>>()),
+        });
+    }
+    events
+}
+
+/// Writes the table anew.
+fn update() {
+    let mut peer = Peer::start();
+    let mut classes = BTreeMap::new();
+    for letter in LETTERS.chars() {
+        for event in ask(&mut peer, &letter.to_string()).concat() {
+            let name = event.split(' ').next().unwrap_or_default().to_owned();
+            let other = classes.insert(name, letter).filter(|other| *other != letter);
+            assert_eq!(other, None, "{event} is of two classes");
+        }
+    }
+    let mut table = String::new();
+    for (line, events) in TABLE.lines().zip(ask(&mut peer, LETTERS)) {
+        let class = |event: &String| classes[event.split(' ').next().unwrap_or_default()];
+        let events: Vec<_> =
+            events.iter().map(|event| format!("{}:{event}", class(event))).collect();
+        let arrow = if events.is_empty() { "" } else { " -> " };
+        table += &format!("{}{arrow}{}\n", split(line).0, events.join(", "));
+    }
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/main/events.txt");
+    std::fs::write(path, table).expect("the table can be written");
+}
+
+#[test]
+fn events_are_those_of_redis() {
+    if std::env::var_os("UPDATE").is_some() {
+        return update();
+    }
+    let mut store = Store::new(false);
+    for (number, line) in TABLE.lines().enumerate().filter(|(_, line)| !line.starts_with('#')) {
+        let (command, expected) = split(line);
+        match command {
+            "" => store = Store::new(false),
+            "debug sleep 0.01" => store.now += 10,
+            _ => {
+                let words = arguments(command);
+                let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+                let events = store.run(&words).events.join(", ");
+                assert_eq!(events, expected, "line {}: {command}", number + 1);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_replica_says_nothing_of_time_that_is_up() {
+    let mut store = Store::new(false);
+    store.line("set k v px 1");
+    store.now += 10;
+    store.expired = Expired::Hide;
+    assert_eq!(store.line("get k").events, ["m:keymiss k"]);
+    store.expired = Expired::Ignore;
+    assert_eq!(store.line("expire k 0").events, ["g:expire k"]);
+    assert_eq!(store.line("del k").events, ["g:del k"]);
+}
+
+#[test]
+fn every_command_that_writes_is_in_the_table() {
+    for row in wire::command::all() {
+        if row.flags.has(flag::WRITE) && handler(row.id).is_some() {
+            let name = format!("{} ", row.full_name()).replace('|', " ");
+            assert!(TABLE.lines().any(|line| line.starts_with(&name)), "{name}has no line");
+        }
+    }
+}

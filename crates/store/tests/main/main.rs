@@ -1,0 +1,22 @@
+//! Tests of the store as a whole, and against naive models.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
+
+mod commands;
+mod events;
+mod evict;
+mod expire;
+mod hash;
+mod keyspace;
+mod list;
+mod lists;
+mod loans;
+mod map;
+mod model;
+mod pack;
+mod rdb;
+mod set;
+mod sort;
+mod streams;
+#[path = "../support/mod.rs"]
+mod support;
+mod zset;

@@ -1,0 +1,109 @@
+//! What is read in batches is what is read step by step.
+
+use crate::rdb::bent::{bodies, tiny};
+use crate::rdb::damage::file;
+use crate::support::rdb::settings;
+use std::collections::BTreeMap;
+use store::digest::Digest;
+use store::keyspace::Keyspace;
+use store::rdb::{Batch, LoadOptions, Loader, Reader, Settings};
+use store::thresholds::Thresholds;
+
+/// What is in a keyspace, and what was wrong.
+type Outcome = (Digest, BTreeMap<Vec<u8>, String>, Option<String>);
+
+/// What keys hold, byte by byte, and all that was said of them.
+fn held(keyspace: &Keyspace) -> BTreeMap<Vec<u8>, String> {
+    let mut held = BTreeMap::new();
+    for (_, table) in keyspace.tables(0) {
+        let mut position = 0;
+        loop {
+            position = table.scan(position, |entry| {
+                let said = (entry.view(), entry.expires(), entry.access());
+                held.insert(entry.key().to_vec(), format!("{said:?}"));
+            });
+            if position == 0 {
+                break;
+            }
+        }
+    }
+    held
+}
+
+fn step_by_step(file: &[u8], settings: &Settings) -> Outcome {
+    let mut keyspace = Keyspace::new(1, false, [4; 16]);
+    let (mut reader, mut loader) =
+        (Reader::new(settings.clone()), Loader::new(LoadOptions::default()));
+    let mut rest = file;
+    let error = loop {
+        match reader.next(&mut rest) {
+            Ok(Some(item)) => match loader.load(&item, &mut keyspace) {
+                Ok(()) => {}
+                Err(error) => break Some(error.to_string()),
+            },
+            Ok(None) => break reader.finish().err().map(|error| error.to_string()),
+            Err(error) => break Some(error.to_string()),
+        }
+    };
+    (Digest::of_all(&keyspace), held(&keyspace), error)
+}
+
+fn in_batches(file: &[u8], cut: usize, settings: &Settings) -> Outcome {
+    let mut keyspace = Keyspace::new(1, false, [4; 16]);
+    let (mut reader, mut loader) =
+        (Reader::new(settings.clone()), Loader::new(LoadOptions::default()));
+    let mut error = None;
+    for mut part in file.chunks(cut) {
+        let mut batch = Batch::with_room(part.len());
+        let result = reader.read(&mut part, &mut batch);
+        error = loader.load_all(&batch, &mut keyspace).err().map(|error| error.to_string());
+        if error.is_some() || result.is_err() {
+            break;
+        }
+    }
+    let error = error.or_else(|| reader.finish().err().map(|error| error.to_string()));
+    (Digest::of_all(&keyspace), held(&keyspace), error)
+}
+
+/// A file with this value between two that are sound, behind all that may stand before a key.
+fn around(body: &[u8]) -> Vec<u8> {
+    let (code, value) = body.split_first().expect("a type");
+    let before = [252, 1, 2, 3, 4, 5, 6, 0, 0, 248, 0x41, 0, 249, 7];
+    let key = [&before[..], &[*code, 3], b"key", value].concat();
+    file(10, &[b"\x00\x01a\x01b".as_slice(), &key, b"\x00\xC0\x05\x02no"].concat())
+}
+
+#[test]
+fn batches_hold_what_steps_read() {
+    for thresholds in [Thresholds::default(), tiny()] {
+        let settings = Settings { thresholds, ..settings() };
+        for (line, body) in bodies() {
+            let file = around(&body);
+            let want = step_by_step(&file, &settings);
+            assert_eq!((want.1.len(), &want.2), (3, &None), "{line}");
+            for cut in [usize::MAX, 1, 2, 5, 17, 40] {
+                assert_eq!(in_batches(&file, cut, &settings), want, "{line} cut at {cut}");
+            }
+        }
+    }
+}
+
+#[test]
+fn batches_find_the_same_faults() {
+    let mut faults = 0;
+    let settings = settings();
+    for (line, body) in bodies() {
+        for at in 0..body.len() {
+            for bit in 0..8 {
+                let mut bent = body.clone();
+                bent[at] ^= 1 << bit;
+                let file = around(&bent);
+                let want = step_by_step(&file, &settings);
+                faults += usize::from(want.2.is_some());
+                let got = in_batches(&file, usize::MAX, &settings);
+                assert_eq!(got, want, "{line}: bit {bit} at {at}");
+            }
+        }
+    }
+    assert!(faults > 5000, "{faults} faults");
+}

@@ -1,0 +1,82 @@
+//! What newer makes write and 7.0 does not.
+
+use crate::rdb::damage::file;
+use crate::support::rdb::{ALL, items, load, save};
+use store::pack::{Pack, PackMut, write_listpack};
+use store::rdb::{ErrorKind, Item, LoadOptions, payload};
+
+/// The hash `h` of Redis 7.4 and later, in a listpack of fields, values and expiries.
+fn hash(texts: &[&str]) -> Vec<u8> {
+    let mut pack = vec![];
+    texts.iter().for_each(|text| PackMut::new(&mut pack).push_back(text.as_bytes()));
+    let mut listpack = vec![];
+    write_listpack(Pack::new(&pack), &mut listpack);
+    [&[25, 1, b'h'][..], &[0; 8], &[listpack.len() as u8], &listpack].concat()
+}
+
+#[test]
+fn version_12_is_read_but_for_fields_that_expire() {
+    let string = [0, 1, b's', 1, b'v'];
+    let lasting = hash(&["f", "1", "0", "g", "text", "0"]);
+    let (loaded, _) =
+        load(&file(12, &[&string[..], &lasting].concat()), &[1], LoadOptions::default());
+    assert_eq!(loaded.len(0), 2);
+    let entry = loaded.find(0, b"h").expect("it was read");
+    let plain = payload::encode(entry.view(), None).to_vec();
+    assert_eq!(plain[0], 16, "a hash like any other");
+    let expiring = hash(&["f", "1", "0", "g", "text", "1800000000000"]);
+    for (body, said) in [
+        (
+            expiring,
+            "key \"h\" is a hash (with expiring fields) of which a field expires, not supported",
+        ),
+        (vec![24, 1, b'h'], "key \"h\" is a hash (with expiring fields), not supported"),
+        (vec![7, 1, b'x'], "key \"x\" is a module value, not supported"),
+    ] {
+        let error =
+            items(&file(12, &[&string[..], &body].concat()), &[3]).expect_err("no type of ours");
+        assert_eq!(error.kind.to_string(), said);
+    }
+    assert_eq!(items(&file(13, &string), &[9]).expect_err("too new").kind, ErrorKind::Version(13));
+}
+
+/// Valkey 9 writes it while it imports slots.
+#[test]
+fn an_import_of_slots_is_passed_over() {
+    let ranges = [&[243, 40][..], &[b'a'; 40], &[2, 0, 5, 0x41, 0, 0x41, 9]].concat();
+    for none in [false, true] {
+        let import = if none { [&ranges[..42], &[0]].concat() } else { ranges.clone() };
+        let mut body = file(80, &[&import[..], &[0, 1, b's', 1, b'v']].concat());
+        body.splice(..9, *b"VALKEY080");
+        let end = body.len() - 8;
+        body[end..].fill(0);
+        let (loaded, _) = load(&body, &[1], LoadOptions::default());
+        assert_eq!(loaded.len(0), 1);
+    }
+    // For Redis 8.6 the byte means something else.
+    let error = items(&file(12, &ranges), &[1]).expect_err("not Valkey's");
+    assert_eq!(error.kind, ErrorKind::UnknownOpcode(243));
+}
+
+#[test]
+fn function_libraries_are_written_back() {
+    let library = b"#!lua name=shop\nredis.register_function('f', function() return 1 end)";
+    let body = [&[245, 0x40, library.len() as u8][..], library].concat();
+    let (mut loaded, _) = load(&file(10, &body), &[1], LoadOptions::default());
+    for _ in 0..2 {
+        let saved = save(&mut loaded, ALL);
+        let items = items(&saved, &[7]).expect("our own");
+        assert!(items.iter().any(|item| matches!(item, Item::Function(text) if text == library)));
+        (loaded, _) = load(&saved, &[usize::MAX], LoadOptions::default());
+    }
+    // What is to take the data's place begins with the same ones; a snapshot's take their place.
+    assert_eq!(loaded.sibling().functions.len(), 1);
+    let mut fresh = loaded.sibling();
+    let mut loader = store::rdb::Loader::new(LoadOptions::default());
+    crate::support::rdb::read(&file(10, &[]), &[9], |item, _| {
+        loader.load(&item, &mut fresh).expect("it fits")
+    })
+    .expect("a sound file");
+    loaded.adopt(fresh);
+    assert!(loaded.functions.is_empty());
+}

@@ -1,0 +1,76 @@
+//! Types that no keyspace holds: passed over by a check, refused by a load.
+
+use crate::support::rdb::settings;
+use store::rdb::{Doing, ErrorKind, Item, Reader};
+
+/// A module's value with every kind of field, between what a module keeps beside the keys and a
+/// string.
+fn file() -> Vec<u8> {
+    let id = |name: u64| [&[0x81][..], &(name << 10 | 1).to_be_bytes()].concat();
+    let fields = [&[1, 7, 2, 0x40, 0xFF, 3][..], &[0; 4], &[4], &[0; 8], &[5, 2, b'h', b'i', 0]];
+    let fields = fields.concat();
+    let mut file = b"REDIS0010".to_vec();
+    // The last characters of the name are `BC`.
+    file.extend([&[247][..], &id(1 << 6 | 2), &[2, 2], &fields].concat());
+    file.extend([&[252][..], &5u64.to_le_bytes(), &[7, 1, b'm'], &id(0), &fields].concat());
+    file.extend(b"\x00\x01s\x01v\xFF\0\0\0\0\0\0\0\0");
+    file
+}
+
+/// What a reader that gets so many bytes at a time finds.
+fn read(mut reader: Reader, file: &[u8], cut: usize) -> (String, Reader) {
+    let mut found = String::new();
+    for mut piece in file.chunks(cut) {
+        loop {
+            match reader.next(&mut piece) {
+                Ok(None) => break,
+                Ok(Some(Item::ModuleAux { module })) => found += &format!("beside {module}, "),
+                Ok(Some(Item::Passed { expires })) => found += &format!("passed {expires:?}, "),
+                Ok(Some(Item::Key(key))) => found += &format!("key {:?}, ", key.expires),
+                Ok(Some(Item::End { .. })) => found += "end",
+                Ok(Some(_)) => {}
+                Err(error) => return (found + &format!("{:?}", error.kind), reader),
+            }
+        }
+    }
+    (found, reader)
+}
+
+#[test]
+fn a_check_reads_to_the_end_however_it_is_cut() {
+    let file = file();
+    for cut in 1..=file.len() {
+        let (found, reader) = read(Reader::checking(settings()), &file, cut);
+        assert_eq!(found, "beside AAAAAAABC, passed Some(5), key None, end", "{cut}");
+        assert_eq!(reader.finish(), Ok(()));
+    }
+    let (found, _) = read(Reader::new(settings()), &file, 1);
+    assert!(
+        found.ends_with("UnsupportedType { type_name: \"module value\", key: [109] }"),
+        "{found}"
+    );
+}
+
+#[test]
+fn a_reader_knows_what_it_was_about() {
+    let file = file();
+    let key = file.windows(3).position(|part| part == [7, 1, b'm']).expect("it is there");
+    for (length, doing, code, name, offset) in [
+        (8, Doing::Start, None, None, 0),
+        (9, Doing::Type, None, None, 9),
+        (14, Doing::ModuleAux, None, None, 11),
+        (key - 3, Doing::Expiry, None, None, key - 8),
+        (key, Doing::Type, None, None, key),
+        (key + 2, Doing::Key, Some(7), None, key + 2),
+        (key + 3, Doing::Value, Some(7), Some(&b"m"[..]), key + 3),
+        (file.len() - 1, Doing::Checksum, None, None, file.len() - 8),
+    ] {
+        for cut in [1, file.len()] {
+            let (_, reader) = read(Reader::checking(settings()), &file[..length], cut);
+            assert_eq!(reader.finish().unwrap_err().kind, ErrorKind::Truncated);
+            let stopped = reader.stopped();
+            assert_eq!((stopped.doing, stopped.code, stopped.key), (doing, code, name), "{length}");
+            assert_eq!(stopped.offset, offset as u64, "{length}");
+        }
+    }
+}

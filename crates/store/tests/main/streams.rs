@@ -1,0 +1,138 @@
+//! Streams under random commands: beside a naive model, a replica, their own copies, and Redis.
+
+mod model;
+
+use crate::streams::model::Model;
+use crate::support::harness::{Store, words};
+use crate::support::streams::lines::Lines;
+use crate::support::streams::{FULL, dump, used, value, without};
+use store::command::Expired;
+use store::rdb::Encoded;
+use store::stream::{Id, NodeLimits, Stream};
+use store::thresholds::Thresholds;
+use testkit::client::show;
+
+/// The reply to a line in short, and of an error its first word.
+fn say(store: &mut Store, line: &str) -> String {
+    let said = show(&value(&store.line(line).reply));
+    if said.starts_with('-') { said.split(' ').next().unwrap_or_default().into() } else { said }
+}
+
+/// All of the stream that does not depend on the server that has it.
+pub(crate) fn state(store: &mut Store) -> String {
+    without(&store.line(FULL).reply, &["radix", "seen-time", "active-time"])
+}
+
+#[test]
+fn replies_are_those_of_a_naive_model() {
+    for seed in 0..30 {
+        let (mut store, mut model) = (Store::new(false), Model::default());
+        let mut lines = Lines::new(seed);
+        store.thresholds.stream_entries = [1, 3, 100][seed as usize % 3];
+        for step in 0..3000 {
+            store.now += step % 3;
+            let line = lines.plain();
+            assert_eq!(say(&mut store, &line), model.say(&line, store.now), "{seed}: {line}");
+        }
+    }
+}
+
+#[test]
+fn a_replica_with_another_clock_and_other_nodes_has_the_same() {
+    for seed in 0..30 {
+        let (mut primary, mut replica) = (used(seed, 0), Store::new(false));
+        (replica.now, replica.expired) = (primary.now + 99_000, Expired::Ignore);
+        let mut lines = Lines::new(seed);
+        for step in 0..1000 {
+            primary.now += 1;
+            let line = if step == 990 { "xadd s * a b".into() } else { lines.any() };
+            let outcome = primary.line(&line);
+            assert_eq!(outcome.changes == 0, outcome.effects.is_empty(), "{line}");
+            for effect in outcome.effects {
+                assert!(!replica.say(&effect).starts_with('-'), "{seed}: {effect}");
+            }
+            if step % 20 == 19 {
+                assert_eq!(state(&mut replica), state(&mut primary), "{seed}: {line}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_copy_stays_what_it_was_and_memory_is_accounted_for() {
+    for seed in 0..20 {
+        let (mut store, mut lines) = (used(seed, 1000), Lines::new(seed + 100));
+        let before = state(&mut store);
+        store.line("copy s copy");
+        (0..1000).for_each(|_| drop(store.line(&lines.any())));
+        store.line("rename copy s");
+        store.keyspace.take_dropped().free(&mut || {});
+        assert_eq!(state(&mut store), before, "{seed}");
+        let entry = store.keyspace.find(0, b"s").expect("it is there");
+        let stream = Stream::of(entry.view()).expect("a stream").clone();
+        drop(store);
+        assert_eq!(stream.footprint(), stream.free(&mut || {}), "{seed}");
+    }
+}
+
+#[test]
+fn a_change_beside_a_snapshot_copies_a_few_kib() {
+    let mut stream = Stream::default();
+    let limits = NodeLimits::of(&Thresholds::default());
+    (1..=999_950).for_each(|ms| stream.log.push(Id { ms, seq: 0 }, &[b"field", b"value"], limits));
+    let mut store = Store::new(false);
+    let value = store::value::New::Large(store::value::Large::Stream(Box::new(stream)));
+    let hash = store.keyspace.hash(b"s");
+    store.keyspace.edit(Default::default(), hash, b"s").put(value, None);
+    store.line("xgroup create s g 0");
+    store.line("xreadgroup group g c count 100000 streams s >");
+    store.keyspace.start_snapshot();
+    for line in ["xadd s * a b", "xdel s 500000", "xtrim s minid 9", "xack s g 50000"] {
+        let before = store.keyspace.snapshot().copied();
+        store.line(line);
+        let copied = store.keyspace.snapshot().copied() - before;
+        assert!((500..16 << 10).contains(&copied), "{line} copies {copied} bytes");
+    }
+}
+
+/// Enough of everything for many pieces.
+#[test]
+fn a_long_stream_is_written_in_pieces_in_both_forms() {
+    let mut store = Store::new(false);
+    (1..40_000).for_each(|n| drop(store.line(&format!("xadd s {n} field {n:032}"))));
+    for group in ["g", "h"] {
+        store.line(&format!("xgroup create s {group} 0"));
+        for (name, count) in [("a", 1), ("b", 30_000), ("c", 0), ("idle", 1)] {
+            store.line(&format!("xreadgroup group {group} {name} count {count} streams s >"));
+        }
+    }
+    store.line("xgroup create empty g $ mkstream");
+    let (mut restored, mut replayed) = (Store::new(false), Store::new(false));
+    restored.run(&[b"restore", b"s", b"0", &dump(&mut store)]);
+    let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
+    store.keyspace.start_snapshot();
+    store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
+    while let Some(portion) = store.keyspace.snapshot().next_portion() {
+        while !encoder.records(&portion, &mut out) {}
+    }
+    // All but SELECT.
+    words(&out.to_vec())[1..].iter().for_each(|line| drop(replayed.line(line)));
+    let whole = state(&mut store);
+    assert!(state(&mut restored) == whole && state(&mut replayed) == whole);
+    assert_eq!(replayed.say("xinfo stream empty full"), store.say("xinfo stream empty full"));
+}
+
+#[test]
+fn only_a_change_of_entries_is_one_for_watchers() {
+    let mut store = Store::new(false);
+    store.line("xadd s 1 a b");
+    store.keyspace.watch(0, b"s");
+    for line in
+        ["xgroup create s g 0", "xreadgroup group g c streams s >", "xdel s 9", "xadd s 1 a b"]
+    {
+        store.line(line);
+        assert_eq!(store.keyspace.touched(0, b"s"), 0, "{line}");
+    }
+    store.line("xdel s 1");
+    assert_eq!(store.keyspace.touched(0, b"s"), 1);
+}

@@ -1,0 +1,3 @@
+//! The saved form: round trips, damage, and, in [`interop`], a real Redis.
+
+mod interop;

@@ -1,0 +1,57 @@
+//! A real Redis beside the store: what it replies, and what it says happens to keys.
+//!
+//! The peer is Debian's Redis 7.0.
+
+use crate::support::harness::words;
+use testkit::client::{Client, request};
+use testkit::server::{Home, Program, Server};
+
+/// A Redis of our own; ends with this value.
+pub(crate) struct Peer {
+    _server: Server,
+    commands: Client,
+    events: Client,
+}
+
+impl Peer {
+    pub(crate) fn start() -> Self {
+        let directives =
+            ["--save", "", "--notify-keyspace-events", "EAmn", "--enable-debug-command", "yes"];
+        let server = Server::of(Program::Redis, Home::new(), &directives);
+        let (mut commands, mut events) = (server.client(), server.client());
+        events.ask(&[&b"psubscribe"[..], b"__keyevent@*", END]);
+        events.read();
+        // Keys expire when they are met, as they do in a store without a node.
+        assert_eq!(commands.line("debug set-active-expire 0"), "+OK");
+        Peer { _server: server, commands, events }
+    }
+
+    pub(crate) fn send(&mut self, args: &[&[u8]]) {
+        self.commands.send(&request(args));
+    }
+
+    pub(crate) fn reply(&mut self) -> Vec<u8> {
+        self.commands.read_raw()
+    }
+
+    /// What has happened since the last time, as `Outcome::events` has it but for the classes. All
+    /// replies must have been read.
+    pub(crate) fn events(&mut self) -> Vec<String> {
+        self.send(&[b"publish", END, b""]);
+        self.reply();
+        let mut events = Vec::new();
+        loop {
+            let message = words(&self.events.read_raw()).concat();
+            let (channel, key) = message.rsplit_once(' ').expect("a message");
+            let Some((_, channel)) = channel.split_once("__keyevent@* __keyevent@") else {
+                return events;
+            };
+            let (db, name) = channel.split_once("__:").expect("a database");
+            let db = if db == "0" { String::new() } else { format!("@{db}") };
+            events.push(format!("{name} {key}{db}"));
+        }
+    }
+}
+
+/// The channel that tells that there is no more.
+pub(crate) const END: &[u8] = b"end";

@@ -1,0 +1,93 @@
+//! Random commands on the stream `s`, about IDs near those that it has.
+
+use machine::Chance;
+
+pub(crate) struct Lines {
+    pub(crate) chance: Chance,
+    /// Of the newest entry, or 0 before the first command.
+    pub(crate) ms: u64,
+    /// Whether replies may depend on the time.
+    pub(crate) timed: bool,
+}
+
+impl Lines {
+    pub(crate) fn new(seed: u64) -> Self {
+        // Long runs name other seeds for all property tests.
+        let run = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|run| run.parse::<u64>().ok());
+        Lines { chance: Chance::new(seed ^ run.unwrap_or(1) << 16), ms: 0, timed: true }
+    }
+
+    pub(crate) fn without_time(seed: u64) -> Self {
+        Lines { timed: false, ..Lines::new(seed) }
+    }
+
+    pub(crate) fn pick(&mut self, words: &[&'static str]) -> &'static str {
+        words[self.chance.below(words.len() as u64) as usize]
+    }
+
+    pub(crate) fn id(&mut self) -> String {
+        let reach = 1 << self.chance.below(10);
+        format!("{}-{}", self.ms.saturating_sub(self.chance.below(reach)), self.chance.below(2))
+    }
+
+    pub(crate) fn entry(&mut self) -> String {
+        self.ms += self.chance.below(3).min(1);
+        let value = self.pick(&["0", "-70000", "text", "007", "-9223372036854775808"]);
+        let more =
+            self.pick(&["", "", "", " b 2", " a again", " 5 a-longer-value-than-the-others"]);
+        format!("{}-{} a {value}{more}", self.ms, self.chance.below(2))
+    }
+
+    /// One that the model knows.
+    pub(crate) fn plain(&mut self) -> String {
+        if self.ms == 0 {
+            self.ms = 1;
+            return String::from("xadd s 1-0 a first");
+        }
+        let (id, other, count) = (self.id(), self.id(), 1 + self.chance.below(9));
+        let group = self.pick(&["g", "g", "h"]);
+        let crowd = 1 << self.chance.below(8);
+        let name = format!("c{}", self.chance.below(crowd));
+        let idle = if self.timed { self.pick(&["0", "40"]) } else { "0" };
+        match self.chance.below(200) {
+            0 => format!("xgroup setid s {group} {id}"),
+            1 if count == 1 => format!("xgroup destroy s {group}"),
+            1 => format!("xgroup delconsumer s {group} {name}"),
+            2 if count < 3 => format!("xtrim s minid {id}"),
+            2 => format!("xtrim s maxlen {}", count * 40),
+            3..8 => format!("xgroup create s {group} {id}"),
+            8..16 => format!("xdel s {id} {other}"),
+            16..24 => format!("xrange s {id} {other} count {count}"),
+            24..32 => format!("xrevrange s {id} {other} count {count}"),
+            32..38 => format!("xread count {count} streams s {id}"),
+            38..65 => format!("xreadgroup group {group} {name} count {count} streams s >"),
+            65..72 => format!("xreadgroup group {group} {name} count {count} streams s {id}"),
+            72..87 => format!("xack s {group} {id} {other}"),
+            87..95 => format!("xclaim s {group} {name} {idle} {id} {other}"),
+            95..102 => format!("xautoclaim s {group} {name} {idle} {id} count {count}"),
+            102..107 if self.timed => format!("xpending s {group} {id} {other} 99"),
+            107..112 if self.timed => format!("xpending s {group} {id} {other} 99 {name}"),
+            112..115 => String::from("xlen s"),
+            _ => format!("xadd s {}", self.entry()),
+        }
+    }
+
+    /// The same, or one with rarer options.
+    pub(crate) fn any(&mut self) -> String {
+        let (plain, id, count) = (self.plain(), self.id(), self.chance.below(90));
+        match self.chance.below(70) {
+            _ if self.ms == 1 => plain,
+            0 => format!("xadd s maxlen ~ {count} {}", self.entry()),
+            1 => format!("xadd s nomkstream minid ~ {id} limit 9 {}", self.entry()),
+            2 => format!("xtrim s maxlen ~ {count} limit 15"),
+            3 => format!("xadd s {}-* a b", self.ms),
+            4 => String::from("xreadgroup group g quiet noack count 2 streams s s > 0"),
+            5 => format!("xclaim s g c1 0 {id} force justid retrycount {count} idle 500"),
+            6 => format!("xclaim s h c2 0 {id} lastid {}", self.id()),
+            7 => format!("xsetid s {}-9 entriesadded {}", self.ms, count * 9),
+            8 => format!("xrevrange s ({id} - count {}", count % 3),
+            9 => String::from("xpending s g"),
+            _ => plain,
+        }
+    }
+}

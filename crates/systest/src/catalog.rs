@@ -1,0 +1,107 @@
+//! All system tests, and their selection by name.
+
+use crate::options::Options;
+use crate::soak::{collections, crowd, disks, full_sync, kills, layouts, loads, mixed, new_seeds};
+use crate::soak::{pairs, programs, proxied, returns, rewrites, sentinels, twemproxy};
+use crate::tutorials;
+use anyhow::{Result, bail};
+
+/// One system test.
+pub(crate) struct Test {
+    /// `group/test`.
+    pub(crate) name: String,
+    pub(crate) what: &'static str,
+    /// The default of `--rounds`.
+    pub(crate) rounds: u32,
+    pub(crate) run: Box<Run>,
+}
+
+type Run = dyn Fn(&Options) -> Result<()>;
+
+/// Name, default of `--rounds`, function and description.
+type Row = (&'static str, u32, fn(&Options) -> Result<()>, &'static str);
+
+#[rustfmt::skip]
+const LONG_RUNS: &[Row] = &[
+    ("latency/full-sync", 3, full_sync::run,
+        "no event-loop iteration takes over 2 ms during a full sync"),
+    ("latency/large-collections", 3, collections::run,
+        "nor while collections of millions are saved"),
+    ("latency/many-clients", 3, crowd::run,
+        "nobody waits over 5 ms while 10,000 clients come and go"),
+    ("latency/aof-rewrite", 3, rewrites::run,
+        "the longest wait and the memory during an AOF rewrite"),
+    ("latency/aof-load", 3, loads::run,
+        "startup time with a large AOF"),
+    ("load/proxy", 3, proxied::run,
+        "10,000 proxy clients, one of which never reads"),
+    ("durability/aof-kill", 3, kills::run,
+        "kill -9 under load loses nothing from the AOF"),
+    ("durability/disk-faults", 3, disks::run,
+        "full, stalled and failing disks (needs root)"),
+    ("durability/primary-restart", 3, returns::run,
+        "a killed primary restarts without losing writes"),
+    ("durability/migration-kill", 3, mixed::moves::run,
+        "an end of a slot migration is killed"),
+    ("durability/cluster-fix", 3, mixed::mend::run,
+        "`cluster fix` completes interrupted migrations"),
+    ("failover/cluster", 3, mixed::failovers,
+        "downtime when a cluster loses primaries or a host"),
+    ("failover/sentinel", 20, sentinels::run,
+        "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
+    ("failover/sentinel-layouts", 3, layouts::run,
+        "what each of examples/sentinel survives (needs root)"),
+    ("interop/replication", 3, pairs::run,
+        "every chain of three of Holdfast, Redis and Valkey (10 min)"),
+    ("interop/cluster", 3, mixed::with_peers,
+        "clusters that mix Holdfast with Redis or Valkey (6 min)"),
+    ("interop/applications", 3, programs::run,
+        "queues, locks, caches and sessions through a failover (10 min)"),
+    ("interop/twemproxy", 3, twemproxy::run,
+        "twemproxy's own tests, on nutcracker and on Holdfast"),
+    ("simulation/new-seeds", 3, new_seeds::run,
+        "the property tests and the simulator with new seeds"),
+];
+
+fn all() -> Vec<Test> {
+    let test = |&(name, rounds, run, what): &Row| Test {
+        name: name.into(),
+        what,
+        rounds,
+        run: Box::new(run),
+    };
+    let mut tests: Vec<Test> = LONG_RUNS.iter().map(test).collect();
+    tests.extend(tutorials::ALL.iter().map(|tutorial| Test {
+        name: format!("tutorial/{}", tutorial.name),
+        what: tutorial.what,
+        rounds: 5,
+        run: Box::new(|options| tutorials::run(tutorial, options)),
+    }));
+    tests
+}
+
+/// The tests with these names or in these groups; all if there is no name.
+pub(crate) fn select(names: &[String]) -> Result<Vec<Test>> {
+    let is = |test: &Test, name: &String| {
+        test.name == *name || test.name.split('/').next() == Some(name)
+    };
+    let mut tests = all();
+    if let Some(name) = names.iter().find(|name| !tests.iter().any(|test| is(test, name))) {
+        bail!("there is no test or group '{name}'; `cargo systest` lists them");
+    }
+    tests.retain(|test| names.is_empty() || names.iter().any(|name| is(test, name)));
+    Ok(tests)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_selects_one_test_or_one_group() {
+        let count = |name: &str| select(&[name.to_string()]).map(|tests| tests.len()).ok();
+        assert!(all().iter().all(|test| count(&test.name) == Some(1)));
+        assert_eq!(count("tutorial"), Some(tutorials::ALL.len()));
+        assert_eq!(count("failover/sent"), None);
+    }
+}

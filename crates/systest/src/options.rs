@@ -1,0 +1,51 @@
+//! The parameters of system tests. Each test uses those that apply to it.
+
+use crate::soak::member::Kind;
+use std::path::PathBuf;
+
+/// See the module's documentation.
+#[derive(clap::Args, Clone)]
+#[command(about = None, long_about = None)]
+pub(crate) struct Options {
+    #[arg(skip)]
+    pub(crate) ours: PathBuf,
+    #[arg(skip)]
+    pub(crate) rounds: u32,
+    /// Of a test that prints a table, only the rows whose name contains this
+    #[arg(long, value_name = "PART", default_value = "")]
+    pub(crate) only: String,
+    /// The seed of a test with random faults
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Number of keys
+    #[arg(long, default_value_t = 1_000_000)]
+    pub(crate) keys: u64,
+    /// Writes per second
+    #[arg(long, default_value_t = 20_000)]
+    pub(crate) rate: u64,
+    /// Number of clients
+    #[arg(long, default_value_t = 10_000)]
+    pub(crate) clients: usize,
+    /// tutorial: run on Redis too, and fail on any difference that is not deliberate
+    #[arg(long)]
+    pub(crate) compare: bool,
+    /// latency/full-sync: the server that has a core to itself, and must meet the target
+    #[arg(long, value_enum, default_value = "primary")]
+    pub(crate) measured: Measured,
+    /// interop: full syncs use an RDB file instead of diskless replication
+    #[arg(long)]
+    pub(crate) by_file: bool,
+    /// interop/applications: the server to run them on
+    #[arg(long, value_enum, default_value = "holdfast")]
+    pub(crate) server: Kind,
+    /// simulation/new-seeds: for how long
+    #[arg(long, default_value_t = 1.0)]
+    pub(crate) hours: f64,
+}
+
+/// One end of a replication link.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Measured {
+    Primary,
+    Replica,
+}

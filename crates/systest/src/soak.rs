@@ -1,0 +1,96 @@
+//! The long runs, and what those that measure latency share.
+
+mod alike;
+mod chain;
+mod chance;
+pub(crate) mod collections;
+pub(crate) mod crowd;
+mod disk;
+pub(crate) mod disks;
+pub(crate) mod full_sync;
+pub(crate) mod kills;
+pub(crate) mod layouts;
+mod ledger;
+pub(crate) mod loads;
+pub(crate) mod member;
+pub(crate) mod mixed;
+pub(crate) mod new_seeds;
+pub(crate) mod pairs;
+pub(crate) mod programs;
+pub(crate) mod proxied;
+pub(crate) mod returns;
+pub(crate) mod rewrites;
+pub(crate) mod sentinels;
+pub(crate) mod twemproxy;
+mod writer;
+
+use crate::options::Options;
+use anyhow::{Context, Result};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::cores::on_server_core;
+use testkit::measured::Program;
+
+/// No turn may take longer, in microseconds.
+const LONGEST: u64 = 2000;
+/// Nothing may take longer than this.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Our server. A server runs in a folder of its own, where a relative path leads elsewhere.
+fn ours(options: &Options) -> Result<Program> {
+    let path = options.ours.canonicalize();
+    let path = path.with_context(|| format!("no server at {}", options.ours.display()))?;
+    Ok(Program::like_redis("holdfast", path, Some("server")))
+}
+
+/// Sets keys in one pipeline and takes the replies.
+fn write(stream: &mut TcpStream, keys: std::ops::Range<u64>, all: u64) -> Result<()> {
+    let mut bytes = Vec::new();
+    let count = keys.end - keys.start;
+    for n in keys {
+        let key = n.wrapping_mul(7919) % all;
+        write!(bytes, "*3\r\n$3\r\nSET\r\n$11\r\nkey:{key:07}\r\n$32\r\n{n:032}\r\n")?;
+    }
+    stream.write_all(&bytes)?;
+    let mut replies = vec![0; count as usize * 5];
+    stream.read_exact(&mut replies)?;
+    Ok(())
+}
+
+/// Writes at the rate asked for, in portions of a hundredth of a second; how many.
+fn pace(stream: &mut TcpStream, options: &Options, stop: &AtomicBool) -> Result<u64> {
+    let began = Instant::now();
+    let portion = options.rate / 100;
+    let mut written = 0;
+    while !stop.load(Relaxed) {
+        write(stream, written..written + portion, options.keys)?;
+        written += portion;
+        let due = began + Duration::from_nanos(written * 1_000_000_000 / options.rate);
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+    }
+    Ok(written)
+}
+
+/// The longest time for which the system or its host held up a thread that only looks at the clock.
+fn longest_pause(time: Duration) -> Duration {
+    on_server_core(|| {
+        let began = Instant::now();
+        let (mut last, mut longest) = (began, Duration::ZERO);
+        while last < began + time {
+            let now = Instant::now();
+            longest = longest.max(now - last);
+            last = now;
+        }
+        Ok(longest)
+    })
+    .unwrap_or_default()
+}
+
+fn longest(client: &mut Connection) -> Result<u64> {
+    let text = client.info_in("stats", "max_turn_us")?.context("INFO has no max_turn_us")?;
+    Ok(text.parse()?)
+}

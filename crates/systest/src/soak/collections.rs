@@ -1,0 +1,150 @@
+//! What a save of very large collections costs those who change them meanwhile.
+
+use super::{LONGEST, Options, PATIENCE, longest, longest_pause, ours};
+use anyhow::{Result, bail};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::cores::on_server_core;
+use testkit::measured::Server;
+
+/// The facts about the process come ten times a second.
+const REPORTED: Duration = Duration::from_millis(250);
+/// Connections that send at the same time.
+const CONNECTIONS: usize = 16;
+/// Members changed in a pipeline, each in the hash and in the sorted set.
+const PIPELINE: usize = 16;
+
+/// A hash and a sorted set of as many members as `--keys` says are changed at random, `--rate`
+/// times a second, at rest and while a save runs, in each round.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let server = on_server_core(|| Server::start(&ours(options)?))?;
+    let mut load = Load::new(server.port, options)?;
+    load.fill()?;
+    let (stop, mut asking) = (AtomicBool::new(false), Connection::open(server.port)?);
+    let figures = thread::scope(|scope| {
+        let writer = scope.spawn(|| load.change(&stop));
+        let figures: Result<Vec<_>> = (0..options.rounds).map(|_| round(&mut asking)).collect();
+        stop.store(true, Relaxed);
+        let changes = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
+        figures.map(|figures| (figures, changes))
+    });
+    let (figures, changes) = figures?;
+    println!("{} members each, {changes:.0} changes a second,", options.keys);
+    println!("longest turn in microseconds (target: {LONGEST}):");
+    println!("{:>10} {:>10} {:>10}", "at rest", "saving", "seconds");
+    for Round { at_rest, saving, took } in &figures {
+        println!("{at_rest:>10} {saving:>10} {:>10.1}", took.as_secs_f64());
+    }
+    let pause = longest_pause(Duration::from_secs(5)).as_micros();
+    println!("a loop that does nothing was interrupted for up to {pause} just after");
+    if figures.iter().map(|round| round.saving).min() > Some(LONGEST) {
+        bail!("the longest turn during a save is over the target in every round");
+    }
+    Ok(())
+}
+
+struct Round {
+    at_rest: u64,
+    saving: u64,
+    took: Duration,
+}
+
+fn round(asking: &mut Connection) -> Result<Round> {
+    thread::sleep(REPORTED);
+    asking.query("CONFIG RESETSTAT")?;
+    thread::sleep(Duration::from_secs(3));
+    let at_rest = longest(asking)?;
+    asking.query("CONFIG RESETSTAT")?;
+    let began = Instant::now();
+    asking.query("BGSAVE")?;
+    while asking.info_in("persistence", "rdb_bgsave_in_progress")?.as_deref() != Some("0") {
+        if began.elapsed() > PATIENCE {
+            bail!("the save does not end");
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+    let took = began.elapsed();
+    thread::sleep(REPORTED);
+    Ok(Round { at_rest, saving: longest(asking)?, took })
+}
+
+/// Changes members of both collections, over all connections at once.
+struct Load {
+    streams: Vec<TcpStream>,
+    members: u64,
+    rate: u64,
+    chance: u64,
+}
+
+impl Load {
+    fn new(port: u16, options: &Options) -> Result<Self> {
+        let mut streams = Vec::new();
+        for _ in 0..CONNECTIONS {
+            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+            stream.set_nodelay(true)?;
+            stream.set_read_timeout(Some(PATIENCE))?;
+            streams.push(stream);
+        }
+        Ok(Load { streams, members: options.keys, rate: options.rate, chance: 1 })
+    }
+
+    /// Every member once.
+    fn fill(&mut self) -> Result<()> {
+        let step = CONNECTIONS * PIPELINE;
+        for from in (0..self.members).step_by(step) {
+            let members: Vec<u64> = (from..self.members.min(from + step as u64)).collect();
+            self.write(&members, b'1')?;
+        }
+        Ok(())
+    }
+
+    /// Changes members at the rate asked for; how many changes a second there were.
+    fn change(&mut self, stop: &AtomicBool) -> Result<f64> {
+        let (began, mut changes) = (Instant::now(), 0);
+        while !stop.load(Relaxed) {
+            let members = CONNECTIONS * PIPELINE;
+            let members: Vec<u64> = (0..members).map(|_| self.random()).collect();
+            self.write(&members, b'0')?;
+            changes += 2 * members.len() as u64;
+            let due = began + Duration::from_nanos(changes * 1_000_000_000 / self.rate);
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+        }
+        Ok(changes as f64 / began.elapsed().as_secs_f64())
+    }
+
+    /// Sets these members in both collections; each reply is an integer of one digit, `added`.
+    fn write(&mut self, members: &[u64], added: u8) -> Result<()> {
+        for (at, members) in members.chunks(PIPELINE).enumerate() {
+            let mut bytes = Vec::new();
+            for member in members {
+                let value = self.random() % 100_000_000;
+                write!(bytes, "*4\r\n$4\r\nHSET\r\n$1\r\nh\r\n$8\r\n{member:08}\r\n")?;
+                write!(bytes, "$8\r\n{value:08}\r\n")?;
+                write!(bytes, "*4\r\n$4\r\nZADD\r\n$1\r\nz\r\n$8\r\n{value:08}\r\n")?;
+                write!(bytes, "$8\r\n{member:08}\r\n")?;
+            }
+            self.streams[at].write_all(&bytes)?;
+        }
+        for (at, members) in members.chunks(PIPELINE).enumerate() {
+            let mut replies = vec![0; members.len() * 2 * 4];
+            self.streams[at].read_exact(&mut replies)?;
+            let good = [b':', added, b'\r', b'\n'];
+            if let Some(reply) = replies.chunks(4).find(|reply| **reply != good) {
+                bail!("an unexpected reply: {}", reply.escape_ascii());
+            }
+        }
+        Ok(())
+    }
+
+    /// A member; the order need not be secret.
+    fn random(&mut self) -> u64 {
+        self.chance ^= self.chance << 13;
+        self.chance ^= self.chance >> 7;
+        self.chance ^= self.chance << 17;
+        self.chance % self.members
+    }
+}

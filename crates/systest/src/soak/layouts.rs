@@ -1,0 +1,187 @@
+//! `cargo systest failover/sentinel-layouts`: what each layout of `examples/sentinel` survives.
+//!
+//! Hosts are network namespaces. Every process is killed, every host cut off and every way between
+//! two hosts closed, one after the other, for [`FAULT`] each, while a client on a host of its own
+//! writes to whoever the Sentinels name. A layout survives what the client can write under in the
+//! end. What it does not survive stands in [`LAYOUTS`], and in docs/sentinel.md.
+//!
+//! Last, the address that `holdfast-vip` moves is asked for in a loop, in [`address`].
+
+pub(crate) mod address;
+mod client;
+pub(crate) mod isolated;
+mod site;
+
+use crate::lan::Host::{self, A, B, C};
+use anyhow::{Context, Result, ensure};
+use client::Client;
+use site::{Kind, Site};
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// How long a fault lasts, and in which last part of it the client must have written.
+const FAULT: Duration = Duration::from_secs(20);
+const LAST: Duration = Duration::from_secs(4);
+/// The row of the address.
+const ADDRESS: &str = "address";
+/// As many are played at the same time: they mostly wait.
+const AT_ONCE: usize = 3;
+
+/// What happens to a layout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Killed(Host, Kind),
+    CutOff(Host),
+    Apart([Host; 2]),
+}
+
+/// A layout's folder, its hosts with what runs there, and what it does not survive.
+struct Layout {
+    name: &'static str,
+    servers: &'static [Host],
+    sentinels: &'static [Host],
+    fatal: &'static [Fault],
+}
+
+static LAYOUTS: [Layout; 4] = [
+    Layout {
+        name: "1-one-server",
+        servers: &[A],
+        sentinels: &[],
+        fatal: &[Fault::Killed(A, Kind::Server), Fault::CutOff(A)],
+    },
+    Layout {
+        name: "2-pair-one-sentinel",
+        servers: &[A, B],
+        sentinels: &[C],
+        // Clients ask the Sentinel where to write.
+        fatal: &[Fault::Killed(C, Kind::Sentinel), Fault::CutOff(C)],
+    },
+    Layout {
+        name: "3-two-hosts",
+        servers: &[A, B],
+        sentinels: &[A, B],
+        fatal: &[Fault::CutOff(A)],
+    },
+    Layout { name: "4-three-hosts", servers: &[A, B, C], sentinels: &[A, B, C], fatal: &[] },
+];
+
+impl Layout {
+    fn faults(&self) -> Vec<Fault> {
+        let mut hosts: Vec<Host> = self.servers.iter().chain(self.sentinels).copied().collect();
+        hosts.sort();
+        hosts.dedup();
+        let killed = |hosts: &[Host], kind| {
+            hosts.iter().map(move |host| Fault::Killed(*host, kind)).collect::<Vec<_>>()
+        };
+        let mut faults = killed(self.servers, Kind::Server);
+        faults.extend(killed(self.sentinels, Kind::Sentinel));
+        faults.extend(hosts.iter().map(|host| Fault::CutOff(*host)));
+        for (index, host) in hosts.iter().enumerate() {
+            faults.extend(hosts[index + 1..].iter().map(|other| Fault::Apart([*host, *other])));
+        }
+        faults
+    }
+}
+
+impl Fault {
+    fn name(self) -> String {
+        match self {
+            Fault::Killed(host, kind) => format!("{} on {host:?} killed", kind.name()),
+            Fault::CutOff(host) => format!("host {host:?} cut off"),
+            Fault::Apart([one, two]) => format!("{one:?} and {two:?} apart"),
+        }
+    }
+}
+
+/// What came of one fault.
+struct Outcome {
+    survived: bool,
+    /// The longest time without a write, and how many acknowledged ones are missing.
+    gap: Duration,
+    lost: usize,
+}
+
+/// Plays what has this in its name: faults first, then the address.
+pub(crate) fn run(options: &super::Options) -> Result<()> {
+    let (ours, only): (&Path, &str) = (&options.ours, &options.only);
+    let ours = std::fs::canonicalize(ours).context("the program is not there")?;
+    if only != ADDRESS {
+        survive(&ours, only)?;
+    }
+    if ADDRESS.contains(only) {
+        address::run(&ours)?;
+    }
+    Ok(())
+}
+
+/// Plays the faults, and prints a row for each.
+pub(crate) fn survive(ours: &Path, only: &str) -> Result<()> {
+    let mut cases: Vec<(&'static Layout, Fault)> = Vec::new();
+    for layout in &LAYOUTS {
+        cases.extend(layout.faults().into_iter().map(|fault| (layout, fault)));
+    }
+    cases.retain(|(layout, fault)| format!("{} {}", layout.name, fault.name()).contains(only));
+    ensure!(!cases.is_empty(), "there is no such row");
+    println!("{:<21} {:<24} {:<9} {:>11} {:>5}", "layout", "fault", "survives", "no write", "lost");
+    let wrong = Mutex::new(0);
+    let next = Mutex::new(cases.iter());
+    thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(|| {
+                while let Some((layout, fault)) = take(&next) {
+                    if !shown(ours, layout, *fault)
+                        && let Ok(mut wrong) = wrong.lock()
+                    {
+                        *wrong += 1;
+                    }
+                }
+            });
+        }
+    });
+    let wrong = wrong.into_inner().unwrap_or(usize::MAX);
+    ensure!(wrong == 0, "{wrong} rows are not as docs/sentinel.md says");
+    Ok(())
+}
+
+fn take<'a, T>(cases: &Mutex<std::slice::Iter<'a, T>>) -> Option<&'a T> {
+    cases.lock().ok()?.next()
+}
+
+/// Plays one and prints it; whether it went as it should.
+fn shown(ours: &Path, layout: &'static Layout, fault: Fault) -> bool {
+    let name = format!("{:<21} {:<24}", layout.name, fault.name());
+    match play(ours, layout, fault) {
+        Ok(Outcome { survived, gap, lost }) => {
+            let as_said = survived != layout.fatal.contains(&fault);
+            let word = if survived { "yes" } else { "no" };
+            let gap = if survived { format!("{:.1} s", gap.as_secs_f64()) } else { "-".into() };
+            let note = if as_said { "" } else { "  <- not as documented" };
+            println!("{name} {word:<9} {gap:>11} {lost:>5}{note}");
+            as_said
+        }
+        Err(error) => {
+            println!("{name} {error:#}");
+            false
+        }
+    }
+}
+
+/// A fault from its beginning until all is well again.
+fn play(ours: &Path, layout: &'static Layout, fault: Fault) -> Result<Outcome> {
+    let mut site = Site::start(ours, layout, |_| Ok(()))?;
+    site.settle()?;
+    let client = Client::begin(&site)?;
+    let began = Instant::now();
+    site.strike(fault)?;
+    thread::sleep(FAULT);
+    let ended = Instant::now();
+    site.heal(fault)?;
+    let primary = site.settle()?;
+    let seen = client.end()?;
+    let lost = seen.lost(&mut site.connect(primary, site::SERVER)?)?;
+    let (survived, gap) = (seen.wrote(ended - LAST, ended), seen.gap(began, ended));
+    Ok(Outcome { survived, gap, lost })
+}

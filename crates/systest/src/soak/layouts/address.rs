@@ -1,0 +1,136 @@
+//! The address that `holdfast-vip` moves: a loop of requests to it, each with a second's patience,
+//! goes on when its host is cut off, its server is killed, or the role is handed over.
+
+use super::site::{Kind, NAME, SENTINEL, SERVER, Site, connect};
+use super::{Fault, LAYOUTS};
+use crate::lan::{Host, Lan};
+use anyhow::{Context, Result, anyhow, ensure};
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::server::try_until;
+
+const ADDRESS: &str = "10.0.0.100";
+const SCRIPT: &str = include_str!("../../../../holdfast/src/share/holdfast-vip");
+/// The loop must go on within this.
+const TARGET: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Plays the three, and prints a row for each.
+pub(crate) fn run(ours: &Path) -> Result<()> {
+    println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
+    let mut site = Site::start(ours, &LAYOUTS[3], |folder| prepare(folder, ours))?;
+    site.settle()?;
+    let mut slow = 0;
+    for what in ["its host is cut off", "its server is killed", "SENTINEL FAILOVER"] {
+        let old = try_until("one host has the address", || Ok(holder(&site)))?;
+        let gap = during(&site.lan.clone(), || {
+            let fault = match what {
+                "its host is cut off" => Fault::CutOff(old),
+                "its server is killed" => Fault::Killed(old, Kind::Server),
+                _ => {
+                    site.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
+                    return moved(&site, old);
+                }
+            };
+            site.strike(fault)?;
+            moved(&site, old)?;
+            site.heal(fault)?;
+            site.settle().map(drop)
+        })?;
+        let late = if gap > TARGET { "  <- too long" } else { "" };
+        slow += usize::from(gap > TARGET);
+        println!("{what:<46} {:>9.1} s{late}", gap.as_secs_f64());
+        site.settle()?;
+    }
+    ensure!(slow == 0, "{slow} times the address was away for more than {TARGET:?}");
+    Ok(())
+}
+
+/// The script and its settings for all hosts.
+fn prepare(folder: &Path, ours: &Path) -> Result<()> {
+    let script = folder.join("holdfast-vip");
+    fs::write(&script, SCRIPT)?;
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
+    symlink(ours, folder.join("holdfast"))?;
+    // Sentinels give scripts their own surroundings: the settings are named in a line of its own.
+    let settings = folder.join("vip.conf");
+    fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
+    let named = format!("settings={}", settings.display());
+    let text = SCRIPT.replace("settings=${HOLDFAST_VIP_CONF:-/etc/holdfast/vip.conf}", &named);
+    ensure!(text != SCRIPT, "the script reads its settings elsewhere");
+    fs::write(&script, text)?;
+    for host in 1..=3 {
+        let file = folder.join(format!("host{host}/sentinel.conf"));
+        let mut file = OpenOptions::new().append(true).open(file)?;
+        for kind in ["notification-script", "client-reconfig-script"] {
+            writeln!(file, "sentinel {kind} {NAME} {}", script.display())?;
+        }
+    }
+    Ok(())
+}
+
+/// The host that has the address, if only one has.
+fn holder(site: &Site) -> Option<Host> {
+    let has = |host: &&Host| {
+        let mut show = Command::new("ip");
+        show.args(["-o", "addr", "show", "to", ADDRESS]);
+        let shown = site.lan.command(**host, &show).output();
+        shown.is_ok_and(|shown| !shown.stdout.is_empty())
+    };
+    match site.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
+        [host] => Some(*host),
+        _ => None,
+    }
+}
+
+/// Waits until a request to the address reaches another server than this one's.
+fn moved(site: &Site, old: Host) -> Result<()> {
+    try_until("another host answers at the address", || {
+        let answers = site.lan.inside(Host::D, || {
+            let mut talk = connect(&format!("{ADDRESS}:{SERVER}"))?;
+            Ok(talk.info("role")? == "master" && talk.ask("SET moved 1")? == "OK")
+        });
+        let is_old = holder(site) == Some(old);
+        Ok((answers.unwrap_or(false) && !is_old).then_some(()))
+    })
+}
+
+/// The longest time without an answer at the address while `work` runs.
+fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
+    let (ended, answers) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let longest = Mutex::new(Duration::ZERO);
+    thread::scope(|scope| {
+        let asking = scope.spawn(|| {
+            lan.inside(Host::D, || {
+                let mut last = Instant::now();
+                while !ended.load(Relaxed) {
+                    let said = connect(&format!("{ADDRESS}:{SERVER}"))
+                        .and_then(|mut talk| talk.ask("SET asked 1"));
+                    if said.is_ok_and(|said| said == "OK") {
+                        let gap = last.elapsed();
+                        last = Instant::now();
+                        let mut longest = longest.lock().map_err(|_| anyhow!("a panic"))?;
+                        *longest = gap.max(*longest);
+                        answers.fetch_add(1, Relaxed);
+                    }
+                    thread::sleep(PAUSE);
+                }
+                Ok(())
+            })
+        });
+        let worked = work();
+        let before = answers.load(Relaxed);
+        let again = try_until("it answers", || Ok((answers.load(Relaxed) > before).then_some(())));
+        ended.store(true, Relaxed);
+        asking.join().map_err(|_| anyhow!("the loop panicked"))??;
+        worked.and(again)
+    })?;
+    longest.into_inner().ok().context("the loop panicked")
+}

@@ -1,0 +1,132 @@
+//! A client that writes to whoever the Sentinels name, as long as it can. It connects anew every
+//! second, as programs do that come and go.
+
+use super::site::{NAME, SENTINEL, SERVER, Site, connect};
+use crate::lan::Host;
+use anyhow::{Context, Result, anyhow, bail};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use testkit::connection::{Connection, text};
+use testkit::server::try_until;
+use wire::value::Value;
+
+/// Between two writes, and after an error.
+const PAUSE: Duration = Duration::from_millis(20);
+/// How long it stays connected.
+const VISIT: Duration = Duration::from_secs(1);
+/// So many keys are looked for at a time.
+const PORTION: usize = 1000;
+
+/// One at work.
+pub(super) struct Client {
+    ended: Arc<AtomicBool>,
+    thread: JoinHandle<Result<Seen>>,
+}
+
+/// When writes were acknowledged; their keys are their numbers.
+pub(super) struct Seen(Vec<(Instant, usize)>);
+
+impl Client {
+    /// Begins to write from the fourth host.
+    pub(super) fn begin(site: &Site) -> Result<Self> {
+        let (ended, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let place = |host: &Host, port| format!("{}:{port}", site.lan.address(*host));
+        let sentinels: Vec<String> =
+            site.layout.sentinels.iter().map(|host| place(host, SENTINEL)).collect();
+        let only = place(&site.layout.servers[0], SERVER);
+        let (lan, end, count) = (Arc::clone(&site.lan), Arc::clone(&ended), Arc::clone(&written));
+        let thread = thread::spawn(move || {
+            lan.inside(Host::D, || {
+                let mut seen = Seen(Vec::new());
+                let (mut open, mut since) = (None, Instant::now());
+                for number in 0.. {
+                    if since.elapsed() > VISIT {
+                        (open, since) = (None, Instant::now());
+                    }
+                    if end.load(Relaxed) {
+                        break;
+                    }
+                    match write(&mut open, (&sentinels, &only), number) {
+                        Ok(()) => {
+                            seen.0.push((Instant::now(), number));
+                            count.fetch_add(1, Relaxed);
+                        }
+                        Err(_) => open = None,
+                    }
+                    thread::sleep(PAUSE);
+                }
+                Ok(seen)
+            })
+        });
+        try_until("the client writes", || Ok((written.load(Relaxed) > 20).then_some(())))?;
+        Ok(Client { ended, thread })
+    }
+
+    /// Ends it.
+    pub(super) fn end(self) -> Result<Seen> {
+        self.ended.store(true, Relaxed);
+        self.thread.join().map_err(|_| anyhow!("the client panicked"))?
+    }
+}
+
+fn write(
+    open: &mut Option<Connection>,
+    (sentinels, only): (&[String], &str),
+    number: usize,
+) -> Result<()> {
+    let talk = match open {
+        Some(talk) => talk,
+        None if sentinels.is_empty() => open.insert(connect(only)?),
+        None => open.insert(find(sentinels)?),
+    };
+    let said = talk.ask(&format!("SET {number} {number}"))?;
+    if said != "OK" {
+        bail!("{said}");
+    }
+    Ok(())
+}
+
+/// The primary that the first Sentinel names which names one.
+fn find(sentinels: &[String]) -> Result<Connection> {
+    for sentinel in sentinels {
+        let named = connect(sentinel).and_then(|mut talk| {
+            talk.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?
+                .pop()
+                .context("none")
+        });
+        let Ok(Value::Array(place)) = named else { continue };
+        let address = place.iter().map(text).collect::<Vec<_>>().join(":");
+        let Ok(mut talk) = connect(&address) else { continue };
+        if talk.info("role")? == "master" {
+            return Ok(talk);
+        }
+    }
+    bail!("no Sentinel knows a primary")
+}
+
+impl Seen {
+    /// Whether there was a write in this time.
+    pub(super) fn wrote(&self, from: Instant, to: Instant) -> bool {
+        self.0.iter().any(|(at, _)| *at > from && *at <= to)
+    }
+
+    /// The longest time without a write.
+    pub(super) fn gap(&self, from: Instant, to: Instant) -> Duration {
+        let times = self.0.iter().map(|(at, _)| *at).filter(|at| *at > from && *at < to);
+        let times: Vec<Instant> = [from].into_iter().chain(times).chain([to]).collect();
+        times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
+    }
+
+    /// How many writes are missing at this server.
+    pub(super) fn lost(&self, primary: &mut Connection) -> Result<usize> {
+        let mut lost = 0;
+        for keys in self.0.chunks(PORTION) {
+            let names: Vec<String> = keys.iter().map(|(_, key)| key.to_string()).collect();
+            let there = primary.ask(&format!("EXISTS {}", names.join(" ")))?;
+            lost += keys.len() - there.parse::<usize>().context(there)?;
+        }
+        Ok(lost)
+    }
+}

@@ -1,0 +1,48 @@
+//! A primary that is cut off together with a client: `min-replicas-max-lag` ends its writes.
+
+use super::site::{SERVER, Site, connect};
+use super::{Fault, LAYOUTS};
+use anyhow::{Result, ensure};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::server::try_until;
+
+/// The examples' `min-replicas-max-lag`, and what the count of replicas may lie behind.
+const LAG: Duration = Duration::from_secs(12);
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Plays it, and says for how long there were writes, and how many are lost.
+pub(crate) fn run(ours: &Path) -> Result<()> {
+    let mut site = Site::start(ours, &LAYOUTS[3], |_| Ok(()))?;
+    let old = site.settle()?;
+    let address = format!("{}:{SERVER}", site.lan.address(old));
+    site.strike(Fault::CutOff(old))?;
+    let began = Instant::now();
+    let (written, refusal) = site.lan.inside(old, || {
+        let mut talk = connect(&address)?;
+        for written in 0.. {
+            let said = talk.ask(&format!("SET isolated:{written} 1"))?;
+            if said != "OK" || began.elapsed() > LAG * 2 {
+                return Ok((written, said));
+            }
+            thread::sleep(PAUSE);
+        }
+        Ok((0, String::new()))
+    })?;
+    let took = began.elapsed();
+    ensure!(refusal.starts_with("-NOREPLICAS") && took <= LAG, "{refusal} after {took:?}");
+    try_until("another is the primary", || {
+        let role = |host| site.connect(host, SERVER)?.info("role");
+        let others = site.layout.servers.iter().filter(|host| **host != old);
+        Ok(others.into_iter().any(|host| role(*host).is_ok_and(|is| is == "master")).then_some(()))
+    })?;
+    site.heal(Fault::CutOff(old))?;
+    let primary = site.settle()?;
+    ensure!(primary != old, "the old primary is the new one");
+    let left = site.connect(primary, SERVER)?.ask("KEYS isolated:*")?;
+    let seconds = took.as_secs_f64();
+    println!("a primary that was cut off took {written} writes in {seconds:.1} s, then refused");
+    ensure!(left == "Array([])", "writes of the old primary are there: {left}");
+    Ok(())
+}

@@ -1,0 +1,269 @@
+//! A client that writes in many ways, and knows what a server must have of that after a crash.
+//!
+//! Its steps are carried out in order. So there must be what the first so many of them make: all
+//! that were acknowledged, of those sent after them any number, and each of them whole.
+
+use super::chance::Chance;
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use std::collections::{BTreeMap, VecDeque};
+use std::thread::scope;
+use testkit::connection::{At, Connection, text};
+use wire::value::Value;
+
+/// The databases that are written to.
+const DATABASES: usize = 3;
+/// So many steps are sent at once, at the most.
+const DEPTH: usize = 24;
+/// A value that is written in several parts.
+const LARGE: usize = 100_000;
+
+/// What is under each key of each database: a text, the elements of a list, or the fields of a hash
+/// in order.
+type Data = BTreeMap<(usize, String), Vec<String>>;
+
+/// See the module's documentation.
+pub(super) struct Ledger {
+    name: String,
+    chance: Chance,
+    /// No two values are alike.
+    number: u64,
+    /// What the acknowledged steps have made.
+    data: Data,
+    /// Sent, and not answered yet.
+    sent: VecDeque<Step>,
+    /// Writes that were acknowledged.
+    pub(super) acknowledged: u64,
+    /// Steps that were not, and were found all the same.
+    pub(super) unanswered: u64,
+}
+
+/// What is done as a whole: a change, or a transaction of several.
+struct Step(Vec<Change>);
+
+struct Change {
+    db: usize,
+    key: String,
+    act: Act,
+}
+
+enum Act {
+    Count,
+    Set(String),
+    Push(String),
+    Field(String, String),
+    Delete,
+}
+
+impl Ledger {
+    /// One whose keys begin with this name.
+    pub(super) fn new(name: String, chance: Chance) -> Self {
+        let (data, sent) = (Data::new(), VecDeque::new());
+        Ledger { name, chance, number: 0, data, sent, acknowledged: 0, unanswered: 0 }
+    }
+
+    /// Writes until the connection ends or a write is refused: with which words.
+    fn write(&mut self, at: At) -> Result<Option<String>> {
+        let Ok(mut talk) = Connection::open(at) else { return Ok(None) };
+        loop {
+            let steps: Vec<Step> = (0..=self.chance.below(DEPTH)).map(|_| self.draw()).collect();
+            let lines: Vec<String> = steps.iter().flat_map(Step::lines).collect();
+            self.sent.extend(steps);
+            if talk.send(&lines).is_err() {
+                return Ok(None);
+            }
+            let mut refused = None;
+            while let Some(step) = self.sent.front() {
+                let Some(refusal) = step.answer(&mut talk) else { return Ok(None) };
+                let step = self.sent.pop_front().context("it was there")?;
+                if refusal.is_none() {
+                    step.apply(&mut self.data)?;
+                    self.acknowledged += step.0.len() as u64;
+                }
+                refused = refused.or(refusal);
+            }
+            if refused.is_some() {
+                return Ok(refused);
+            }
+        }
+    }
+
+    /// Takes its keys out of what a server has, and goes on from there.
+    fn settle(&mut self, found: &mut Data) -> Result<()> {
+        let ours = format!("{}:", self.name);
+        let others = found.extract_if(.., |(_, key), _| key.starts_with(&ours));
+        let found: Data = others.collect();
+        let wrong = difference(&self.data, &found);
+        while self.data != found {
+            let Some(step) = self.sent.pop_front() else {
+                bail!("{} has after its last acknowledged write: {wrong}", self.name);
+            };
+            step.apply(&mut self.data)?;
+            self.unanswered += 1;
+        }
+        self.sent.clear();
+        Ok(())
+    }
+
+    fn draw(&mut self) -> Step {
+        let changes = if self.chance.below(6) == 0 { 2 + self.chance.below(4) } else { 1 };
+        Step((0..changes).map(|_| self.change()).collect())
+    }
+
+    fn change(&mut self) -> Change {
+        self.number += 1;
+        let (chance, number) = (&mut self.chance, self.number);
+        let (kind, keys, act) = match chance.below(16) {
+            0..5 => ('c', 20, Act::Count),
+            5..9 => {
+                let len = if chance.below(1500) == 0 { LARGE } else { chance.below(120) };
+                ('t', 150, Act::Set("0".repeat(len) + &number.to_string()))
+            }
+            9..12 => ('l', 5, Act::Push(number.to_string())),
+            12..15 => ('h', 5, Act::Field(chance.below(30).to_string(), number.to_string())),
+            _ => (['c', 't', 'l', 'h'][chance.below(4)], 20, Act::Delete),
+        };
+        let key = format!("{}:{kind}{}", self.name, chance.below(keys));
+        Change { db: chance.below(DATABASES), key, act }
+    }
+}
+
+impl Step {
+    fn lines(&self) -> Vec<String> {
+        let changes = self.0.iter().flat_map(|change| [change.select(), change.line()]);
+        match self.0.len() {
+            1 => changes.collect(),
+            _ => ["MULTI".into()].into_iter().chain(changes).chain(["EXEC".into()]).collect(),
+        }
+    }
+
+    /// Takes the answers to its lines: a refusal, if there is one. None: the connection has ended.
+    fn answer(&self, talk: &mut Connection) -> Option<Option<String>> {
+        let mut refusal = None;
+        for _ in self.lines() {
+            let reply = talk.reply().ok()?;
+            let error = matches!(reply, Value::Error(_)).then(|| text(&reply));
+            refusal = refusal.or(error);
+        }
+        Some(refusal)
+    }
+
+    fn apply(&self, data: &mut Data) -> Result<()> {
+        self.0.iter().try_for_each(|change| change.apply(data))
+    }
+}
+
+impl Change {
+    fn select(&self) -> String {
+        format!("SELECT {}", self.db)
+    }
+
+    fn line(&self) -> String {
+        let key = &self.key;
+        match &self.act {
+            Act::Count => format!("INCR {key}"),
+            Act::Set(text) => format!("SET {key} {text}"),
+            Act::Push(element) => format!("RPUSH {key} {element}"),
+            Act::Field(field, value) => format!("HSET {key} {field} {value}"),
+            Act::Delete => format!("DEL {key}"),
+        }
+    }
+
+    fn apply(&self, data: &mut Data) -> Result<()> {
+        let at = (self.db, self.key.clone());
+        if let Act::Delete = self.act {
+            data.remove(&at);
+            return Ok(());
+        }
+        let value = data.entry(at).or_default();
+        match &self.act {
+            Act::Count => {
+                let count: u64 = value.first().map_or(Ok(0), |count| count.parse())?;
+                *value = vec![(count + 1).to_string()];
+            }
+            Act::Set(text) => *value = vec![text.clone()],
+            Act::Push(element) => value.push(element.clone()),
+            Act::Field(field, new) => {
+                value.retain(|pair| pair.split(' ').next() != Some(field));
+                value.push(format!("{field} {new}"));
+                value.sort();
+            }
+            Act::Delete => {}
+        }
+        Ok(())
+    }
+}
+
+/// All write while something is done; the first refusal that came.
+pub(super) fn write_all(
+    ledgers: &mut [Ledger],
+    at: At,
+    meanwhile: impl FnOnce() -> Result<()>,
+) -> Result<Option<String>> {
+    scope(|scope| {
+        let writers: Vec<_> =
+            ledgers.iter_mut().map(|ledger| scope.spawn(move || ledger.write(at))).collect();
+        meanwhile()?;
+        let mut refused = None;
+        for writer in writers {
+            refused = refused.or(writer.join().map_err(|_| anyhow!("a writer failed"))??);
+        }
+        Ok(refused)
+    })
+}
+
+/// Compares what a server has with what it must have.
+pub(super) fn settle_all(ledgers: &mut [Ledger], at: At) -> Result<()> {
+    let mut found = read(&mut Connection::open(at)?)?;
+    ledgers.iter_mut().try_for_each(|ledger| ledger.settle(&mut found))?;
+    ensure!(found.is_empty(), "there are keys that nobody wrote: {:?}", found.keys());
+    Ok(())
+}
+
+/// All that a server has.
+fn read(talk: &mut Connection) -> Result<Data> {
+    let mut data = Data::new();
+    for db in 0..DATABASES {
+        let keys =
+            talk.pipeline(&[format!("SELECT {db}"), "KEYS *".into()])?.pop().context("keys")?;
+        let keys = texts(&keys);
+        let ask = |key: &String| {
+            // The letter behind a writer's name says what it is.
+            let kind = key.split(':').nth(1).and_then(|rest| rest.chars().next());
+            match kind {
+                Some('l') => format!("LRANGE {key} 0 -1"),
+                Some('h') => format!("HGETALL {key}"),
+                _ => format!("GET {key}"),
+            }
+        };
+        let values = talk.pipeline(&keys.iter().map(ask).collect::<Vec<_>>())?;
+        for (key, value) in keys.into_iter().zip(values) {
+            ensure!(!matches!(value, Value::Error(_)), "{key}: {}", text(&value));
+            let mut parts = texts(&value);
+            if key.contains(":h") {
+                parts = parts.chunks(2).map(|pair| pair.join(" ")).collect();
+                parts.sort();
+            }
+            data.insert((db, key), parts);
+        }
+    }
+    Ok(data)
+}
+
+fn texts(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(parts) => parts.iter().map(text).collect(),
+        one => vec![text(one)],
+    }
+}
+
+/// The first key that is not as it should be.
+fn difference(expected: &Data, found: &Data) -> String {
+    let all = expected.keys().chain(found.keys());
+    let differs = |key: &&(usize, String)| expected.get(*key) != found.get(*key);
+    let Some(key) = all.into_iter().find(differs) else { return "nothing else".into() };
+    let show = |data: &Data| {
+        let value = data.get(key).map_or("nothing".into(), |value| value.join(", "));
+        value.chars().rev().take(200).collect::<Vec<_>>().into_iter().rev().collect::<String>()
+    };
+    format!("{} in database {}: {}, not {}", key.1, key.0, show(found), show(expected))
+}

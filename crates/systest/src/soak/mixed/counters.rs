@@ -1,0 +1,128 @@
+//! Clients that count in slots which move, and notice when a count goes back.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::thread::{self, sleep};
+use std::time::Duration;
+use testkit::connection::{At, Connection, text};
+use wire::slot::slot;
+
+/// The slots that are moved are the first ones, since these are taken first.
+pub(super) const SLOTS: u16 = 16;
+/// Counters in each of them.
+pub(super) const KEYS: usize = 60;
+/// Clients, each with counters of its own.
+const CLIENTS: usize = 4;
+
+/// What the clients count.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) writes: AtomicU64,
+    pub(super) lost: AtomicU64,
+    stop: AtomicBool,
+}
+
+impl Counts {
+    /// Has the clients write to a cluster while something is done to it.
+    pub(super) fn meanwhile<T>(&self, nodes: &[At], act: impl FnOnce() -> T) -> T {
+        thread::scope(|scope| {
+            for number in 0..CLIENTS {
+                let client = Client::new(nodes, number);
+                scope.spawn(|| client.run(self));
+            }
+            let done = act();
+            self.stop.store(true, Relaxed);
+            done
+        })
+    }
+}
+
+/// A client that raises counters in the slots that move, and remembers what it was answered.
+struct Client {
+    nodes: Vec<At>,
+    links: BTreeMap<At, Connection>,
+    owners: BTreeMap<u16, At>,
+    /// Each with its slot and the last answer.
+    counters: Vec<(String, u16, u64)>,
+}
+
+impl Client {
+    fn new(nodes: &[At], number: usize) -> Self {
+        let tags = (0..).map(|n: u32| n.to_string()).filter(|tag| slot(tag.as_bytes()) < SLOTS);
+        let mut tagged: BTreeMap<u16, String> = BTreeMap::new();
+        for tag in tags {
+            tagged.insert(slot(tag.as_bytes()), tag);
+            if tagged.len() == usize::from(SLOTS) {
+                break;
+            }
+        }
+        let keys = (0..KEYS).filter(|key| key % CLIENTS == number);
+        let counters = keys
+            .flat_map(|key| {
+                tagged.iter().map(move |(slot, tag)| (format!("{{{tag}}}{key}"), *slot, 0))
+            })
+            .collect();
+        let nodes = nodes.to_vec();
+        Client { nodes, links: BTreeMap::new(), owners: BTreeMap::new(), counters }
+    }
+
+    fn run(mut self, counts: &Counts) {
+        let mut next = 0;
+        while !counts.stop.load(Relaxed) {
+            let at = next % self.counters.len();
+            let (key, slot, last) = self.counters[at].clone();
+            match self.raise(&key, slot) {
+                Some(value) => {
+                    counts.writes.fetch_add(1, Relaxed);
+                    // More than one above is a write whose answer was lost.
+                    counts.lost.fetch_add((last + 1).saturating_sub(value), Relaxed);
+                    self.counters[at].2 = value;
+                    next += 1;
+                }
+                // Whether it was raised is unknown, or it was refused.
+                None => sleep(Duration::from_millis(2)),
+            }
+        }
+    }
+
+    /// Raises a counter; its value, if there is an answer.
+    fn raise(&mut self, key: &str, slot: u16) -> Option<u64> {
+        let mut asking = false;
+        let mut at = self.owners.get(&slot).copied().unwrap_or(self.nodes[0]);
+        for _ in 0..8 {
+            let lines = [String::from("ASKING"), format!("INCR {key}")];
+            let said = self.say(at, &lines[usize::from(!asking)..]);
+            let Some(said) = said else {
+                self.owners.remove(&slot);
+                // The first may be the one that is gone.
+                self.nodes.rotate_left(1);
+                return None;
+            };
+            let mut words = said.split(' ');
+            match (words.next(), words.nth(1)) {
+                (Some("-MOVED"), Some(to)) => {
+                    at = At(to.parse().ok()?);
+                    self.owners.insert(slot, at);
+                    asking = false;
+                }
+                (Some("-ASK"), Some(to)) => (at, asking) = (At(to.parse().ok()?), true),
+                (Some(value), None) => return value.parse().ok(),
+                _ => return None,
+            }
+        }
+        None
+    }
+
+    fn say(&mut self, at: At, lines: &[String]) -> Option<String> {
+        let link = match self.links.entry(at) {
+            Entry::Occupied(link) => link.into_mut(),
+            Entry::Vacant(place) => place.insert(Connection::open(at).ok()?),
+        };
+        let replies = link.pipeline(lines);
+        if replies.is_err() {
+            self.links.remove(&at);
+        }
+        replies.ok()?.last().map(text)
+    }
+}

@@ -1,0 +1,150 @@
+//! What rewriting the append-only file costs clients, and in memory; beside Valkey if that is
+//! built.
+
+use super::{Options, PATIENCE, longest_pause, ours};
+use anyhow::{Context, Result, bail};
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::measured::{Program, Server};
+use testkit::peers::cached_valkey;
+
+/// Clients wait no longer, in microseconds.
+const LONGEST: u128 = 5000;
+/// Memory grows by no more, in per cent.
+const MOST: u64 = 10;
+/// So many writes go together each time.
+const TOGETHER: u64 = 20;
+const VALUE: usize = 256;
+
+/// `--keys` keys are written to `--rate` times a second, at rest and while the file is rewritten.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let valkey = cached_valkey(false)?.map(|path| Program::like_redis("valkey", path, None));
+    println!("{} keys of {VALUE} bytes, {} written a second", options.keys, options.rate);
+    println!("longest wait in µs:");
+    println!("{:>10} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "rewriting", "seconds", "memory");
+    let mut missed = true;
+    for round in 0..options.rounds {
+        for program in [Some(ours(options)?), valkey.clone()].into_iter().flatten() {
+            let name = program.name.clone();
+            let Cost { at_rest, rewriting, took, growth } = measure(program, options)?;
+            println!(
+                "{name:>10} {:>8} {:>10} {took:>8.1} {growth:>12} %",
+                at_rest.as_micros(),
+                rewriting.as_micros()
+            );
+            if name != "valkey" {
+                missed &= rewriting.as_micros() > LONGEST || growth > MOST;
+            }
+        }
+        let pause = longest_pause(Duration::from_secs(2)).as_micros();
+        println!(
+            "round {round}: a loop that does nothing was interrupted for up to {pause} just after"
+        );
+    }
+    if missed {
+        bail!("over {LONGEST} µs or {MOST} % in every round");
+    }
+    Ok(())
+}
+
+struct Cost {
+    at_rest: Duration,
+    rewriting: Duration,
+    took: f64,
+    growth: u64,
+}
+
+fn measure(mut program: Program, options: &Options) -> Result<Cost> {
+    let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
+    program.command.extend(more.map(str::to_string));
+    let server = Server::start(&program)?;
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
+    stream.set_nodelay(true)?;
+    stream.set_read_timeout(Some(PATIENCE))?;
+    for from in (0..options.keys).step_by(1000) {
+        write(&mut stream, from..options.keys.min(from + 1000), options.keys)?;
+    }
+    let mut asking = Connection::open(server.port)?;
+    let at_rest = under_writes(&mut stream, options, || {
+        thread::sleep(Duration::from_secs(3));
+        Ok(())
+    })?
+    .0;
+    let before = resident(&server)?;
+    let began = Instant::now();
+    let (rewriting, most) = under_writes(&mut stream, options, || {
+        let mut most = before;
+        asking.query("BGREWRITEAOF")?;
+        while asking.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
+            if began.elapsed() > PATIENCE {
+                bail!("the rewrite does not end");
+            }
+            most = most.max(resident(&server)?);
+            thread::sleep(Duration::from_millis(20));
+        }
+        Ok(most)
+    })?;
+    let growth = (most - before) * 100 / before;
+    Ok(Cost { at_rest, rewriting, took: began.elapsed().as_secs_f64(), growth })
+}
+
+/// Writes at the rate asked for as long as `work` takes: the longest wait for an answer.
+fn under_writes<T>(
+    stream: &mut TcpStream,
+    options: &Options,
+    work: impl FnOnce() -> Result<T>,
+) -> Result<(Duration, T)> {
+    let stop = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| -> Result<Duration> {
+            let (began, mut written, mut longest) = (Instant::now(), 0, Duration::ZERO);
+            while !stop.load(Relaxed) {
+                let sent = Instant::now();
+                write(stream, written..written + TOGETHER, options.keys)?;
+                longest = longest.max(sent.elapsed());
+                written += TOGETHER;
+                let due = began + Duration::from_nanos(written * 1_000_000_000 / options.rate);
+                thread::sleep(due.saturating_duration_since(Instant::now()));
+            }
+            Ok(longest)
+        });
+        let done = work();
+        stop.store(true, Relaxed);
+        let longest = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
+        Ok((longest, done?))
+    })
+}
+
+fn write(stream: &mut TcpStream, numbers: std::ops::Range<u64>, all: u64) -> Result<()> {
+    let (mut bytes, count) = (Vec::new(), numbers.end - numbers.start);
+    for n in numbers {
+        let key = n.wrapping_mul(7919) % all;
+        write!(bytes, "*3\r\n$3\r\nSET\r\n$12\r\nkey:{key:08}\r\n${VALUE}\r\n{n:0VALUE$}\r\n")?;
+    }
+    stream.write_all(&bytes)?;
+    stream.read_exact(&mut vec![0; count as usize * 5])?;
+    Ok(())
+}
+
+/// Bytes of a server's memory, and of the processes that it has forked, that are nobody else's too.
+fn resident(server: &Server) -> Result<u64> {
+    let children = format!("/proc/{0}/task/{0}/children", server.pid());
+    let children = fs::read_to_string(children).unwrap_or_default();
+    let mut pids = vec![server.pid().to_string()];
+    pids.extend(children.split_whitespace().map(str::to_string));
+    let mut kib = 0;
+    for pid in pids {
+        // Its share of what several have. One that has ended has none.
+        let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap_or_default();
+        let share = text.lines().find_map(|line| line.strip_prefix("Pss:"));
+        kib += share
+            .and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok())
+            .unwrap_or(0);
+    }
+    (kib > 0).then_some(kib << 10).context("the server is gone")
+}

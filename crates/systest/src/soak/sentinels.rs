@@ -1,0 +1,163 @@
+//! `cargo systest failover/sentinel`: a primary with two replicas under three Sentinels is killed,
+//! stops answering, or hands over, again and again, while clients write without rest. Told are the
+//! longest time in which a client could not write, and how many acknowledged writes were lost: of
+//! our server and Sentinel, beside Redis's own.
+//!
+//! A killed server is started again with its old settings, as a service manager does; the Sentinels
+//! make a replica of it. Ours must stay within [`Fault::target`].
+
+mod group;
+mod writers;
+
+use super::Options;
+use super::member::{Kind, Programs};
+use anyhow::{Context, Result, ensure};
+use group::Group;
+use rustix::process::Signal;
+use std::time::Duration;
+
+/// Whose servers and Sentinels are played, and how the table calls them.
+const MAKES: [(Kind, &str); 2] = [(Kind::Holdfast, "holdfast"), (Kind::Redis, "redis 7.0")];
+/// Time enough for every client to find its pace.
+const WRITES: u64 = 200;
+
+/// What happens to the primary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    /// Its process is gone at once.
+    Kill,
+    /// Its process stands still, and goes on when another has taken over.
+    Stop,
+    /// An operator wants another primary.
+    HandOver,
+}
+
+impl Fault {
+    const ALL: [Fault; 3] = [Fault::Kill, Fault::Stop, Fault::HandOver];
+
+    fn name(self) -> &'static str {
+        match self {
+            Fault::Kill => "kill -9",
+            Fault::Stop => "SIGSTOP",
+            Fault::HandOver => "SENTINEL FAILOVER",
+        }
+    }
+
+    /// How often it is played, by what the options say.
+    fn rounds(self, rounds: u32) -> u32 {
+        match self {
+            Fault::Stop => rounds.div_ceil(4),
+            _ => rounds,
+        }
+    }
+
+    /// For how long writes may stand still, in seconds, and how many may be lost.
+    fn target(self) -> (f64, Option<usize>) {
+        match self {
+            Fault::Kill => (1.0, None),
+            Fault::Stop => (3.6, None),
+            Fault::HandOver => (0.3, Some(0)),
+        }
+    }
+}
+
+/// What clients met in all rounds of a fault.
+struct Figures {
+    /// The longest time without a write in each round, in seconds; the shortest first.
+    gaps: Vec<f64>,
+    lost: usize,
+}
+
+impl Figures {
+    fn median(&self) -> f64 {
+        let count = self.gaps.len();
+        (self.gaps[(count - 1) / 2] + self.gaps[count / 2]) / 2.0
+    }
+
+    fn worst(&self) -> f64 {
+        self.gaps.last().copied().unwrap_or_default()
+    }
+
+    fn cells(&self) -> String {
+        format!("  {:>7.3} s{:>7.3} s{:>7}", self.median(), self.worst(), self.lost)
+    }
+
+    /// What is over the target, if anything is.
+    fn miss(&self, fault: Fault) -> Option<String> {
+        let (longest, most) = fault.target();
+        let slow = self.worst() > longest;
+        let lossy = most.is_some_and(|most| self.lost > most);
+        let lost = most.map_or(String::new(), |most| format!(", and {most} lost"));
+        let name = fault.name();
+        (slow || lossy).then(|| format!("{name}: the target is {longest} s at most{lost}"))
+    }
+}
+
+/// Plays all faults, and prints a row for each.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let makes =
+        MAKES.map(|(kind, _)| Programs::only(kind, &options.ours).map(|found| (kind, found)));
+    let makes = makes.into_iter().collect::<Result<Vec<_>>>()?;
+    let faults: Vec<Fault> =
+        Fault::ALL.into_iter().filter(|fault| fault.name().contains(&options.only)).collect();
+    ensure!(!faults.is_empty(), "there is no such row");
+    let head: String = MAKES.iter().map(|(_, name)| format!("  {name:>25}")).collect();
+    println!("{:<17}{:>7}{head}", "", "");
+    let head = format!("  {:>9}{:>9}{:>7}", "median", "worst", "lost").repeat(MAKES.len());
+    println!("{:<17}{:>7}{head}", "no writes after", "times");
+    let mut misses = Vec::new();
+    for fault in faults {
+        let rounds = fault.rounds(options.rounds);
+        let mut row = format!("{:<17}{rounds:>7}", fault.name());
+        for (kind, programs) in &makes {
+            let figures = play(programs, *kind, fault, rounds)
+                .with_context(|| format!("{} under {}", fault.name(), kind.name()))?;
+            row += &figures.cells();
+            misses.extend(figures.miss(fault).filter(|_| *kind == Kind::Holdfast));
+        }
+        println!("{row}");
+    }
+    misses.iter().for_each(|miss| println!("{miss}"));
+    ensure!(misses.is_empty(), "{} targets are missed", misses.len());
+    Ok(())
+}
+
+/// One fault, again and again, on a group of its own.
+fn play(programs: &Programs, kind: Kind, fault: Fault, rounds: u32) -> Result<Figures> {
+    let mut group = Group::start(programs, kind)?;
+    let mut figures = Figures { gaps: Vec::new(), lost: 0 };
+    for round in 1..=rounds {
+        let (gap, lost) = once(&mut group, fault).with_context(|| format!("round {round}"))?;
+        figures.gaps.push(gap.as_secs_f64());
+        figures.lost += lost;
+    }
+    figures.gaps.sort_by(f64::total_cmp);
+    Ok(figures)
+}
+
+/// The longest time without a write, and how many were lost.
+fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
+    let old = group.settle()?;
+    group.at(old)?.connect()?.ask("FLUSHALL")?;
+    let (mut seen, primary) = writers::during(&group.watchers(), |writers| {
+        writers.go_on(WRITES)?;
+        match fault {
+            Fault::Kill => group.at(old)?.kill()?,
+            Fault::Stop => group.at(old)?.signal(Signal::STOP)?,
+            Fault::HandOver => group.hand_over()?,
+        }
+        group.replaced(old)?;
+        writers.go_on(WRITES)?;
+        match fault {
+            Fault::Kill => group.again(old)?,
+            Fault::Stop => group.at(old)?.signal(Signal::CONT)?,
+            Fault::HandOver => {}
+        }
+        // Whoever still writes to the old primary learns of the new one by now.
+        let primary = group.settle()?;
+        writers.go_on(WRITES)?;
+        Ok(primary)
+    })?;
+    let lost = seen.lost(primary)?;
+    Ok((seen.gap, lost))
+}

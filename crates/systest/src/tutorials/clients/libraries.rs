@@ -1,0 +1,146 @@
+//! Which libraries play, what they need, and how their programs are run.
+
+use crate::tutorials::stage::Stage;
+use anyhow::{Result, ensure};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use testkit::npm;
+use testkit::tree;
+
+/// How programs find the primary.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mode {
+    Sentinel,
+    Cluster,
+}
+
+impl Mode {
+    /// As programs are told.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Mode::Sentinel => "sentinel",
+            Mode::Cluster => "cluster",
+        }
+    }
+}
+
+/// A library, by lines for a shell.
+pub(super) struct Library {
+    pub(super) name: &'static str,
+    /// What has to be installed.
+    packages: &'static str,
+    pub(super) modes: &'static [Mode],
+    /// Prints its version, if it is installed.
+    version: &'static str,
+    /// What its program needs once; it must succeed.
+    build: &'static str,
+    /// Its program.
+    program: &'static str,
+}
+
+const BOTH: &[Mode] = &[Mode::Sentinel, Mode::Cluster];
+/// What comes from npm: these versions, fetched the first time.
+const MODULES: [&str; 2] = ["ioredis@6.2.0", "thunk-redis@2.2.4"];
+
+pub(super) const LIBRARIES: [Library; 7] = [
+    Library {
+        name: "redis-py",
+        packages: "Debian's python3-redis",
+        modes: BOTH,
+        version: "/usr/bin/python3 -c 'import redis.cluster; print(redis.__version__)'",
+        build: "",
+        program: "/usr/bin/python3 -B $FILES/redis_py.py",
+    },
+    Library {
+        name: "ioredis",
+        packages: "node and npm, which fetches it",
+        modes: BOTH,
+        version: r#"node -p 'require("ioredis/package.json").version'"#,
+        build: "",
+        program: "node $FILES/ioredis.js",
+    },
+    Library {
+        name: "thunk-redis",
+        packages: "node and npm, which fetches it",
+        modes: &[Mode::Cluster],
+        version: r#"node -p 'require("thunk-redis/package.json").version'"#,
+        build: "",
+        program: "node $FILES/thunk_redis.js",
+    },
+    Library {
+        name: "predis",
+        packages: "Debian's php-cli and php-predis",
+        modes: BOTH,
+        version: r#"php -r 'require "Predis/autoload.php"; echo Predis\Client::VERSION;'"#,
+        build: "",
+        program: "php $FILES/predis.php",
+    },
+    Library {
+        name: "redis-rb",
+        packages: "Debian's ruby-redis",
+        modes: BOTH,
+        version: "ruby -r redis -e 'puts Redis::VERSION'",
+        build: "",
+        program: "ruby $FILES/redis_rb.rb",
+    },
+    Library {
+        name: "go-redis",
+        packages: "Debian's golang-go and golang-gopkg-redis.v5-dev",
+        modes: BOTH,
+        version: "GO111MODULE=off GOPATH=/usr/share/gocode go list gopkg.in/redis.v5 | \
+                  grep -o 'v5$'",
+        build: "GO111MODULE=off GOPATH=/usr/share/gocode go build -o go_redis $FILES/go_redis.go",
+        program: "./go_redis",
+    },
+    Library {
+        name: "jedis",
+        packages: "a JDK, and a CLASSPATH with jedis-VERSION.jar and what that needs",
+        modes: BOTH,
+        version: "javap redis.clients.jedis.JedisSentineled >/dev/null && \
+                  echo $CLASSPATH | grep -oP 'jedis-\\K[0-9.]+(?=\\.jar)'",
+        build: "javac -d . $FILES/Jedis.java",
+        program: "java -cp .:$CLASSPATH Jedis",
+    },
+];
+/// Those that no program is there for, with where they come from.
+pub(super) const NEVER_TRIED: [(&str, &str); 1] = [("StackExchange.Redis", "NuGet")];
+
+/// Where programs of JavaScript find their packages, if they can be had.
+pub(super) fn modules() -> PathBuf {
+    npm::modules(&tree::target_folder().join("tmp"), &MODULES).unwrap_or_else(|error| {
+        println!("no packages of npm: {error:#}");
+        PathBuf::new()
+    })
+}
+
+impl Library {
+    /// Its version, if it is installed.
+    pub(super) fn version(&self, stage: &Stage, modules: &Path) -> Result<Option<String>> {
+        let output = self.command(stage, modules, self.version).output()?;
+        let version = String::from_utf8_lossy(&output.stdout).trim().to_string();
+        if !output.status.success() || version.is_empty() {
+            println!("not tried: {}, which needs {}", self.name, self.packages);
+            return Ok(None);
+        }
+        let output = self.command(stage, modules, self.build).output()?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "the program of {}: {said}", self.name);
+        Ok(Some(version))
+    }
+
+    /// Its program, which wants to be told its part.
+    pub(super) fn program(&self, stage: &Stage, modules: &Path) -> Command {
+        // The shell gives way to it, so that it ends when it is killed.
+        let mut command = self.command(stage, modules, &format!("exec {} \"$@\"", self.program));
+        command.arg("sh");
+        command
+    }
+
+    fn command(&self, stage: &Stage, modules: &Path, line: &str) -> Command {
+        let files = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tutorials/clients");
+        let mut command = Command::new("sh");
+        command.args(["-c", line]).current_dir(stage.path("."));
+        command.env("FILES", files).env("NODE_PATH", modules);
+        command
+    }
+}

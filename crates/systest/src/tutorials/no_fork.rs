@@ -1,0 +1,158 @@
+//! Saving where a fork would not fit: a machine that does not overcommit memory, and a server
+//! that may have 1.3 times what its data takes.
+
+use super::Tutorial;
+use super::stage::{Side, Stage, until};
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+
+pub(crate) const TUTORIAL: Tutorial = Tutorial {
+    name: "save-without-fork",
+    what: "BGSAVE, BGREWRITEAOF and a replica without a fork",
+    better: &[],
+    compares: false,
+    run,
+};
+
+const PORT: u16 = 6379;
+const REPLICA: u16 = 6380;
+/// About 400 MB.
+const FILL: &str = "debug populate 1000000 key 300";
+/// Nobody waits longer, in one round at least.
+const LONGEST: Duration = Duration::from_millis(5);
+
+fn run(stage: &mut Stage) -> Result<()> {
+    let debug = ["--enable-debug-command", "yes", "--save", "", "--repl-diskless-sync-delay", "0"];
+    stage.serve(Side::Ours, PORT, &debug)?;
+    let group = Group::new(stage.pid(PORT)?)?;
+    stage.say(PORT, FILL)?;
+    stage.say(PORT, "config set appendonly yes")?;
+    rewritten(stage)?;
+    let used: u64 = stage.field(PORT, "used_memory_rss")?.parse()?;
+    group.limit(used * 13 / 10)?;
+    stage.serve(Side::Ours, REPLICA, &["--save", ""])?;
+    let (mut saving, mut syncing) = (Duration::MAX, Duration::MAX);
+    for round in 0..stage.rounds.max(1) {
+        saving = saving.min(under_writes(|| save(stage))?);
+        syncing = syncing.min(under_writes(|| sync(stage, round))?);
+    }
+    let millis = |wait: Duration| format!("{:.1} ms", wait.as_secs_f64() * 1e3);
+    stage.fact("longest wait while saving", millis(saving));
+    // On two cores that is also a matter of who gets one: latency/full-sync checks that.
+    stage.fact("longest wait during a sync", millis(syncing));
+    ensure!(saving < LONGEST, "a client waited for {saving:?} in every round");
+    ensure!(stage.field(PORT, "total_forks")? == "0", "it forks");
+    let log = stage.log(PORT)?.to_lowercase();
+    ensure!(!log.contains("overcommit") && !log.contains("cannot allocate"), "{log}");
+    let most = group.most()?;
+    stage.fact("memory at the most", format!("{:.2} times the data's", most as f64 / used as f64));
+    Ok(())
+}
+
+fn save(stage: &Stage) -> Result<()> {
+    let said = stage.say(PORT, "bgsave")?;
+    ensure!(said == "Background saving started", "{said}");
+    let mut client = Connection::open(PORT)?;
+    let mut is_over = |field| Ok(client.info_in("persistence", field)?.as_deref() == Some("0"));
+    until("it is saved", || is_over("rdb_bgsave_in_progress"))?;
+    ensure!(stage.field(PORT, "rdb_last_bgsave_status")? == "ok");
+    let said = stage.say(PORT, "bgrewriteaof")?;
+    ensure!(said == "Background append only file rewriting started", "{said}");
+    rewritten(stage)?;
+    let said = stage.say(PORT, "save")?;
+    ensure!(said == "OK", "{said}");
+    Ok(())
+}
+
+fn sync(stage: &Stage, round: usize) -> Result<()> {
+    let said = stage.say(REPLICA, &format!("replicaof 127.0.0.1 {PORT}"))?;
+    ensure!(said == "OK", "{said}");
+    until("the replica is there", || Ok(stage.field(REPLICA, "master_link_status")? == "up"))?;
+    ensure!(stage.field(PORT, "sync_full")? == (round + 1).to_string());
+    stage.say(REPLICA, "replicaof no one")?;
+    // The next round is a first sync again.
+    stage.say(REPLICA, "flushall")?;
+    Ok(())
+}
+
+fn rewritten(stage: &Stage) -> Result<()> {
+    let mut client = Connection::open(PORT)?;
+    until("the file is rewritten", || {
+        let info = client.query("INFO persistence")?;
+        let fields = ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"];
+        Ok(fields.iter().all(|field| info.contains(field)))
+    })?;
+    ensure!(stage.field(PORT, "aof_last_bgrewrite_status")? == "ok");
+    Ok(())
+}
+
+/// The longest wait of a client that writes all the while.
+fn under_writes(work: impl FnOnce() -> Result<()>) -> Result<Duration> {
+    let stop = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| -> Result<Duration> {
+            let (mut client, mut longest) = (Connection::open(PORT)?, Duration::ZERO);
+            let mut written = 0u64;
+            while !stop.load(Relaxed) {
+                let sent = Instant::now();
+                client.query(&format!("SET key:{} {written:0300}", written * 7919 % 1_000_000))?;
+                longest = longest.max(sent.elapsed());
+                written += 1;
+                thread::sleep(Duration::from_micros(200));
+            }
+            Ok(longest)
+        });
+        let done = work();
+        stop.store(true, Relaxed);
+        let longest = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))?;
+        done.and(longest)
+    })
+}
+
+/// A group of processes with a limit on their memory.
+struct Group(PathBuf);
+
+impl Group {
+    fn new(pid: u32) -> Result<Self> {
+        let root = Path::new("/sys/fs/cgroup/memory");
+        let root = if root.is_dir() { root } else { Path::new("/sys/fs/cgroup") };
+        let group = Group(root.join(format!("holdfast-scene-{pid}")));
+        fs::create_dir(&group.0).context("a group of processes with a limit: as root only")?;
+        fs::write(group.0.join("cgroup.procs"), pid.to_string())?;
+        Ok(group)
+    }
+
+    /// By the names of either version.
+    fn file(&self, first: &str, second: &str) -> PathBuf {
+        let file = self.0.join(first);
+        if file.exists() { file } else { self.0.join(second) }
+    }
+
+    fn limit(&self, bytes: u64) -> Result<()> {
+        let file = self.file("memory.limit_in_bytes", "memory.max");
+        fs::write(file, bytes.to_string()).context("the limit")
+    }
+
+    /// The most that they have had.
+    fn most(&self) -> Result<u64> {
+        let file = self.file("memory.max_usage_in_bytes", "memory.peak");
+        Ok(fs::read_to_string(file)?.trim().parse()?)
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // Its processes go where they came from, since a group goes only when it is empty.
+        let root = self.0.parent().map(|root| root.join("cgroup.procs"));
+        let processes = fs::read_to_string(self.0.join("cgroup.procs")).unwrap_or_default();
+        for process in processes.lines() {
+            let _ = root.as_ref().map(|root| fs::write(root, process));
+        }
+        let _ = fs::remove_dir(&self.0);
+    }
+}

@@ -1,0 +1,68 @@
+//! What Codis promises. A client that knows one address notices nothing while slots move. The
+//! proxy is ours on either side, and the client is Redis's.
+
+use super::Tutorial;
+use super::stage::{Side, Stage, free, until};
+use super::view::node;
+use anyhow::{Result, anyhow, ensure};
+use std::fs::{self, File};
+use std::thread;
+
+pub(crate) const TUTORIAL: Tutorial = Tutorial {
+    name: "proxy-during-reshard",
+    what: "a plain redis-cli while slots move",
+    better: &[],
+    compares: false,
+    run,
+};
+
+const PROXY: u16 = 6379;
+const COUNTERS: usize = 1000;
+
+fn run(stage: &mut Stage) -> Result<()> {
+    stage.cluster()?;
+    free(PROXY)?;
+    let mut proxy = stage.program(Side::Ours, "holdfast");
+    proxy.args(["proxy", "--cluster", "127.0.0.1:7000"]);
+    stage.launch(PROXY, proxy)?;
+    until("the proxy serves", || Ok(stage.say(PROXY, "dbsize")? == "0"))?;
+    let typed = |n| format!("incr key:{n}\nmget key:{n} key:{}\n", n / 2);
+    fs::write(stage.path("typed"), (0..COUNTERS).map(typed).collect::<String>())?;
+    let stage = &*stage;
+    raise(stage, 1)?;
+    let id = stage.say(7000, "cluster myid")?;
+    let line = format!("reshard 127.0.0.1:7000 --from all --to {id} --slots 2000 --yes");
+    let mut rounds = 1;
+    thread::scope(|scope| {
+        let tool = scope.spawn(|| stage.trib_says(&line, "Ready to move 2000 slots."));
+        while !tool.is_finished() {
+            rounds += 1;
+            raise(stage, rounds)?;
+        }
+        tool.join().map_err(|_| anyhow!("the tool's thread failed"))?
+    })?;
+    until("the slots have moved", || Ok(node(stage, 7000, 7000)?.size() == 7461))?;
+    raise(stage, rounds + 1)?;
+    let mut redirected = 0;
+    for port in 7000..7003 {
+        for field in ["errorstat_MOVED", "errorstat_ASK"] {
+            let count = stage.field(port, field)?;
+            redirected += count.strip_prefix("count=").map_or(Ok(0), str::parse::<u64>)?;
+        }
+    }
+    ensure!(redirected > 0, "the proxy had nothing to hide");
+    let requests = 2 * COUNTERS * (rounds - 1);
+    println!("{requests} requests while slots moved, {redirected} redirections hidden, 0 errors");
+    Ok(())
+}
+
+/// Raises every counter, and reads it beside an earlier one: all that is shown is the new value.
+fn raise(stage: &Stage, to: usize) -> Result<()> {
+    let mut cli = stage.program(Side::Real, "redis-cli");
+    let output = cli.stdin(File::open(stage.path("typed"))?).output()?;
+    let shown = String::from_utf8([output.stdout, output.stderr].concat())?;
+    let other = shown.lines().find(|line| line.parse() != Ok(to));
+    ensure!(other.is_none(), "redis-cli shows {other:?}, not {to}");
+    ensure!(shown.lines().count() == 3 * COUNTERS, "replies are missing in round {to}");
+    Ok(())
+}

@@ -1,0 +1,152 @@
+//! The blocking RESP connection of all tests. Its failures are errors, since servers come and go.
+//!
+//! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
+
+use crate::client::{request, show};
+use crate::server::PATIENCE;
+use crate::steadily;
+use anyhow::{Context, Result, ensure};
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::time::Duration;
+use wire::extent::Extent;
+use wire::value::{Value, decode};
+
+/// Where a server listens. A port alone means the loopback address.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct At(pub SocketAddr);
+
+impl From<u16> for At {
+    fn from(port: u16) -> Self {
+        At((Ipv4Addr::LOCALHOST, port).into())
+    }
+}
+
+/// One connection. A line is a command whose arguments are separated by single spaces.
+pub struct Connection {
+    /// The socket, for tests that work on it.
+    pub stream: TcpStream,
+    input: Vec<u8>,
+    /// How much of the input has been returned.
+    at: usize,
+}
+
+impl Connection {
+    /// Connects with the timeout [`PATIENCE`].
+    pub fn open(at: impl Into<At>) -> Result<Self> {
+        Self::within(PATIENCE, at)
+    }
+
+    /// Connects with a timeout for connecting and for each reply.
+    pub fn within(timeout: Duration, at: impl Into<At>) -> Result<Self> {
+        Ok(Self::over(TcpStream::connect_timeout(&at.into().0, timeout)?, timeout)?)
+    }
+
+    pub(crate) fn over(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(timeout))?;
+        stream.set_write_timeout(Some(timeout))?;
+        Ok(Self { stream, input: Vec::new(), at: 0 })
+    }
+
+    /// Sends lines without reading their replies.
+    pub fn send<L: AsRef<str>>(&mut self, lines: &[L]) -> Result<()> {
+        let encode = |line: &L| request(&line.as_ref().split(' ').collect::<Vec<_>>());
+        Ok(self.stream.write_all(&lines.iter().flat_map(encode).collect::<Vec<u8>>())?)
+    }
+
+    /// Sends lines and reads their replies.
+    pub fn pipeline<L: AsRef<str>>(&mut self, lines: &[L]) -> Result<Vec<Value>> {
+        self.send(lines)?;
+        lines.iter().map(|_| self.reply()).collect()
+    }
+
+    /// Sends a line and reads its reply.
+    pub fn call(&mut self, line: &str) -> Result<Value> {
+        self.send(&[line])?;
+        self.reply()
+    }
+
+    /// The reply to a line, as [`show`] writes it.
+    pub fn show(&mut self, line: &str) -> Result<String> {
+        Ok(show(&self.call(line)?))
+    }
+
+    /// The reply to a line, as [`text`] writes it.
+    pub fn ask(&mut self, line: &str) -> Result<String> {
+        Ok(text(&self.call(line)?))
+    }
+
+    /// As [`Connection::ask`], but an error reply is an error.
+    pub fn query(&mut self, line: &str) -> Result<String> {
+        let reply = self.call(line)?;
+        ensure!(!matches!(reply, Value::Error(_)), "{line}: {}", text(&reply));
+        Ok(text(&reply))
+    }
+
+    /// A field of INFO; empty if it is missing.
+    pub fn info(&mut self, name: &str) -> Result<String> {
+        Ok(field(&self.ask("INFO everything")?, name).unwrap_or_default().to_string())
+    }
+
+    /// A field of one section of INFO, which costs the server less.
+    pub fn info_in(&mut self, section: &str, name: &str) -> Result<Option<String>> {
+        Ok(field(&self.query(&format!("INFO {section}"))?, name).map(String::from))
+    }
+
+    /// The next reply.
+    pub fn reply(&mut self) -> Result<Value> {
+        self.try_reply()?.context("the server closed the connection")
+    }
+
+    /// The next reply; `None` if the server has closed the connection before it.
+    pub fn try_reply(&mut self) -> Result<Option<Value>> {
+        let Some(bytes) = self.raw_reply()? else { return Ok(None) };
+        Ok(Some(decode(bytes).ok().flatten().context("the reply is not RESP")?.0))
+    }
+
+    /// The same as it was sent.
+    pub fn raw_reply(&mut self) -> Result<Option<&[u8]>> {
+        let mut extent = Extent::default();
+        loop {
+            let found = extent.find(&self.input[self.at..]);
+            if let Some(len) = found.ok().context("the reply is not RESP")? {
+                self.at += len;
+                return Ok(Some(&self.input[self.at - len..self.at]));
+            }
+            self.input.drain(..std::mem::take(&mut self.at));
+            let mut buffer = [0; 64 << 10];
+            let count = match steadily(|| self.stream.read(&mut buffer)) {
+                Err(error) if error.kind() == ErrorKind::ConnectionReset => 0,
+                count => count?,
+            };
+            if count == 0 {
+                ensure!(self.input.is_empty(), "the server closed the connection within a reply");
+                return Ok(None);
+            }
+            self.input.extend_from_slice(&buffer[..count]);
+        }
+    }
+
+    /// Takes the bytes that have been read and not returned.
+    pub(crate) fn take_unread(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.input).split_off(std::mem::take(&mut self.at))
+    }
+}
+
+/// A string or an integer as it is, and an error with a leading `-`.
+pub fn text(value: &Value) -> String {
+    match value {
+        Value::Integer(n) => n.to_string(),
+        Value::Error(text) => format!("-{}", String::from_utf8_lossy(text)),
+        other => match other.as_bytes() {
+            Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+            None => format!("{other:?}"),
+        },
+    }
+}
+
+/// A field of the reply to INFO or CLUSTER INFO.
+pub fn field<'i>(info: &'i str, name: &str) -> Option<&'i str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}

@@ -1,0 +1,331 @@
+//! A blocking RESP connection for the tools: one request, one reply, in bounded time.
+
+use crate::{Endpoint, Error, ErrorReply, Result, reply};
+use rustix::net::sockopt;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+use wire::extent::Extent;
+use wire::number;
+use wire::value::{Value, decode};
+
+/// See the module's documentation.
+pub struct Connection {
+    endpoint: Endpoint,
+    stream: Stream,
+    input: Vec<u8>,
+    /// How far the reply at the front of the input has been looked through: a long one comes in
+    /// many pieces, and is decoded once.
+    extent: Extent,
+}
+
+/// How long a silent server is believed to be there.
+const PROBE: Duration = Duration::from_secs(15);
+
+/// From this length on a string is not held whole where it can be helped.
+const LONG: usize = 1 << 20;
+
+/// A long string that is about to come.
+pub struct Long {
+    len: usize,
+    /// Text, not data.
+    pub verbatim: bool,
+}
+
+/// What a connection goes over.
+enum Stream {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+impl Stream {
+    fn open(endpoint: &Endpoint, timeout: Duration) -> io::Result<Self> {
+        let (host, port) = match endpoint {
+            Endpoint::Unix(path) => return UnixStream::connect(path).map(Stream::Unix),
+            Endpoint::Tcp(address) => address,
+        };
+        let mut last = io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");
+        for address in (host.as_str(), *port).to_socket_addrs()? {
+            match TcpStream::connect_timeout(&address, timeout) {
+                Ok(stream) => return stream.set_nodelay(true).map(|()| Stream::Tcp(stream)),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
+    fn set_read_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
+        match self {
+            Stream::Tcp(stream) => stream.set_read_timeout(timeout),
+            Stream::Unix(stream) => stream.set_read_timeout(timeout),
+        }
+    }
+
+    fn set_timeouts(&self, timeout: Option<Duration>) -> io::Result<()> {
+        self.set_read_timeout(timeout)?;
+        match self {
+            Stream::Tcp(stream) => stream.set_write_timeout(timeout),
+            Stream::Unix(stream) => stream.set_write_timeout(timeout),
+        }
+    }
+
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Stream::Tcp(stream) => stream.write_all(bytes),
+            Stream::Unix(stream) => stream.write_all(bytes),
+        }
+    }
+
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let read = match self {
+                Stream::Tcp(stream) => stream.read(buffer),
+                Stream::Unix(stream) => stream.read(buffer),
+            };
+            // Where there is a time limit, a machine that was suspended interrupts.
+            if !read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
+                return read;
+            }
+        }
+    }
+}
+
+/// Requests with typed errors.
+impl Connection {
+    /// Sends a request and returns its reply, which may be an error reply.
+    pub fn request<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<Value> {
+        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+        self.call(&words).map_err(|error| self.broken(error))
+    }
+
+    /// As [`Connection::request`], but an error reply is an error.
+    pub fn query<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<Value> {
+        let reply = self.request(words)?;
+        match ErrorReply::of(&reply) {
+            Some(error) => Err(Error::Reply(self.endpoint.clone(), error)),
+            None => Ok(reply),
+        }
+    }
+
+    /// As [`Connection::query`], for a reply that is a string or an integer.
+    pub fn query_text<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String> {
+        let reply = self.query(words)?;
+        reply::text(&reply).ok_or_else(|| self.unexpected(&reply))
+    }
+
+    /// The server's address.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// The error for an I/O error of this connection.
+    pub fn broken(&self, error: io::Error) -> Error {
+        Error::Io(self.endpoint.clone(), error)
+    }
+
+    /// The error for a reply of the wrong form.
+    pub fn unexpected(&self, reply: &Value) -> Error {
+        Error::Unexpected(self.endpoint.clone(), format!("{reply:?}"))
+    }
+}
+
+/// The stream itself.
+impl Connection {
+    /// Connects within `timeout`, which also bounds each later reply.
+    pub(crate) fn open(endpoint: &Endpoint, timeout: Duration) -> io::Result<Self> {
+        let stream = Stream::open(endpoint, timeout)?;
+        stream.set_timeouts(Some(timeout))?;
+        let endpoint = endpoint.clone();
+        Ok(Connection { endpoint, stream, input: Vec::new(), extent: Extent::default() })
+    }
+
+    /// Lets replies take any time. TCP keepalive detects a host that is gone.
+    pub fn clear_timeout(&mut self) -> io::Result<()> {
+        self.stream.set_timeouts(None)?;
+        if let Stream::Tcp(stream) = &self.stream {
+            sockopt::set_socket_keepalive(stream, true)?;
+            sockopt::set_tcp_keepidle(stream, PROBE)?;
+            sockopt::set_tcp_keepintvl(stream, PROBE / 3)?;
+            sockopt::set_tcp_keepcnt(stream, 3)?;
+        }
+        Ok(())
+    }
+
+    /// The socket once more: to write while another thread reads, or to shut it down from there.
+    pub fn socket(&self) -> io::Result<File> {
+        let socket = match &self.stream {
+            Stream::Tcp(stream) => stream.as_fd(),
+            Stream::Unix(stream) => stream.as_fd(),
+        };
+        socket.try_clone_to_owned().map(File::from)
+    }
+
+    /// The socket, for one who goes on without this, between two replies. It reads and writes as a
+    /// file does: of which kind it is does not matter.
+    pub fn into_socket(self) -> File {
+        File::from(match self.stream {
+            Stream::Tcp(stream) => OwnedFd::from(stream),
+            Stream::Unix(stream) => OwnedFd::from(stream),
+        })
+    }
+
+    /// Bounds each later reply by another time.
+    pub fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
+        self.stream.set_read_timeout(Some(timeout))
+    }
+
+    /// Sends a request and waits for its reply; pushes in between are dropped.
+    pub fn call(&mut self, words: &[&[u8]]) -> io::Result<Value> {
+        self.send(words)?;
+        self.receive()
+    }
+
+    /// Sends a request.
+    pub fn send(&mut self, words: &[&[u8]]) -> io::Result<()> {
+        self.send_all([words])
+    }
+
+    /// Sends several requests at once.
+    pub fn send_all<'w>(
+        &mut self,
+        requests: impl IntoIterator<Item = &'w [&'w [u8]]>,
+    ) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        for words in requests {
+            bytes.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
+            for word in words {
+                bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
+                if word.len() < LONG {
+                    bytes.extend_from_slice(word);
+                } else {
+                    self.stream.write_all(&bytes)?;
+                    self.stream.write_all(word)?;
+                    bytes.clear();
+                }
+                bytes.extend_from_slice(b"\r\n");
+            }
+        }
+        self.stream.write_all(&bytes)
+    }
+
+    /// Waits for a reply; pushes in between are dropped.
+    pub fn receive(&mut self) -> io::Result<Value> {
+        loop {
+            let value = self.receive_any()?;
+            if !matches!(value, Value::Push(_)) {
+                return Ok(value);
+            }
+        }
+    }
+
+    /// Waits for whatever the server says next; whether it is a string so long that it is better
+    /// taken in pieces, by [`Connection::pour`].
+    pub fn is_long(&mut self) -> io::Result<Option<Long>> {
+        while !self.input.contains(&b'\n') {
+            self.read_more()?;
+        }
+        let end = self.input.iter().position(|byte| *byte == b'\n').unwrap_or_default();
+        let Some((kind @ (b'$' | b'='), len)) = self.input[..end].trim_ascii_end().split_first()
+        else {
+            return Ok(None);
+        };
+        let len = number::parse_usize(len).filter(|len| *len >= LONG);
+        Ok(len.map(|len| Long { len, verbatim: *kind == b'=' }))
+    }
+
+    /// Hands over the string that comes next as its bytes arrive.
+    pub fn pour(
+        &mut self,
+        long: &Long,
+        mut out: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let header = self.input.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        self.input.drain(..header);
+        // Before a verbatim string stands its format, as in `txt:`.
+        let mut skip = if long.verbatim { 4 } else { 0 };
+        let mut left = long.len;
+        while left > 0 {
+            if self.input.is_empty() {
+                self.read_more()?;
+            }
+            let some = self.input.len().min(left);
+            out(&self.input[skip.min(some)..some])?;
+            skip -= skip.min(some);
+            left -= some;
+            self.input.drain(..some);
+        }
+        while self.input.len() < 2 {
+            self.read_more()?;
+        }
+        self.input.drain(..2);
+        Ok(())
+    }
+
+    /// Waits for a reply or a push.
+    pub fn receive_any(&mut self) -> io::Result<Value> {
+        self.receive_counted().map(|(value, _)| value)
+    }
+
+    /// The same, and how many bytes it took.
+    pub fn receive_counted(&mut self) -> io::Result<(Value, usize)> {
+        loop {
+            if let Ok(None) = self.extent.find(&self.input) {
+                self.read_more()?;
+                continue;
+            }
+            let decoded = decode(&self.input).map_err(|error| {
+                io::Error::new(io::ErrorKind::InvalidData, format!("not a reply: {error}"))
+            })?;
+            match decoded {
+                Some((value, taken)) => {
+                    self.input.drain(..taken);
+                    return Ok((value, taken));
+                }
+                None => self.read_more()?,
+            }
+        }
+    }
+
+    fn read_more(&mut self) -> io::Result<()> {
+        let mut buffer = [0; 64 * 1024];
+        let late = |error: io::Error| match error.kind() {
+            io::ErrorKind::WouldBlock => {
+                io::Error::new(io::ErrorKind::TimedOut, "no reply in time")
+            }
+            _ => error,
+        };
+        match self.stream.read(&mut buffer).map_err(late)? {
+            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "Server closed the connection")),
+            n => {
+                self.input.extend_from_slice(&buffer[..n]);
+                Ok(())
+            }
+        }
+    }
+}
+
+/// The bytes themselves, for one who goes on without replies, between two of them.
+impl Read for Connection {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.input.is_empty() {
+            return self.stream.read(buffer);
+        }
+        let some = buffer.len().min(self.input.len());
+        buffer[..some].copy_from_slice(&self.input[..some]);
+        self.input.drain(..some);
+        Ok(some)
+    }
+}
+
+impl Write for Connection {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,143 @@
+//! The connection options that every tool accepts.
+//!
+//! Tools with arguments of their own flatten [`ConnectionOptions`] into clap. Those that imitate a
+//! Redis program parse their arguments by hand and call [`ConnectionOptions::set`].
+
+use crate::{Address, Connector, Credentials, Uri, UriError, password};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::time::Duration;
+use std::{env, io};
+
+/// See the module's documentation.
+#[derive(clap::Args, Clone, Debug, Default)]
+#[command(next_help_heading = "Connection options", about = None, long_about = None)]
+pub struct ConnectionOptions {
+    /// Password. The environment variable REDISCLI_AUTH keeps it out of the process list
+    #[arg(short = 'a', long, value_name = "PASSWORD", allow_hyphen_values = true)]
+    pass: Option<OsString>,
+    /// User to authenticate as, instead of the default user
+    #[arg(long, value_name = "NAME")]
+    user: Option<OsString>,
+    /// Address and credentials: redis://[[USER:]PASSWORD@]HOST[:PORT]
+    #[arg(short = 'u', value_name = "URI", value_parser = |text: &str| Uri::parse(text.as_bytes()))]
+    uri: Option<Uri>,
+    /// Prompt for the password
+    #[arg(long)]
+    askpass: bool,
+    /// Do not warn of a password on the command line
+    #[arg(long)]
+    no_auth_warning: bool,
+}
+
+impl ConnectionOptions {
+    /// The options that are followed by a value.
+    pub const WITH_VALUE: [&str; 4] = ["-a", "--pass", "--user", "-u"];
+
+    /// Takes an option without a value, and returns whether `name` is one.
+    pub fn set_flag(&mut self, name: &str) -> bool {
+        match name {
+            "--askpass" => self.askpass = true,
+            "--no-auth-warning" => self.no_auth_warning = true,
+            _ => return false,
+        }
+        true
+    }
+
+    /// Takes one of [`Self::WITH_VALUE`]. A later option overrides an earlier one.
+    pub fn set(&mut self, name: &str, value: &[u8]) -> Result<(), UriError> {
+        match name {
+            "-u" => {
+                let uri = Uri::parse(value)?;
+                self.user = uri.user.clone().map(OsString::from_vec).or(self.user.take());
+                self.pass = uri.password.clone().map(OsString::from_vec).or(self.pass.take());
+                self.uri = Some(uri);
+            }
+            "--user" => self.user = Some(OsString::from_vec(value.to_vec())),
+            _ => self.pass = Some(OsString::from_vec(value.to_vec())),
+        }
+        Ok(())
+    }
+
+    /// The last `-u`.
+    pub fn uri(&self) -> Option<&Uri> {
+        self.uri.as_ref()
+    }
+
+    /// The address in `-u`, for tools that take a list of nodes.
+    pub fn address(&self) -> Result<Option<Address>, UriError> {
+        self.uri.as_ref().map(Uri::address).transpose()
+    }
+
+    /// Whether an option supplies the password, as opposed to the environment.
+    pub fn has_password(&self) -> bool {
+        self.askpass || self.password().is_some()
+    }
+
+    /// Prints redis-cli's warning if the password is on the command line.
+    pub fn warn_of_password(&self) {
+        const WARNING: &str = "Warning: Using a password with '-a' or '-u' option on the command \
+                               line interface may not be safe.\n";
+        if self.password().is_some() && !self.no_auth_warning {
+            // A closed standard error stops nothing.
+            let _ = io::Write::write_all(&mut io::stderr(), WARNING.as_bytes());
+        }
+    }
+
+    /// A connector with the password from the prompt, the command line or REDISCLI_AUTH, in this
+    /// order.
+    pub fn connector(&self, timeout: Duration) -> Result<Connector, password::PromptError> {
+        let password = match self.askpass {
+            true => Some(password::ask("Please input password: ")?),
+            false => {
+                self.password().or_else(|| env::var_os("REDISCLI_AUTH").map(OsString::into_vec))
+            }
+        };
+        let user = self.user.clone().map(OsString::into_vec);
+        let user = user.or_else(|| self.uri.as_ref()?.user.clone());
+        // `redis://:password@host` has an empty user, which means the default user.
+        let user = user.filter(|user| !user.is_empty());
+        Ok(Connector::new(password.map(|password| Credentials { user, password }), timeout))
+    }
+
+    fn password(&self) -> Option<Vec<u8>> {
+        let password = self.pass.clone().map(OsString::into_vec);
+        password.or_else(|| self.uri.as_ref()?.password.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Tool {
+        #[command(flatten)]
+        connection: ConnectionOptions,
+    }
+
+    fn credentials(options: &ConnectionOptions) -> Credentials {
+        options.connector(Duration::ZERO).unwrap().credentials.unwrap()
+    }
+
+    #[test]
+    fn both_parsers_read_the_same_credentials() {
+        for (line, user, password) in [
+            ("-a -x", None, "-x"),
+            ("--user ann --pass x", Some("ann"), "x"),
+            ("-u redis://ann:x%40@h", Some("ann"), "x@"),
+            ("-u redis://:x@h", None, "x"),
+            ("-u redis://ann:x@h -a y", Some("ann"), "y"),
+            ("-a y -u redis://h", None, "y"),
+        ] {
+            let words: Vec<&str> = line.split(' ').collect();
+            let mut by_hand = ConnectionOptions::default();
+            words.chunks(2).for_each(|pair| by_hand.set(pair[0], pair[1].as_bytes()).unwrap());
+            let by_clap = Tool::parse_from([&["tool"], &words[..]].concat()).connection;
+            let expected = Credentials { user: user.map(Vec::from), password: password.into() };
+            assert_eq!(credentials(&by_hand), expected, "{line}");
+            assert_eq!(credentials(&by_clap), expected, "{line}");
+        }
+    }
+}

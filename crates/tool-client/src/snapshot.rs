@@ -1,0 +1,91 @@
+//! Snapshots fetched as a replica fetches them.
+
+use std::io::{self, Read, Write};
+
+/// How a server says where its snapshot ends.
+pub enum Size {
+    /// Its length in bytes.
+    Known(u64),
+    /// It does not know itself yet: these bytes stand behind it.
+    Marked(Vec<u8>),
+}
+
+/// No server says more before its snapshot begins.
+const LONGEST_LINE: usize = 1024;
+
+/// Asks for a snapshot, and waits until it begins.
+pub fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
+    server.write_all(b"SYNC\r\n")?;
+    size(server)
+}
+
+/// The same for one who will count the bytes behind it: also how many came before.
+pub fn request_counted(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
+    server.write_all(b"PSYNC ? -1\r\n")?;
+    let text = line(server)?;
+    let rest = text.strip_prefix("+FULLRESYNC ");
+    let position = rest.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
+    let position = position.ok_or_else(|| wrong(&text))?;
+    Ok((size(server)?, position))
+}
+
+fn line(server: &mut impl Read) -> io::Result<String> {
+    let mut line = Vec::new();
+    // Line feeds come alone while the snapshot is made.
+    while line.is_empty() {
+        let mut byte = [0];
+        while server.read_exact(&mut byte).map(|()| byte[0] != b'\n')? {
+            line.push(byte[0]);
+            if line.len() > LONGEST_LINE {
+                return Err(wrong("no snapshot, but a long line"));
+            }
+        }
+        line = line.trim_ascii().to_vec();
+    }
+    Ok(String::from_utf8_lossy(&line).into_owned())
+}
+
+fn size(server: &mut impl Read) -> io::Result<Size> {
+    let text = line(server)?;
+    let size = text.strip_prefix('$').ok_or_else(|| wrong(&text))?;
+    match size.strip_prefix("EOF:") {
+        Some(mark) => Ok(Size::Marked(mark.as_bytes().to_vec())),
+        None => size.parse().map(Size::Known).map_err(|_| wrong(&text)),
+    }
+}
+
+fn wrong(text: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, text.to_string())
+}
+
+/// Copies the snapshot; how long it was.
+pub fn receive(server: &mut impl Read, size: &Size, out: &mut impl Write) -> io::Result<u64> {
+    let size = match size {
+        Size::Known(size) => *size,
+        Size::Marked(mark) => return receive_marked(server, mark, out),
+    };
+    let copied = io::copy(&mut server.take(size), out)?;
+    if copied < size { Err(wrong("the snapshot ended early")) } else { Ok(copied) }
+}
+
+fn receive_marked(server: &mut impl Read, mark: &[u8], out: &mut impl Write) -> io::Result<u64> {
+    let (mut kept, mut written) = (Vec::new(), 0);
+    let mut buffer = vec![0; 64 * 1024];
+    loop {
+        let n = server.read(&mut buffer)?;
+        if n == 0 {
+            return Err(wrong("the snapshot ended early"));
+        }
+        kept.extend_from_slice(&buffer[..n]);
+        // Nothing follows the mark before the replica has acknowledged the snapshot.
+        let ended = kept.ends_with(mark);
+        let keep = if ended { mark.len() } else { mark.len().min(kept.len()) };
+        let whole = kept.len() - keep;
+        out.write_all(&kept[..whole])?;
+        written += whole as u64;
+        if ended {
+            return Ok(written);
+        }
+        kept.drain(..whole);
+    }
+}

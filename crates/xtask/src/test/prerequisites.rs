@@ -1,0 +1,60 @@
+//! The programs that the full gate needs in addition to those that the build needs.
+
+use anyhow::{Result, ensure};
+use std::ffi::OsString;
+use std::process::{Command, Stdio};
+use testkit::tree;
+
+/// A Debian package, and a command that succeeds if it is installed.
+const PACKAGES: [(&str, &str, &[&str]); 8] = [
+    ("redis-server", "redis-server", &["--version"]),
+    ("redis-tools", "redis-cli", &["--version"]),
+    ("nutcracker", "nutcracker", &["--version"]),
+    ("python3-redis", "/usr/bin/python3", &["-c", "import redis.cluster"]),
+    ("nodejs", "node", &["--version"]),
+    ("npm", "npm", &["--version"]),
+    ("tcl", "tclsh", &["/dev/null"]),
+    ("git", "git", &["--version"]),
+];
+
+/// Fails with the commands that install everything that is missing.
+pub(super) fn check() -> Result<()> {
+    let missing = missing(succeeds);
+    ensure!(
+        missing.is_empty(),
+        "prerequisites are missing. Run .ci/run as root, or:\n  {}",
+        missing.join("\n  ")
+    );
+    Ok(())
+}
+
+fn missing(succeeds: impl Fn(OsString, &[&str]) -> bool) -> Vec<String> {
+    let packages = PACKAGES.iter().filter(|(_, program, words)| !succeeds(program.into(), words));
+    let packages: Vec<&str> = packages.map(|(package, ..)| *package).collect();
+    let components = [("rustfmt", "fmt"), ("clippy", "clippy")].into_iter();
+    let components = components.filter(|(_, name)| !succeeds(tree::cargo(), &[name, "--version"]));
+    let components: Vec<&str> = components.map(|(component, _)| component).collect();
+    let lists = [("apt-get install", packages), ("rustup component add", components)];
+    let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
+    lists.map(|(command, names)| format!("{command} {}", names.join(" "))).collect()
+}
+
+fn succeeds(program: OsString, arguments: &[&str]) -> bool {
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command.status().is_ok_and(|status| status.success())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn everything_that_is_missing_is_named_at_once() {
+        assert!(missing(|_, _| true).is_empty());
+        let some = missing(|program, words| {
+            program != "tclsh" && program != "npm" && words[0] != "clippy"
+        });
+        assert_eq!(some, ["apt-get install npm tcl", "rustup component add clippy"]);
+    }
+}
