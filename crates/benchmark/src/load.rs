@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// A server that says nothing for so long has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a cluster may take to serve again.
 const FAILOVER: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -144,8 +144,8 @@ impl<'a> Generator<'a> {
                     break;
                 }
             }
-            if self.last_reply.elapsed() > PATIENCE {
-                return Err(Error::Timeout(PATIENCE.as_secs()));
+            if self.last_reply.elapsed() > REPLY_TIMEOUT {
+                return Err(Error::Timeout(REPLY_TIMEOUT.as_secs()));
             }
         }
         self.outcome.took = began.elapsed();

@@ -187,8 +187,8 @@ impl Carrier<'_> {
         words.extend(self.options.access.for_migrate());
         words.push(b"KEYS");
         words.extend(keys.iter().map(Vec::as_slice));
-        let patience = Duration::from_millis(transfer.timeout_ms) + LONG;
-        match self.session.call(from, &words, Some(patience))? {
+        let reply_timeout = Duration::from_millis(transfer.timeout_ms) + LONG;
+        match self.session.call(from, &words, Some(reply_timeout))? {
             Value::Simple(text) => Ok(text != b"NOKEY"),
             other => Err(refused(from, &other)),
         }

@@ -10,7 +10,7 @@ use tool_client::reply::write_raw;
 use wire::number::leading;
 
 /// A command may take long; that is for the operator to judge.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Sends a command to all nodes, to all primaries or to all replicas.
 pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
@@ -33,7 +33,7 @@ pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
             continue;
         }
         let mut reply = Vec::new();
-        match desk.session.call(&node.address(), &words, Some(PATIENCE)) {
+        match desk.session.call(&node.address(), &words, Some(CALL_TIMEOUT)) {
             Ok(value) => write_raw(&value, b"\n", &mut reply).expect("writing to memory"),
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }

@@ -182,10 +182,10 @@ impl Session {
         Ok(picture)
     }
 
-    /// As [`Session::picture`], once the nodes agree or `patience` is over.
-    pub(super) fn settled(&mut self, seed: &Address, patience: Duration) -> Result<Picture> {
+    /// As [`Session::picture`], once the nodes agree or `timeout` is over.
+    pub(super) fn settled(&mut self, seed: &Address, timeout: Duration) -> Result<Picture> {
         let mut picture = self.picture(seed);
-        wait_until(patience, || match &picture {
+        wait_until(timeout, || match &picture {
             Ok(found) if !found.agrees() => {
                 picture = self.picture(seed);
                 false

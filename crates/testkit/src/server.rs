@@ -292,7 +292,7 @@ pub fn try_until<T>(what: &str, mut ask: impl FnMut() -> Result<Option<T>>) -> R
             return Ok(result);
         }
         ensure!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        thread::sleep(Duration::from_millis(5));
+        thread::park_timeout(Duration::from_millis(5));
     }
 }
 

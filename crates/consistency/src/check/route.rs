@@ -24,7 +24,7 @@ pub(super) struct Watched {
     /// Sentinels to ask for the primary, instead of nodes of a cluster: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "nodes")]
     sentinel: Vec<String>,
-    /// What the Sentinels call the primary, if they watch over several
+    /// Name of the primary, if the Sentinels monitor several
     #[arg(long, value_name = "NAME", requires = "sentinel")]
     master: Option<String>,
     /// Password of the Sentinels
@@ -39,7 +39,7 @@ pub(super) enum Route {
 }
 
 impl Route {
-    /// Sends a request about this key to whoever has it.
+    /// Sends a request about this key to the server that has it.
     pub(super) fn call(&mut self, key: &[u8], words: &[&[u8]]) -> tool_client::Result<Value> {
         match self {
             Route::Cluster(client) => client.query(key, words),

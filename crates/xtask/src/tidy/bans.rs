@@ -7,6 +7,20 @@ use super::source::Source;
 const UNSAFE_MODULES: &[&str] =
     &["crates/shell/", "crates/store/src/table", "crates/script/src/raw"];
 
+/// The crates that wait in real time, outside their tests.
+const SLEEPERS: &[&str] = &[
+    "shell",
+    "holdfast",
+    "tool-client",
+    "cli",
+    "benchmark",
+    "cluster-manager",
+    "consistency",
+    "launcher",
+    "systest",
+    "xtask",
+];
+
 /// Checks the code of one file.
 pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     let mut ban = |rule, word: &str, why: &str, applies: &dyn Fn(usize) -> bool| {
@@ -17,7 +31,8 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
         }
     };
     let why = "a test waits for an event or runs on virtual time";
-    ban("sleep", "thread::sleep", why, &|line| source.in_tests(line));
+    let may_sleep = source.crate_name().is_some_and(|name| SLEEPERS.contains(&name));
+    ban("sleep", "thread::sleep", why, &|line| !may_sleep || source.in_tests(line));
     ban("ignore", "#[ignore", "a test runs or is deleted", &|_| true);
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
         ban("unsafe", "unsafe", "only in shell, store::table and script::raw", &|_| true);
