@@ -8,7 +8,7 @@ use shell::{Driver, Options, Post};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as Clock};
 use testkit::ports;
-use testkit::server::{Home, PATIENCE, Program, Server};
+use testkit::server::{Program, Server, TIMEOUT, TestDir};
 
 /// What the test and the machine share.
 #[derive(Default)]
@@ -83,7 +83,7 @@ impl Redis {
     fn start() -> Self {
         let directives =
             ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--save", ""];
-        Redis(Server::of(Program::Redis, Home::new(), &directives))
+        Redis(Server::of(Program::Redis, TestDir::new(), &directives))
     }
 
     fn ask(&self, line: &str) -> String {
@@ -94,7 +94,7 @@ impl Redis {
 fn eventually(what: &str, redis: &Redis, shared: &Mutex<Shared>, fits: impl Fn() -> bool) {
     let start = Clock::now();
     while !fits() {
-        if start.elapsed() > PATIENCE {
+        if start.elapsed() > TIMEOUT {
             let shared = shared.lock().expect("no panic");
             panic!("{what}: {}\n{:?}", redis.ask("CLUSTER NODES"), shared.topology);
         }
@@ -105,13 +105,13 @@ fn eventually(what: &str, redis: &Redis, shared: &Mutex<Shared>, fits: impl Fn()
 
 #[test]
 fn a_real_node_agrees_with_us() {
-    let (redis, home, ours) = (Redis::start(), Home::new(), ports::reserve());
+    let (redis, dir, ours) = (Redis::start(), TestDir::new(), ports::reserve());
     let shared = Arc::new(Mutex::new(Shared::default()));
     let config =
         Config { port: ours, bus_port: ours + 10_000, node_timeout: 2000, ..Config::default() };
     let cluster = Cluster::new(Setup { config, seed: u64::from(ours), node: SELF });
     let both = Both { cluster, shared: shared.clone(), poll: Instant(0) };
-    let (post, place) = (Post::new(), home.data());
+    let (post, place) = (Post::new(), dir.data());
     let log = |_: machine::Level, text: &str| eprintln!("ours: {text}");
     let thread = std::thread::spawn(move || {
         let options = Options {

@@ -82,5 +82,5 @@ fn build() -> Result<PathBuf> {
     let mut cargo = Command::new(tree::cargo());
     cargo.args(["build", "--release", "-p", "holdfast"]).current_dir(tree::root());
     ensure!(cargo.status()?.success(), "the release build failed");
-    Ok(tree::target_folder().join("release/holdfast"))
+    Ok(tree::target_dir().join("release/holdfast"))
 }

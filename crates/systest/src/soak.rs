@@ -38,7 +38,7 @@ use testkit::measured::Program;
 /// No turn may take longer, in microseconds.
 const LONGEST: u64 = 2000;
 /// Nothing may take longer than this.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Our server. A server runs in a folder of its own, where a relative path leads elsewhere.
 fn ours(options: &Options) -> Result<Program> {

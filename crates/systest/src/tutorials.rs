@@ -115,7 +115,7 @@ fn facts(
 ) -> Result<Vec<(&'static str, String)>> {
     let mut stage = Stage::new(side, &options.ours, options.rounds as usize)?;
     let outcome = (tutorial.run)(&mut stage);
-    let kept = tree::target_folder().join("systest").join(tutorial.name).join(side.name());
+    let kept = tree::target_dir().join("systest").join(tutorial.name).join(side.name());
     if outcome.is_err() {
         stage.keep(&kept)?;
     }

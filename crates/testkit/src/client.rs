@@ -1,7 +1,7 @@
 //! A client that can also misbehave: it sends any bytes and shows replies as text.
 
 use crate::connection::{Connection, field};
-use crate::server::PATIENCE;
+use crate::server::TIMEOUT;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::ops::{Deref, DerefMut};
@@ -28,12 +28,12 @@ impl DerefMut for Client {
 impl Client {
     /// Connects to a port of this machine.
     pub fn connect(port: u16) -> Self {
-        Self::over(TcpStream::connect(("127.0.0.1", port)).expect("a connection"))
+        Self::from_stream(TcpStream::connect(("127.0.0.1", port)).expect("a connection"))
     }
 
     /// Uses a connection that exists.
-    pub fn over(stream: TcpStream) -> Self {
-        Client(Connection::over(stream, PATIENCE).expect("socket options"))
+    pub fn from_stream(stream: TcpStream) -> Self {
+        Client(Connection::from_stream(stream, TIMEOUT).expect("socket options"))
     }
 
     /// Sends bytes as they are.

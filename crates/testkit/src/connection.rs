@@ -3,8 +3,8 @@
 //! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
 
 use crate::client::{request, show};
-use crate::server::PATIENCE;
-use crate::steadily;
+use crate::retry_interrupted;
+use crate::server::TIMEOUT;
 use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -14,11 +14,11 @@ use wire::value::{Value, decode};
 
 /// Where a server listens. A port alone means the loopback address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct At(pub SocketAddr);
+pub struct Address(pub SocketAddr);
 
-impl From<u16> for At {
+impl From<u16> for Address {
     fn from(port: u16) -> Self {
-        At((Ipv4Addr::LOCALHOST, port).into())
+        Address((Ipv4Addr::LOCALHOST, port).into())
     }
 }
 
@@ -32,17 +32,17 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects with the timeout [`PATIENCE`].
-    pub fn open(at: impl Into<At>) -> Result<Self> {
-        Self::within(PATIENCE, at)
+    /// Connects with the timeout [`TIMEOUT`].
+    pub fn open(at: impl Into<Address>) -> Result<Self> {
+        Self::with_timeout(TIMEOUT, at)
     }
 
     /// Connects with a timeout for connecting and for each reply.
-    pub fn within(timeout: Duration, at: impl Into<At>) -> Result<Self> {
-        Ok(Self::over(TcpStream::connect_timeout(&at.into().0, timeout)?, timeout)?)
+    pub fn with_timeout(timeout: Duration, at: impl Into<Address>) -> Result<Self> {
+        Ok(Self::from_stream(TcpStream::connect_timeout(&at.into().0, timeout)?, timeout)?)
     }
 
-    pub(crate) fn over(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
+    pub(crate) fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
@@ -116,7 +116,7 @@ impl Connection {
             }
             self.input.drain(..std::mem::take(&mut self.at));
             let mut buffer = [0; 64 << 10];
-            let count = match steadily(|| self.stream.read(&mut buffer)) {
+            let count = match retry_interrupted(|| self.stream.read(&mut buffer)) {
                 Err(error) if error.kind() == ErrorKind::ConnectionReset => 0,
                 count => count?,
             };

@@ -5,9 +5,9 @@
 pub mod client;
 pub mod connection;
 pub mod cores;
-mod kept;
 pub mod measured;
 pub mod npm;
+mod package_cache;
 pub mod peers;
 pub mod pip;
 pub mod ports;
@@ -23,7 +23,7 @@ pub use script::Script;
 
 /// Does something again that was interrupted: a machine that is suspended interrupts whoever waits
 /// with a time limit, and every reader here does.
-pub fn steadily<T>(mut action: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
+pub fn retry_interrupted<T>(mut action: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
     loop {
         match action() {
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}

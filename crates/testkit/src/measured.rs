@@ -2,7 +2,7 @@
 //!
 //! All of them are started once and stay up; one that is idle costs nothing.
 
-use crate::server::{self, Home};
+use crate::server::{self, TestDir};
 use crate::{cores, ports};
 use anyhow::Result;
 use std::path::PathBuf;
@@ -47,11 +47,11 @@ pub fn start_all(programs: &[Program]) -> Result<Vec<Server>> {
 impl Server {
     /// Starts one where this thread may run.
     pub fn start(program: &Program) -> Result<Self> {
-        let server = server::Server::run(Home::new(), |home, port| {
+        let server = server::Server::run(TestDir::new(), |dir, port| {
             let (port, bus) = (port.to_string(), ports::reserve().to_string());
             let fill = |word: &String| word.replace("{port}", &port).replace("{bus}", &bus);
             let mut command = Command::new(&program.command[0]);
-            command.args(program.command[1..].iter().map(fill)).current_dir(home.data());
+            command.args(program.command[1..].iter().map(fill)).current_dir(dir.data());
             command.envs(program.environment.iter().cloned());
             command
         });

@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 /// The most time that anything may take to show, or to end.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// See the module's documentation.
 pub struct Pty {
@@ -62,7 +62,7 @@ impl Pty {
 
     /// Waits until this text is shown; all that was shown before it, and itself.
     pub fn expect(&mut self, text: &str) -> Result<String> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             if let Some(at) = self.shown.find(text) {
                 let rest = self.shown.split_off(at + text.len());
@@ -71,7 +71,7 @@ impl Pty {
             match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
                 Ok(bytes) => self.take(&bytes),
                 Err(RecvTimeoutError::Timeout) => {
-                    bail!("{text:?} is not shown in {PATIENCE:?}, but: {:?}", self.shown)
+                    bail!("{text:?} is not shown in {TIMEOUT:?}, but: {:?}", self.shown)
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     bail!("ended without {text:?}, but with: {:?}", self.shown)
@@ -96,25 +96,25 @@ impl Pty {
 
     /// Waits for the end of what it shows, and takes the rest of it.
     pub fn rest(&mut self) -> Result<String> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
                 Ok(bytes) => self.take(&bytes),
                 Err(RecvTimeoutError::Disconnected) => return Ok(std::mem::take(&mut self.shown)),
-                Err(RecvTimeoutError::Timeout) => bail!("it goes on after {PATIENCE:?}"),
+                Err(RecvTimeoutError::Timeout) => bail!("it goes on after {TIMEOUT:?}"),
             }
         }
     }
 
     /// Waits for its end; its exit status.
     pub fn finish(mut self) -> Result<i32> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             if let Some(status) = self.child.try_wait()? {
                 return status.code().context("ended by a signal");
             }
             if Instant::now() > end {
-                bail!("does not end in {PATIENCE:?}");
+                bail!("does not end in {TIMEOUT:?}");
             }
             std::thread::park_timeout(Duration::from_millis(10));
         }

@@ -55,12 +55,12 @@ impl Relay {
     }
 
     /// Lets it lead to another port from now on.
-    pub fn aim(&self, target: u16) {
+    pub fn redirect(&self, target: u16) {
         self.wire.target.store(target, Ordering::Relaxed);
     }
 
     /// Lets everything through again.
-    pub fn mend(&self) {
+    pub fn restore(&self) {
         self.wire.cut.store(false, Ordering::Relaxed);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// The most time until a line comes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// See the module's documentation. It is killed when dropped.
 pub struct Script {
@@ -36,7 +36,7 @@ impl Script {
 
     /// The next line that begins so.
     pub fn line(&self, begin: &str) -> Result<String> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let line = self.next(end.saturating_duration_since(Instant::now()));
             let line = line.with_context(|| format!("it does not say '{begin}'"))?;
@@ -47,7 +47,7 @@ impl Script {
     }
 
     /// Tells it a line.
-    pub fn tell(&mut self, line: &str) -> Result<()> {
+    pub fn send_line(&mut self, line: &str) -> Result<()> {
         let input = self.child.stdin.as_mut().context("it is piped")?;
         writeln!(input, "{line}").context("it does not read")
     }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The most time that anything may take.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The program under test: the one that the variable `HOLDFAST` names, or the one that Cargo has
 /// built with the tests.
@@ -61,22 +61,22 @@ impl Program {
 }
 
 /// A folder with a server's data and what it printed.
-pub struct Home {
+pub struct TestDir {
     folder: TempDir,
 }
 
-impl Default for Home {
+impl Default for TestDir {
     fn default() -> Self {
-        Home::new()
+        TestDir::new()
     }
 }
 
-impl Home {
+impl TestDir {
     /// An empty one.
     pub fn new() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         fs::create_dir(folder.path().join("data")).expect("a folder for data");
-        Home { folder }
+        TestDir { folder }
     }
 
     /// The folder that `--dir` names.
@@ -90,26 +90,26 @@ impl Home {
     }
 
     /// What is in the data folder, but for hidden files, which say whose it is.
-    pub fn names(&self) -> Vec<String> {
+    pub fn file_names(&self) -> Vec<String> {
         let entries = fs::read_dir(self.data()).expect("a folder").flatten();
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         names.filter(|name| !name.starts_with('.')).collect()
     }
 
     /// A path beside the data.
-    pub fn beside(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// All that servers of this home have printed.
-    pub fn printed(&self) -> String {
-        let bytes = fs::read(self.beside("printed")).unwrap_or_default();
+    pub fn log(&self) -> String {
+        let bytes = fs::read(self.path("printed")).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
     /// Starts a program here, without waiting for it.
     pub fn spawn(&self, command: Command) -> Process {
-        Process::spawn(command, &self.beside("printed")).expect("it starts")
+        Process::spawn(command, &self.path("printed")).expect("it starts")
     }
 }
 
@@ -144,13 +144,13 @@ impl Process {
     }
 
     /// Its status, if it has ended.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("the child's status")
     }
 
     /// Waits for its end.
     pub fn wait(&mut self) -> ExitStatus {
-        until("the process ends", || self.ended())
+        until("the process ends", || self.exit_status())
     }
 
     /// Sends it a signal.
@@ -172,7 +172,7 @@ pub struct Server {
     /// Where it listens on 127.0.0.1.
     pub port: u16,
     /// Its folder.
-    pub home: Home,
+    pub dir: TestDir,
 }
 
 impl Server {
@@ -183,12 +183,12 @@ impl Server {
 
     /// Ours, with these directives.
     pub fn with(arguments: &[&str]) -> Self {
-        Self::of(Program::Holdfast, Home::new(), arguments)
+        Self::of(Program::Holdfast, TestDir::new(), arguments)
     }
 
     /// A program in a folder, answering.
-    pub fn of(program: Program, home: Home, arguments: &[&str]) -> Self {
-        let server = Self::listening(program, home, arguments);
+    pub fn of(program: Program, dir: TestDir, arguments: &[&str]) -> Self {
+        let server = Self::listening(program, dir, arguments);
         until("the data is loaded", || {
             let reply = server.client().call(&["PING"]);
             (!reply.starts_with("-LOADING")).then_some(())
@@ -197,25 +197,25 @@ impl Server {
     }
 
     /// A program in a folder that accepts connections; it may still be loading.
-    pub fn listening(program: Program, home: Home, arguments: &[&str]) -> Self {
-        Self::run(home, |home, port| {
+    pub fn listening(program: Program, dir: TestDir, arguments: &[&str]) -> Self {
+        Self::run(dir, |dir, port| {
             let mut command = program.command();
             command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"]);
             // By default a first replica waits five seconds for others.
-            command.arg(home.data()).args(["--repl-diskless-sync-delay", "0"]).args(arguments);
+            command.arg(dir.data()).args(["--repl-diskless-sync-delay", "0"]).args(arguments);
             command
         })
     }
 
     /// Whatever command starts a server at a port.
-    pub fn run(home: Home, command: impl Fn(&Home, u16) -> Command) -> Self {
+    pub fn run(dir: TestDir, command: impl Fn(&TestDir, u16) -> Command) -> Self {
         let port = crate::ports::reserve();
-        let mut process = home.spawn(command(&home, port));
+        let mut process = dir.spawn(command(&dir, port));
         until("the server listens", || {
-            assert_eq!(process.ended(), None, "the server ended at once:\n{}", home.printed());
+            assert_eq!(process.exit_status(), None, "the server ended at once:\n{}", dir.log());
             owns(process.id(), port).then_some(())
         });
-        Server { process, port, home }
+        Server { process, port, dir }
     }
 
     /// A new connection.
@@ -256,22 +256,22 @@ impl Server {
     }
 
     /// Ends it by a signal and waits; its folder remains.
-    pub fn end(mut self, signal: rustix::process::Signal) -> (ExitStatus, Home) {
+    pub fn stop(mut self, signal: rustix::process::Signal) -> (ExitStatus, TestDir) {
         self.process.signal(signal);
         let status = self.process.wait();
-        (status, self.into_home())
+        (status, self.into_dir())
     }
 
     /// Kills it, if it still runs; its folder remains.
-    pub fn into_home(mut self) -> Home {
-        std::mem::take(&mut self.home)
+    pub fn into_dir(mut self) -> TestDir {
+        std::mem::take(&mut self.dir)
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
         if thread::panicking() {
-            let printed = self.home.printed();
+            let printed = self.dir.log();
             let from = printed.len().saturating_sub(4000);
             let tail = String::from_utf8_lossy(&printed.as_bytes()[from..]).into_owned();
             eprintln!("--- the server at port {} printed:\n{tail}\n---", self.port);
@@ -286,12 +286,12 @@ pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
 
 /// As [`until`], where asking may fail.
 pub fn try_until<T>(what: &str, mut ask: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(result) = ask().with_context(|| what.to_string())? {
             return Ok(result);
         }
-        ensure!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        ensure!(Instant::now() < deadline, "not within {TIMEOUT:?}: {what}");
         thread::park_timeout(Duration::from_millis(5));
     }
 }

@@ -14,7 +14,7 @@ pub fn root() -> PathBuf {
 }
 
 /// Where Cargo puts what it builds.
-pub fn target_folder() -> PathBuf {
+pub fn target_dir() -> PathBuf {
     match std::env::var_os("CARGO_TARGET_DIR") {
         Some(folder) => root().join(folder),
         None => root().join("target"),

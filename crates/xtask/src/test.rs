@@ -98,7 +98,7 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
 /// Takes what processor time the others leave, and so disturbs no test of a real server: its own
 /// time is virtual. Also where its output goes.
 fn simulations() -> Result<([Step; 6], PathBuf)> {
-    let path = tree::target_folder().join("simulation.txt");
+    let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
     let seeds = |name, arguments: &[&str]| -> Result<Step> {
         let mut command = Command::new("nice");
@@ -121,7 +121,7 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
 
 /// A program that `cargo test` has built.
 fn built(name: &str) -> PathBuf {
-    tree::target_folder().join("debug").join(name)
+    tree::target_dir().join("debug").join(name)
 }
 
 fn steps() -> Result<Vec<Step>> {
@@ -153,7 +153,7 @@ fn fuzz_targets() -> Result<Step> {
     let manifest = "fuzz/Cargo.toml";
     let arguments = ["clippy", "--manifest-path", manifest, "--bins", "--", "-D", "warnings"];
     let mut step = Step::cargo("fuzz targets", 10, &arguments);
-    step.command.env("CARGO_TARGET_DIR", tree::target_folder());
+    step.command.env("CARGO_TARGET_DIR", tree::target_dir());
     Ok(step)
 }
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Shutdown, TcpStream, UdpSocket};
 use std::process::Command;
 use testkit::client::{request, requests};
 use testkit::ports;
-use testkit::server::{Home, PATIENCE, Server, holdfast, until};
+use testkit::server::{Server, TIMEOUT, TestDir, holdfast, until};
 
 const PASSWORD: &str = "secret";
 const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -121,8 +121,8 @@ struct Port {
 
 /// Runs a subcommand with a configuration file.
 fn start(subcommand: &str, text: &str) -> Server {
-    Server::run(Home::new(), |home, port| {
-        let (file, dir) = (home.beside("test.conf"), home.data());
+    Server::run(TestDir::new(), |dir, port| {
+        let (file, dir) = (dir.path("test.conf"), dir.data());
         let common = format!("port {port}\nbind 0.0.0.0\ndir {}\nprotected-mode no", dir.display());
         std::fs::write(&file, format!("{common}\n{text}\n")).expect("a file");
         let mut command = Command::new(holdfast());
@@ -132,13 +132,13 @@ fn start(subcommand: &str, text: &str) -> Server {
 }
 
 fn pool(server: &Server, has_password: bool) -> Server {
-    Server::run(Home::new(), |home, port| {
+    Server::run(TestDir::new(), |dir, port| {
         let auth = if has_password { "  redis_auth: secret\n" } else { "" };
         let servers = format!("  servers:\n   - 127.0.0.1:{}:1\n", server.port);
         let text = format!("p:\n  listen: 0.0.0.0:{port}\n  redis: true\n{auth}{servers}");
-        std::fs::write(home.file("pool.yml"), text).expect("a file");
+        std::fs::write(dir.file("pool.yml"), text).expect("a file");
         let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(home.file("pool.yml"));
+        command.arg("proxy").arg(dir.file("pool.yml"));
         command
     })
 }
@@ -201,7 +201,7 @@ impl Port {
     /// Sends bytes over a new connection to this address, and returns all replies.
     fn exchange(&self, to: IpAddr, bytes: &[u8]) -> String {
         let mut stream = TcpStream::connect((to, self.number)).expect("a connection");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         // A rejected client may be reset before it has sent anything, or after its reply.
         let _ = stream.write_all(bytes).and_then(|()| stream.shutdown(Shutdown::Write));
         let mut replies = Vec::new();
@@ -253,11 +253,11 @@ fn a_proxy_port_serves_its_node_without_the_cluster_command_and_protects_shared_
     let mut processes = port.processes;
     let mut admin = processes[0].client();
     assert_eq!(admin.line("CLUSTER SAVECONFIG"), "+OK");
-    let home = processes.remove(0).end(rustix::process::Signal::KILL).1;
+    let dir = processes.remove(0).stop(rustix::process::Signal::KILL).1;
     let (own_port, bus) = (ports::reserve().to_string(), ports::reserve().to_string());
     let mut arguments = vec!["--cluster-enabled", "yes", "--cluster-port", &bus];
     arguments.extend(["--cluster-proxy-port", &own_port, "--rename-command", "CLUSTER", ""]);
-    let _node = Server::of(testkit::server::Program::Holdfast, home, &arguments);
+    let _node = Server::of(testkit::server::Program::Holdfast, dir, &arguments);
     let mut client = testkit::client::Client::connect(own_port.parse().expect("a port"));
     assert_eq!([client.line("MSET a 1 b 2"), client.line("MGET a b")], ["+OK", "[1 2]"]);
 }

@@ -6,15 +6,15 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::client::requests;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn nothing_acknowledged_is_missing_after_a_kill() {
     for fsync in ["everysec", "always", "no"] {
         let more = ["--appendfsync", fsync];
-        let (mut home, mut rounds) = (Home::new(), 0);
+        let (mut dir, mut rounds) = (TestDir::new(), 0);
         for life in 0..6 {
-            let server = start(home, &more);
+            let server = start(dir, &more);
             let mut client = server.client();
             if rounds > 0 {
                 check(&mut client, rounds);
@@ -31,7 +31,7 @@ fn nothing_acknowledged_is_missing_after_a_kill() {
             }
             rounds += 1;
             write(&mut client, rounds);
-            home = server.end(Signal::KILL).1;
+            dir = server.stop(Signal::KILL).1;
         }
     }
 }
@@ -39,23 +39,23 @@ fn nothing_acknowledged_is_missing_after_a_kill() {
 #[test]
 fn what_a_killed_server_was_writing_goes_when_the_next_one_starts() {
     for (command, folder) in [("BGREWRITEAOF", "appendonlydir"), ("BGSAVE", "")] {
-        let server = start(Home::new(), &["--rdb-key-save-delay", "10000000"]);
+        let server = start(TestDir::new(), &["--rdb-key-save-delay", "10000000"]);
         let mut client = server.client();
         write(&mut client, 1);
         client.line(command);
-        let is_begun = |home: &Home| {
-            let mut files = fs::read_dir(home.file(folder)).expect("a folder").flatten();
+        let is_begun = |dir: &TestDir| {
+            let mut files = fs::read_dir(dir.file(folder)).expect("a folder").flatten();
             files.any(|file| {
                 let name = file.file_name().into_string().expect("text");
                 name.starts_with("temp-") || name.contains("base.rdb.")
             })
         };
-        until("it is being written", || is_begun(&server.home).then_some(()));
-        let home = server.end(Signal::KILL).1;
-        assert!(is_begun(&home), "{command}");
-        let server = start(home, &[]);
+        until("it is being written", || is_begun(&server.dir).then_some(()));
+        let dir = server.stop(Signal::KILL).1;
+        assert!(is_begun(&dir), "{command}");
+        let server = start(dir, &[]);
         check(&mut server.client(), 1);
-        assert!(!is_begun(&server.home), "{command}");
+        assert!(!is_begun(&server.dir), "{command}");
     }
 }
 
@@ -64,13 +64,13 @@ fn a_dump_becomes_the_base() {
     let server = Server::start();
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let server = start(server.into_home(), &[]);
+    let server = start(server.into_dir(), &[]);
     check(&mut server.client(), 1);
     write(&mut server.client(), 2);
-    let home = server.end(Signal::KILL).1;
+    let dir = server.stop(Signal::KILL).1;
     // The dump is not looked at any more.
-    fs::remove_file(home.file("dump.rdb")).expect("it is there");
-    check(&mut start(home, &[]).client(), 2);
+    fs::remove_file(dir.file("dump.rdb")).expect("it is there");
+    check(&mut start(dir, &[]).client(), 2);
 }
 
 #[test]
@@ -79,17 +79,17 @@ fn a_single_file_of_older_versions_is_taken_over() {
     let server = Server::start();
     server.client().line("SET old yes");
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let dump = fs::read(server.into_home().file("dump.rdb")).expect("a dump");
+    let dump = fs::read(server.into_dir().file("dump.rdb")).expect("a dump");
     for (preamble, old) in [(&[][..], "(null)"), (&dump, "yes")] {
-        let home = Home::new();
-        fs::write(home.file("appendonly.aof"), [preamble, &commands].concat()).expect("a file");
-        let server = start(home, &[]);
+        let dir = TestDir::new();
+        fs::write(dir.file("appendonly.aof"), [preamble, &commands].concat()).expect("a file");
+        let server = start(dir, &[]);
         let mut client = server.client();
         assert_eq!((client.line("GET a").as_str(), client.line("GET old").as_str()), ("1", old));
         client.line("SET a 5");
-        let home = server.end(Signal::KILL).1;
-        assert!(!home.file("appendonly.aof").exists());
-        let server = start(home, &[]);
+        let dir = server.stop(Signal::KILL).1;
+        assert!(!dir.file("appendonly.aof").exists());
+        let server = start(dir, &[]);
         assert_eq!(server.client().line("GET a"), "5");
         let mut client = server.client();
         client.line("SELECT 2");
@@ -99,33 +99,33 @@ fn a_single_file_of_older_versions_is_taken_over() {
 
 #[test]
 fn what_was_being_written_goes_and_damage_is_named() {
-    let server = start(Home::new(), &[]);
+    let server = start(TestDir::new(), &[]);
     (1..=3).for_each(|round| write(&mut server.client(), round));
-    let home = server.end(Signal::KILL).1;
-    let increment = part(&home, "1.incr.aof");
+    let dir = server.stop(Signal::KILL).1;
+    let increment = part(&dir, "1.incr.aof");
     let whole = fs::read(&increment).expect("an increment");
     fs::write(&increment, [&whole[..], b"*3\r\n$3\r\nSET\r\n$1\r\nz"].concat())
         .expect("it is torn");
-    let strict = |home: &Home| {
+    let strict = |dir: &TestDir| {
         let mut command = Command::new(testkit::server::holdfast());
         command.args(["server", "--port", "0", "--unixsocket", "socket"]).args(LOG);
         command.args(["--aof-load-truncated", "no"]);
-        let output = command.arg("--dir").arg(home.data()).output().expect("it runs");
+        let output = command.arg("--dir").arg(dir.data()).output().expect("it runs");
         assert_eq!(output.status.code(), Some(1));
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
-    let said = strict(&home);
+    let said = strict(&dir);
     let place = format!("offset {}", whole.len());
     assert!(said.contains(&place) && said.contains("check-aof --fix"), "{said}");
-    let server = start(home, &[]);
+    let server = start(dir, &[]);
     check(&mut server.client(), 3);
-    let home = server.end(Signal::KILL).1;
+    let dir = server.stop(Signal::KILL).1;
     assert_eq!(fs::read(&increment).expect("an increment"), whole);
     let mut damaged = whole.clone();
     let middle = whole.len() / 2;
     damaged[middle..middle + 20].fill(b'!');
     fs::write(&increment, &damaged).expect("it is damaged");
-    let said = strict(&home);
+    let said = strict(&dir);
     assert!(said.contains("appendonly.aof.1.incr.aof") && said.contains("offset"), "{said}");
     assert_eq!(fs::read(&increment).expect("an increment"), damaged, "nothing was changed");
 }
@@ -142,32 +142,32 @@ fn it_is_turned_on_and_off_while_the_server_runs() {
         (running == "0" && waits == "0").then_some(())
     });
     write(&mut client, 3);
-    let server = start(server.end(Signal::KILL).1, &[]);
+    let server = start(server.stop(Signal::KILL).1, &[]);
     let mut client = server.client();
     check(&mut client, 3);
     assert_eq!(client.line("CONFIG SET appendonly no"), "+OK");
     assert_eq!(client.info("aof_enabled"), "0");
     write(&mut client, 4);
-    let server = start(server.end(Signal::KILL).1, &[]);
+    let server = start(server.stop(Signal::KILL).1, &[]);
     check(&mut server.client(), 3);
-    let home = server.end(Signal::TERM).1;
+    let dir = server.stop(Signal::TERM).1;
     // Files of earlier times make room for those of other data, and none is left over.
-    let server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("CONFIG SET appendonly yes"), "+OK");
     until("it has a base", || {
         let fields = ["aof_rewrites", "aof_rewrite_in_progress", "aof_rewrite_scheduled"];
         (server.client().infos(fields) == ["1", "0", "0"]).then_some(())
     });
-    let home = server.end(Signal::KILL).1;
-    let files = fs::read_dir(home.file("appendonlydir")).expect("a folder").count();
+    let dir = server.stop(Signal::KILL).1;
+    let files = fs::read_dir(dir.file("appendonlydir")).expect("a folder").count();
     assert_eq!(files, 3, "a base, an increment and the manifest");
-    check(&mut start(home, &[]).client(), 1);
+    check(&mut start(dir, &[]).client(), 1);
 }
 
 #[test]
 fn a_file_that_cannot_grow_refuses_writes_until_there_is_a_new_base() {
-    let server = Server::of(Program::SmallFiles(64), Home::new(), &LOG);
+    let server = Server::of(Program::SmallFiles(64), TestDir::new(), &LOG);
     let mut client = server.client();
     let value = "v".repeat(3000);
     let refused = (0..100).find_map(|_| {
@@ -182,18 +182,18 @@ fn a_file_that_cannot_grow_refuses_writes_until_there_is_a_new_base() {
     assert_eq!(client.line("GET key"), value);
     until("writes are taken again", || (client.line("SET key 1") == "+OK").then_some(()));
     assert_eq!(client.info("aof_last_write_status"), "ok");
-    let server = start(server.end(Signal::KILL).1, &[]);
+    let server = start(server.stop(Signal::KILL).1, &[]);
     assert_eq!(server.client().line("GET key"), "1");
 }
 
 #[test]
 fn a_replica_and_a_primary_go_on_from_their_files() {
     let quick = ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"];
-    let primary = start(Home::new(), &quick);
+    let primary = start(TestDir::new(), &quick);
     write(&mut primary.client(), 1);
     let port = primary.port.to_string();
     let follow = ["--replicaof", &format!("127.0.0.1 {port}")];
-    let replica = start(Home::new(), &follow);
+    let replica = start(TestDir::new(), &follow);
     let linked = |replica: &Server| {
         until("the replica follows", || {
             (replica.client().info("master_link_status") == "up").then_some(())
@@ -212,7 +212,7 @@ fn a_replica_and_a_primary_go_on_from_their_files() {
     write(&mut primary.client(), 2);
     linked(&replica);
     let full = primary.client().info("sync_full");
-    let replica = start(replica.end(Signal::KILL).1, &follow);
+    let replica = start(replica.stop(Signal::KILL).1, &follow);
     check(&mut replica.client(), 2);
     write(&mut primary.client(), 3);
     linked(&replica);
@@ -228,12 +228,12 @@ const FIRST: &str = "#HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 1450 0\r\
 
 #[test]
 fn files_of_the_first_format_open_and_say_their_place() {
-    let home = Home::new();
-    fs::create_dir(home.file("appendonlydir")).expect("a folder");
+    let dir = TestDir::new();
+    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
     let manifest = "file appendonly.aof.7.incr.aof seq 7 type i\n";
-    fs::write(part(&home, "manifest"), manifest).expect("a manifest");
-    fs::write(part(&home, "7.incr.aof"), FIRST).expect("an increment");
-    let server = start(home, &[]);
+    fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
+    fs::write(part(&dir, "7.incr.aof"), FIRST).expect("an increment");
+    let server = start(dir, &[]);
     let mut client = server.client();
     let [old, end] = client.infos(["master_replid2", "master_repl_offset"]);
     let after = FIRST.len() - FIRST.rfind("*1").expect("a ping");
@@ -248,29 +248,29 @@ fn a_base_of_valkey_is_one_too() {
     let server = Server::with(&["--rdbchecksum", "no"]);
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let mut base = fs::read(server.into_home().file("dump.rdb")).expect("a dump");
+    let mut base = fs::read(server.into_dir().file("dump.rdb")).expect("a dump");
     // Valkey's differ in what they call themselves, as long as they hold nothing of its own.
     base[..9].copy_from_slice(b"VALKEY080");
-    let home = Home::new();
-    fs::create_dir(home.file("appendonlydir")).expect("a folder");
-    fs::write(part(&home, "1.base.rdb"), base).expect("a base");
+    let dir = TestDir::new();
+    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::write(part(&dir, "1.base.rdb"), base).expect("a base");
     let manifest = "file appendonly.aof.1.base.rdb seq 1 type b\n";
-    fs::write(part(&home, "manifest"), manifest).expect("a manifest");
-    check(&mut start(home, &[]).client(), 1);
+    fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
+    check(&mut start(dir, &[]).client(), 1);
 }
 
 #[test]
 fn parts_without_a_manifest_are_kept() {
-    let server = start(Home::new(), &[]);
+    let server = start(TestDir::new(), &[]);
     write(&mut server.client(), 1);
-    let home = server.end(Signal::KILL).1;
-    let increment = fs::read(part(&home, "1.incr.aof")).expect("an increment");
-    fs::remove_file(part(&home, "manifest")).expect("it was there");
-    let server = start(home, &[]);
+    let dir = server.stop(Signal::KILL).1;
+    let increment = fs::read(part(&dir, "1.incr.aof")).expect("an increment");
+    fs::remove_file(part(&dir, "manifest")).expect("it was there");
+    let server = start(dir, &[]);
     assert_eq!(server.client().integer("DBSIZE"), 0);
-    let home = server.end(Signal::KILL).1;
-    assert!(home.printed().contains("is kept as"));
-    assert_eq!(fs::read(part(&home, "1.incr.aof.lost")).expect("it is kept"), increment);
+    let dir = server.stop(Signal::KILL).1;
+    assert!(dir.log().contains("is kept as"));
+    assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
 }
 
 #[test]
@@ -283,23 +283,23 @@ fn a_base_is_written_while_the_file_is_off() {
     }
     assert_eq!(client.info("aof_enabled"), "0");
     write(&mut client, 3);
-    let home = server.end(Signal::KILL).1;
-    let files = fs::read_dir(home.file("appendonlydir")).expect("a folder").count();
+    let dir = server.stop(Signal::KILL).1;
+    let files = fs::read_dir(dir.file("appendonlydir")).expect("a folder").count();
     assert_eq!(files, 2, "a base and the manifest");
-    check(&mut start(home, &[]).client(), 2);
+    check(&mut start(dir, &[]).client(), 2);
 }
 
 #[test]
 fn a_single_file_does_not_take_the_place_of_one_that_is_in_the_folder() {
     let file = |value| requests([format!("SET key {value}").as_str()]);
-    let home = Home::new();
-    fs::create_dir(home.file("appendonlydir")).expect("a folder");
-    fs::write(home.file("appendonly.aof"), file("old")).expect("a file");
-    let moved = home.file("appendonlydir").join("appendonly.aof");
+    let dir = TestDir::new();
+    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::write(dir.file("appendonly.aof"), file("old")).expect("a file");
+    let moved = dir.file("appendonlydir").join("appendonly.aof");
     fs::write(&moved, file("new")).expect("a file");
-    fs::write(part(&home, "manifest"), "file appendonly.aof seq 1 type b\n").expect("a manifest");
-    let server = start(home, &[]);
+    fs::write(part(&dir, "manifest"), "file appendonly.aof seq 1 type b\n").expect("a manifest");
+    let server = start(dir, &[]);
     assert_eq!(server.client().line("GET key"), "new");
-    let home = server.end(Signal::KILL).1;
-    assert_eq!(fs::read(home.file("appendonly.aof")).expect("a file"), file("old"));
+    let dir = server.stop(Signal::KILL).1;
+    assert_eq!(fs::read(dir.file("appendonly.aof")).expect("a file"), file("old"));
 }

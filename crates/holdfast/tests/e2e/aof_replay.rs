@@ -5,7 +5,7 @@ use crate::support::replication::{follow, linked, start, start_in};
 use std::fs;
 use std::io::Write;
 use testkit::client::{Client, request, requests};
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn writes_to_a_writable_replica_survive_promotion_and_restart() {
@@ -86,11 +86,11 @@ fn scripts_in_an_old_aof_are_run() {
 fn scripts_in_the_stream_of_an_old_primary_are_run() {
     let empty = Server::start();
     assert_eq!(empty.client().line("SAVE"), "+OK");
-    let dump = fs::read(empty.home.file("dump.rdb")).expect("a dump");
+    let dump = fs::read(empty.dir.file("dump.rdb")).expect("a dump");
     let primary = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let replica = start(Program::Holdfast, &AOF);
     follow(&replica, primary.local_addr().expect("an address").port());
-    let mut link = Client::over(primary.accept().expect("the replica").0);
+    let mut link = Client::from_stream(primary.accept().expect("the replica").0);
     loop {
         match link.rest_or_reply() {
             asked if asked.starts_with("[PSYNC") => break,
@@ -111,13 +111,13 @@ fn a_failed_start_leaves_a_single_file_where_it_is() {
     let whole = requests(["SET a 1", "SET b 2"]);
     for tail in [&requests(["NOSUCH command"])[..], b"garbage\r\n*1\r\n$4\r\nPING\r\n"] {
         let content = [&whole, tail].concat();
-        let home = with_single_file(&content);
+        let dir = with_single_file(&content);
         let mut command = Program::Holdfast.command();
         command.args(["--port", "0", "--unixsocket", "socket"]);
-        command.arg("--dir").arg(home.data()).args(AOF);
-        assert_eq!(home.spawn(command).wait().code(), Some(1), "{}", home.printed());
-        assert!(!home.file("appendonlydir").exists());
-        assert_eq!(fs::read(home.file("appendonly.aof")).expect("the file"), content);
+        command.arg("--dir").arg(dir.data()).args(AOF);
+        assert_eq!(dir.spawn(command).wait().code(), Some(1), "{}", dir.log());
+        assert!(!dir.file("appendonlydir").exists());
+        assert_eq!(fs::read(dir.file("appendonly.aof")).expect("the file"), content);
     }
 }
 
@@ -131,7 +131,7 @@ fn a_command_that_fails_during_replay_is_skipped() {
     assert_eq!(client.line("SET after 1"), "+OK");
     let server = restart(server, &AOF);
     assert_eq!(server.client().line("KEYS *"), "[after]");
-    assert!(server.home.printed().contains("Skipping 'LSET' in the AOF, which fails: ERR no such"));
+    assert!(server.dir.log().contains("Skipping 'LSET' in the AOF, which fails: ERR no such"));
 }
 
 #[test]
@@ -142,18 +142,18 @@ fn the_first_base_is_independent_of_the_dump() {
     let server = restart(server, &AOF);
     assert_eq!(server.client().line("SET b 2"), "+OK");
     // As `cp` does it: the same file gets other content.
-    let dump = fs::File::create(server.home.file("dump.rdb"));
+    let dump = fs::File::create(server.dir.file("dump.rdb"));
     dump.expect("the dump").write_all(b"another backup").expect("it is written");
     assert_eq!(restart(server, &AOF).client().line("MGET a b"), "[1 2]");
 }
 
 #[test]
 fn the_aof_works_with_little_address_space() {
-    let server = Server::run(Home::new(), |home, port| {
+    let server = Server::run(TestDir::new(), |dir, port| {
         let mut command = std::process::Command::new("sh");
         command.args(["-c", "ulimit -v 524288; exec \"$0\" server \"$@\""]);
         command.args([testkit::server::holdfast(), "--port", &port.to_string(), "--dir"]);
-        command.arg(home.data()).args(AOF);
+        command.arg(dir.data()).args(AOF);
         command
     });
     let (mut client, value) = (server.client(), "v".repeat(4096));

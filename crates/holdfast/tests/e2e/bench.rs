@@ -1,13 +1,13 @@
 //! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
 
 use crate::support::bench::{bench, good};
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 #[test]
 fn values_keys_and_own_commands_are_as_asked() {
-    let home = Home::new();
-    let socket = home.beside("socket").display().to_string();
-    let server = Server::of(Program::Holdfast, home, &["--unixsocket", &socket]);
+    let dir = TestDir::new();
+    let socket = dir.path("socket").display().to_string();
+    let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &socket]);
     let mut client = server.client();
     good(&server, &["-p", "1", "-s", &socket, "-q", "RPUSH", "numbers", "__rand_int__"]);
     assert_eq!(client.integer("LLEN numbers"), 2000);

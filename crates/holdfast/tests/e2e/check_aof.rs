@@ -5,7 +5,7 @@ use crate::support::check_aof::{Files, commands, ours, run};
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
 use std::process::Stdio;
-use testkit::server::Home;
+use testkit::server::TestDir;
 
 /// Here Redis's program crashes, or spoils or refuses what is sound.
 #[test]
@@ -35,8 +35,8 @@ fn what_redis_does_not_bear_is_checked() {
 
 #[test]
 fn a_file_that_a_server_writes_to_is_not_shortened() {
-    let home = Home::new();
-    let path = home.file("a.aof");
+    let dir = TestDir::new();
+    let path = dir.file("a.aof");
     fs::write(&path, "*1\r\n$4\r\nPI").expect("a file");
     let mut command = ours();
     command.arg("--fix").arg(&path).stdin(Stdio::piped()).stdout(Stdio::piped());

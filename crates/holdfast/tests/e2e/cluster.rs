@@ -80,7 +80,7 @@ fn what_is_announced_does_not_wait_for_the_disk() {
     let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("CLUSTER SAVECONFIG"), "+OK");
-    let conf = server.home.file("nodes.conf");
+    let conf = server.dir.file("nodes.conf");
     fs::remove_file(&conf).expect("it was saved");
     fs::create_dir(&conf).expect("no file can take its place");
     assert_eq!(client.line("CONFIG SET cluster-announce-port 7001"), "+OK");
@@ -108,7 +108,7 @@ fn debug_drops_packets_of_the_bus() {
             done().then_some(())
         });
     };
-    let logged = |text: &str| deaf.home.printed().contains(text);
+    let logged = |text: &str| deaf.dir.log().contains(text);
     assert_eq!(at_deaf.line("DEBUG DROP-CLUSTER-PACKET-FILTER 2"), "+OK");
     meet("it is dropped", &mut || logged("Packet that matches debug drop filter"));
     assert!(!logged("Closing link"));
@@ -126,7 +126,7 @@ fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
     let mut client = server.client();
     let warned = |timeout: u32| {
         let text = format!("WARNING: cluster-node-timeout is {timeout} milliseconds");
-        server.home.printed().contains(&text)
+        server.dir.log().contains(&text)
     };
     until("a warning at the start", || warned(150).then_some(()));
     // Settings are obeyed in order: after the last one all warnings are there.

@@ -3,7 +3,7 @@
 use crate::support::command_line::texts;
 use std::fs;
 use std::process::{Command, Output};
-use testkit::server::{Home, Server, holdfast, until};
+use testkit::server::{Server, TestDir, holdfast, until};
 
 fn run(arguments: &[&str]) -> Output {
     Command::new(holdfast()).args(arguments).output().expect("the program runs")
@@ -41,8 +41,8 @@ fn an_unknown_command_ends_with_two() {
 
 #[test]
 fn a_refused_line_of_a_file_is_told_with_its_number() {
-    let home = Home::new();
-    let file = home.beside("server.conf");
+    let dir = TestDir::new();
+    let file = dir.path("server.conf");
     let name = file.to_str().expect("a readable path");
     for (text, number, line, why) in [
         (
@@ -69,17 +69,17 @@ fn a_refused_line_of_a_file_is_told_with_its_number() {
 
 #[test]
 fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
-    let server = Server::run(Home::new(), |home, port| {
+    let server = Server::run(TestDir::new(), |dir, port| {
         let text = format!(
             "# Where it listens.\n\nbind 127.0.0.1\n  port {port}   \nDATABASES 3\n\
              requirepass \"two words \\x21\"\ndbfilename 'other name.rdb'\nsave 900 1\n\
              save 300 10\nslowlog-max-len 5\n"
         );
-        let file = home.beside("server.conf");
+        let file = dir.path("server.conf");
         fs::write(&file, text).expect("a file");
         let mut command = Command::new(holdfast());
         command.arg("server").arg(&file).args(["--slowlog-max-len", "6", "--dir"]);
-        command.arg(home.data());
+        command.arg(dir.data());
         command
     });
     let mut client = server.client();
@@ -93,7 +93,7 @@ fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
         assert_eq!(client.call(&["CONFIG", "GET", directive]), format!("[{directive} {value}]"));
     }
     until("it can save", || (client.line("SAVE") == "+OK").then_some(()));
-    assert!(server.home.file("other name.rdb").exists());
+    assert!(server.dir.file("other name.rdb").exists());
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn who_cannot_listen_is_not_ready() {
     assert!(out.contains(&format!("Failed listening on port {port} (tcp)")), "{out}");
     assert!(!out.contains("Ready"), "{out}");
 
-    let home = Home::new();
-    let data = home.data();
+    let dir = TestDir::new();
+    let data = dir.data();
     let dir = data.to_str().expect("a readable path");
     let server = ["server", "--port", "0", "--cluster-enabled", "yes", "--cluster-port", &port];
     let output = run(&[&server[..], &["--bind", "127.0.0.2", "--dir", dir]].concat());
@@ -136,8 +136,8 @@ fn who_cannot_listen_is_not_ready() {
 /// The port of the bus is ten thousand higher, unless it is given.
 #[test]
 fn a_port_without_room_for_the_bus_ends_the_start() {
-    let home = Home::new();
-    let data = home.data();
+    let dir = TestDir::new();
+    let data = dir.data();
     let dir = data.to_str().expect("a readable path");
     let output =
         run(&["server", "--port", "55536", "--cluster-enabled", "yes", "--dir", dir, "--save", ""]);
@@ -158,14 +158,14 @@ fn a_missing_folder_ends_the_start() {
 
 #[test]
 fn a_link_named_redis_server_is_a_server() {
-    let home = Home::new();
-    let link = home.beside("redis-server");
+    let dir = TestDir::new();
+    let link = dir.path("redis-server");
     std::os::unix::fs::symlink(holdfast(), &link).expect("a link");
     let output = Command::new(&link).arg("--version").output().expect("the program runs");
     assert!(texts(&output).0.starts_with("Redis server v="));
-    let server = Server::run(home, |home, port| {
-        let mut command = Command::new(home.beside("redis-server"));
-        command.args(["--port", &port.to_string(), "--save", "", "--dir"]).arg(home.data());
+    let server = Server::run(dir, |dir, port| {
+        let mut command = Command::new(dir.path("redis-server"));
+        command.args(["--port", &port.to_string(), "--save", "", "--dir"]).arg(dir.data());
         command
     });
     let mut client = server.client();
@@ -174,12 +174,12 @@ fn a_link_named_redis_server_is_a_server() {
 
 #[test]
 fn the_tool_of_the_tutorials_answers_to_its_names() {
-    let home = Home::new();
+    let dir = TestDir::new();
     for name in ["redis-trib.rb", "redis-trib", "redis-benchmark", "redis-cli"] {
-        std::os::unix::fs::symlink(holdfast(), home.beside(name)).expect("a link");
+        std::os::unix::fs::symlink(holdfast(), dir.path(name)).expect("a link");
     }
     let call = |name: &str, arguments: &[&str]| {
-        let output = Command::new(home.beside(name)).args(arguments).output().expect("it runs");
+        let output = Command::new(dir.path(name)).args(arguments).output().expect("it runs");
         let (out, err) = texts(&output);
         (output.status.code(), out + &err)
     };

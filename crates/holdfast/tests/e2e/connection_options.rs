@@ -4,7 +4,7 @@ use crate::support::cluster::Up;
 use std::process::{Command, Output, Stdio};
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, holdfast, until};
+use testkit::server::{TestDir, holdfast, until};
 
 const PASSWORD: &str = "s3:cr@t";
 const URI: &str = "redis://default:s3%3Acr%40t@127.0.0.1:PORT";
@@ -29,15 +29,15 @@ const TOOLS: [(&str, &str); 5] = [
 fn command(
     (tool, arguments): (&str, &str),
     (options, variable, input): (&[&str], Option<&str>, &str),
-    (home, port): (&Home, u16),
+    (dir, port): (&TestDir, u16),
 ) -> Command {
     let words = options.iter().copied().chain(arguments.split(' '));
     let mut command = Command::new(holdfast());
     command.arg(tool).args(words.map(|word| word.replace("PORT", &port.to_string())));
     command.env_remove("REDISCLI_AUTH").envs(variable.map(|value| ("REDISCLI_AUTH", value)));
-    std::fs::write(home.beside("input"), input).expect("a file");
-    command.stdin(std::fs::File::open(home.beside("input")).expect("the file"));
-    command.current_dir(home.data());
+    std::fs::write(dir.path("input"), input).expect("a file");
+    command.stdin(std::fs::File::open(dir.path("input")).expect("the file"));
+    command.current_dir(dir.data());
     command
 }
 
@@ -49,7 +49,7 @@ fn printed(output: &Output) -> String {
 fn every_tool_authenticates_to_a_cluster_in_every_way() {
     let options = ["--node-timeout", "15000", "--requirepass", PASSWORD];
     let up = Up::start_at(ports::reserve_range(6), &options, |_| false, ());
-    let at = (&Home::new(), up.port);
+    let at = (&TestDir::new(), up.port);
     for way in WAYS {
         for tool in TOOLS {
             let output = command(tool, way, at).output().expect("it runs");
@@ -60,7 +60,7 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
         let proxy = command(("proxy", &arguments), way, at).stdout(Stdio::null()).spawn();
         let _proxy = testkit::server::Process::from(proxy.expect("it starts"));
         let stream = until("the proxy", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
-        let mut client = Client::over(stream);
+        let mut client = Client::from_stream(stream);
         assert_eq!(client.call(&["AUTH", PASSWORD]), "+OK", "{way:?}");
         assert_eq!(client.line("SET proxied 1"), "+OK", "{way:?}");
     }
@@ -76,21 +76,19 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
 
 #[test]
 fn local_does_not_clean_under_servers_that_refuse_it() {
-    let (home, port) = (Home::new(), ports::reserve());
+    let (dir, port) = (TestDir::new(), ports::reserve());
     let configure = |options: &str| {
         let text = format!("PORT={}\nNODES=1\nADDITIONAL_OPTIONS='{options}'\n", port - 1);
-        std::fs::write(home.file("config.sh"), text).expect("a file");
+        std::fs::write(dir.file("config.sh"), text).expect("a file");
     };
     let local = |subcommand, options| {
-        command(("local", subcommand), (options, None, ""), (&home, port))
-            .output()
-            .expect("it runs")
+        command(("local", subcommand), (options, None, ""), (&dir, port)).output().expect("it runs")
     };
     configure("--requirepass secret");
     let started = local("start", &[]);
     configure("");
     let cleaned = local("clean", &[]);
-    let kept = home.names();
+    let kept = dir.file_names();
     let stopped = local("stop", &["-a", "secret"]);
     assert!(started.status.success(), "{}", printed(&started));
     assert!(printed(&cleaned).contains("still run"), "{}", printed(&cleaned));

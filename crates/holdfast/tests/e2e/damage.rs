@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Stdio};
 use testkit::client::{request, requests};
 use testkit::ports;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently \
     unable to persist to disk. Commands that may modify the data set are disabled, because this \
@@ -15,35 +15,35 @@ const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but i
     error.";
 
 /// A folder with a saved file of some size.
-fn saved() -> Home {
+fn saved() -> TestDir {
     let server = Server::start();
     let mut client = server.client();
     for n in 0..2000 {
         assert_eq!(client.call(&["SET", &format!("key:{n}"), &"v".repeat(n % 100)]), "+OK");
     }
     assert_eq!(client.line("SAVE"), "+OK");
-    server.into_home()
+    server.into_dir()
 }
 
 /// Starts a server with a damaged file: it must say so, end and leave the file as it is.
-fn assert_refused(home: &Home, bytes: &[u8], what: &str) {
-    fs::write(home.file("dump.rdb"), bytes).expect("a file");
-    let before = home.printed().len();
+fn assert_refused(dir: &TestDir, bytes: &[u8], what: &str) {
+    fs::write(dir.file("dump.rdb"), bytes).expect("a file");
+    let before = dir.log().len();
     let mut command = Program::Holdfast.command();
-    command.args(["--port", &ports::reserve().to_string(), "--dir"]).arg(home.data());
-    let mut process = home.spawn(command);
+    command.args(["--port", &ports::reserve().to_string(), "--dir"]).arg(dir.data());
+    let mut process = dir.spawn(command);
     let status = process.wait();
-    let printed = home.printed()[before..].to_owned();
+    let printed = dir.log()[before..].to_owned();
     assert_eq!(status.code(), Some(1), "{what}:\n{printed}");
     assert!(printed.contains("Fatal error loading the DB from 'dump.rdb': "), "{what}:\n{printed}");
     assert!(printed.contains("Nothing was changed."), "{what}:\n{printed}");
-    assert_eq!(fs::read(home.file("dump.rdb")).expect("a file"), bytes, "{what}");
+    assert_eq!(fs::read(dir.file("dump.rdb")).expect("a file"), bytes, "{what}");
 }
 
 #[test]
 fn a_damaged_file_is_neither_loaded_nor_touched() {
-    let home = saved();
-    let whole = fs::read(home.file("dump.rdb")).expect("a file");
+    let dir = saved();
+    let whole = fs::read(dir.file("dump.rdb")).expect("a file");
     for (what, bytes) in [
         ("empty", Vec::new()),
         ("one byte", whole[..1].to_vec()),
@@ -54,15 +54,15 @@ fn a_damaged_file_is_neither_loaded_nor_touched() {
         ("something else", b"This is not a snapshot, but a letter.".to_vec()),
         ("a later version", [b"REDIS9999", &whole[9..]].concat()),
     ] {
-        assert_refused(&home, &bytes, what);
+        assert_refused(&dir, &bytes, what);
     }
     for at in [0, 8, 20, whole.len() / 3, whole.len() / 2, whole.len() - 9, whole.len() - 1] {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;
-        assert_refused(&home, &bytes, &format!("a bit of byte {at} of {}", whole.len()));
+        assert_refused(&dir, &bytes, &format!("a bit of byte {at} of {}", whole.len()));
     }
-    fs::write(home.file("dump.rdb"), &whole).expect("a file");
-    let server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    fs::write(dir.file("dump.rdb"), &whole).expect("a file");
+    let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     assert_eq!(server.client().line("DBSIZE"), ":2000");
 }
 
@@ -70,11 +70,11 @@ fn a_damaged_file_is_neither_loaded_nor_touched() {
 fn a_full_disk_stops_writes_and_reads_go_on() {
     // 128 blocks are 64 KiB.
     let arguments = ["--save", "3600 1", "--rdbcompression", "no"];
-    let server = Server::of(Program::SmallFiles(128), Home::new(), &arguments);
+    let server = Server::of(Program::SmallFiles(128), TestDir::new(), &arguments);
     let mut client = server.client();
     assert_eq!(client.line("SET a 1"), "+OK");
     assert_eq!(client.line("SAVE"), "+OK");
-    let before = fs::read(server.home.file("dump.rdb")).expect("a file");
+    let before = fs::read(server.dir.file("dump.rdb")).expect("a file");
     assert_eq!(client.call(&["SET", "large", &"x".repeat(1 << 20)]), "+OK");
     assert_eq!(client.line("BGSAVE"), "+Background saving started");
     until("the save fails", || (client.info("rdb_last_bgsave_status") == "err").then_some(()));
@@ -97,13 +97,13 @@ fn a_full_disk_stops_writes_and_reads_go_on() {
     assert_eq!(client.line("SET a 5"), "+OK");
     assert_eq!(client.call(&["CONFIG", "SET", "save", "3600 1"]), "+OK");
     assert_eq!(client.line("SET a 6"), MISCONF);
-    assert_eq!(fs::read(server.home.file("dump.rdb")).expect("a file"), before);
+    assert_eq!(fs::read(server.dir.file("dump.rdb")).expect("a file"), before);
     until("the failed save leaves no file behind", || {
-        let entries = fs::read_dir(server.home.data()).expect("a folder").flatten();
+        let entries = fs::read_dir(server.dir.data()).expect("a folder").flatten();
         let mut entries = entries.map(|entry| entry.file_name());
         (!entries.any(|name| name.as_bytes().starts_with(b"temp-"))).then_some(())
     });
-    assert!(server.home.printed().contains("Background saving error: "));
+    assert!(server.dir.log().contains("Background saving error: "));
 
     // What cannot be saved does not end by a polite request either.
     client.send(&request(&["SHUTDOWN"]));
@@ -122,52 +122,52 @@ fn a_full_disk_stops_writes_and_reads_go_on() {
 const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 
 /// An append-only file of a base with key `base`, and of increments with these texts.
-fn log_of(increments: &[Vec<u8>]) -> Home {
+fn log_of(increments: &[Vec<u8>]) -> TestDir {
     let server = Server::start();
     assert_eq!(server.client().line("SET base 1"), "+OK");
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let home = server.into_home();
-    fs::create_dir(home.file("appendonlydir")).expect("a folder");
-    fs::rename(home.file("dump.rdb"), part(&home, "1.base.rdb")).expect("a dump");
+    let dir = server.into_dir();
+    fs::create_dir(dir.file("appendonlydir")).expect("a folder");
+    fs::rename(dir.file("dump.rdb"), part(&dir, "1.base.rdb")).expect("a dump");
     let mut manifest = String::from("file appendonly.aof.1.base.rdb seq 1 type b\n");
     for (seq, text) in (1..).zip(increments) {
-        fs::write(part(&home, &format!("{seq}.incr.aof")), text).expect("an increment");
+        fs::write(part(&dir, &format!("{seq}.incr.aof")), text).expect("an increment");
         manifest += &format!("file appendonly.aof.{seq}.incr.aof seq {seq} type i\n");
     }
-    fs::write(part(&home, "manifest"), manifest).expect("a manifest");
-    home
+    fs::write(part(&dir, "manifest"), manifest).expect("a manifest");
+    dir
 }
 
-fn part(home: &Home, name: &str) -> std::path::PathBuf {
-    home.file("appendonlydir").join(format!("appendonly.aof.{name}"))
+fn part(dir: &TestDir, name: &str) -> std::path::PathBuf {
+    dir.file("appendonlydir").join(format!("appendonly.aof.{name}"))
 }
 
 /// What a server says that cannot start there. It must leave all files as they are.
-fn refusal(home: &Home, arguments: &[&str]) -> String {
+fn refusal(dir: &TestDir, arguments: &[&str]) -> String {
     let files = || -> Vec<_> {
-        let entries = fs::read_dir(home.file("appendonlydir")).into_iter().flatten().flatten();
+        let entries = fs::read_dir(dir.file("appendonlydir")).into_iter().flatten().flatten();
         let mut files: Vec<_> =
             entries.map(|file| (file.path(), fs::read(file.path()).ok())).collect();
         files.sort();
         files
     };
-    let (before, printed) = (files(), home.printed().len());
+    let (before, printed) = (files(), dir.log().len());
     let mut command = Program::Holdfast.command();
     command
         .args(["--port", &ports::reserve().to_string(), "--dir"])
-        .arg(home.data())
+        .arg(dir.data())
         .args(arguments);
-    assert_eq!(home.spawn(command).wait().code(), Some(1));
+    assert_eq!(dir.spawn(command).wait().code(), Some(1));
     assert_eq!(files(), before);
-    home.printed()[printed..].to_owned()
+    dir.log()[printed..].to_owned()
 }
 
 /// Does what a refusal ends with.
-fn obey(home: &Home, said: &str) {
+fn obey(dir: &TestDir, said: &str) {
     let advice = said.lines().find_map(|line| line.split_once("then: ")).expect("a command").1;
     let advice = advice.replace("holdfast ", &format!("{} ", holdfast()));
     let mut shell = Command::new("sh");
-    shell.args(["-c", &advice]).current_dir(home.data()).stdin(Stdio::piped());
+    shell.args(["-c", &advice]).current_dir(dir.data()).stdin(Stdio::piped());
     let mut shell = shell.stdout(Stdio::null()).spawn().expect("a shell");
     // Who does not ask may have ended.
     let _ = shell.stdin.take().expect("a pipe").write_all(b"y\n");
@@ -175,24 +175,24 @@ fn obey(home: &Home, said: &str) {
 }
 
 /// The keys that a server finds there.
-fn keys(home: Home) -> String {
-    let server = Server::of(Program::Holdfast, home, &LOG);
+fn keys(dir: TestDir) -> String {
+    let server = Server::of(Program::Holdfast, dir, &LOG);
     server.client().line("MGET base a b c")
 }
 
 #[test]
 fn a_damaged_base_needs_another_copy() {
-    let home = log_of(&[requests(["SET a 1"])]);
-    let base = part(&home, "1.base.rdb");
+    let dir = log_of(&[requests(["SET a 1"])]);
+    let base = part(&dir, "1.base.rdb");
     let whole = fs::read(&base).expect("a base");
     let mut damaged = whole.clone();
     damaged[whole.len() - 3] ^= 1;
     fs::write(&base, damaged).expect("it is damaged");
-    let said = refusal(&home, &LOG);
+    let said = refusal(&dir, &LOG);
     assert!(said.contains("Put a whole copy of appendonlydir/appendonly.aof.1.base.rdb in"));
     assert!(!said.contains("--fix"), "which mends no snapshot: {said}");
     fs::write(&base, whole).expect("it is whole");
-    assert_eq!(keys(home), "[1 1 (null) (null)]");
+    assert_eq!(keys(dir), "[1 1 (null) (null)]");
 }
 
 #[test]
@@ -200,15 +200,15 @@ fn damage_before_other_files_is_mended_without_them() {
     let torn = [&requests(["SET a 1"])[..], b"*3\r\n$3\r\nSET\r\n$1"].concat();
     let broken = [&torn[..], b"!", &requests(["SET b 1"])].concat();
     for text in [torn, broken] {
-        let home = log_of(&[text, requests(["SET c 1"])]);
-        let said = refusal(&home, &LOG);
+        let dir = log_of(&[text, requests(["SET c 1"])]);
+        let said = refusal(&dir, &LOG);
         assert!(said.contains("appendonly.aof.1.incr.aof"), "{said}");
         assert!(said.contains("offset 27") && said.contains("take the lines"), "{said}");
-        let manifest = fs::read_to_string(part(&home, "manifest")).expect("a manifest");
+        let manifest = fs::read_to_string(part(&dir, "manifest")).expect("a manifest");
         let shorter: Vec<&str> = manifest.lines().take(2).collect();
-        fs::write(part(&home, "manifest"), shorter.join("\n")).expect("a manifest");
-        obey(&home, &said);
-        assert_eq!(keys(home), "[1 1 (null) (null)]");
+        fs::write(part(&dir, "manifest"), shorter.join("\n")).expect("a manifest");
+        obey(&dir, &said);
+        assert_eq!(keys(dir), "[1 1 (null) (null)]");
     }
 }
 
@@ -219,35 +219,35 @@ fn a_command_that_nobody_knows_is_named_with_its_place() {
         (&["SET a 1", "PFADD b element", "SET c 1"], "PFADD"),
         (&["SET a 1", "MULTI", "SET b 1", "FROB b", "EXEC", "SET c 1"], "FROB"),
     ] {
-        let home = log_of(&[requests(lines.iter().copied())]);
-        let said = refusal(&home, &LOG);
+        let dir = log_of(&[requests(lines.iter().copied())]);
+        let said = refusal(&dir, &LOG);
         let place = "appendonlydir/appendonly.aof.1.incr.aof, at offset 27";
         let why = format!("Unknown command '{name}' reading the append only file {place}");
         assert!(said.contains(&why), "{said}");
-        obey(&home, &said);
-        assert_eq!(keys(home), "[1 1 (null) (null)]");
+        obey(&dir, &said);
+        assert_eq!(keys(dir), "[1 1 (null) (null)]");
     }
 }
 
 #[test]
 fn what_a_newer_primary_has_said_is_loaded_again() {
-    let home = log_of(&[requests(["MSETEX 2 a 1 b 2 EX 1000", "SET a 3 IFEQ 1"])]);
-    assert_eq!(keys(home), "[1 3 2 (null)]");
+    let dir = log_of(&[requests(["MSETEX 2 a 1 b 2 EX 1000", "SET a 3 IFEQ 1"])]);
+    assert_eq!(keys(dir), "[1 3 2 (null)]");
 }
 
 #[test]
 fn data_of_more_databases_says_how_many_it_needs() {
     let advice = "Set 'databases' to 4 or more.";
-    let home = log_of(&[requests(["SELECT 3", "SET a 1"])]);
-    let said = refusal(&home, &[&LOG[..], &["--databases", "2"]].concat());
+    let dir = log_of(&[requests(["SELECT 3", "SET a 1"])]);
+    let said = refusal(&dir, &[&LOG[..], &["--databases", "2"]].concat());
     assert!(said.contains("Cannot select database 3") && said.contains(advice), "{said}");
     let server = Server::start();
     let mut client = server.client();
     client.line("SELECT 3");
     client.line("SET a 1");
     assert_eq!(client.line("SAVE"), "+OK");
-    let home = server.into_home();
-    let said = refusal(&home, &["--databases", "2"]);
+    let dir = server.into_dir();
+    let said = refusal(&dir, &["--databases", "2"]);
     assert!(said.contains(advice), "{said}");
 }
 
@@ -257,27 +257,27 @@ fn a_manifest_that_is_none_can_be_written_anew() {
         (&b""[..], "Found an empty AOF manifest"),
         (b"file appendonly.aof.1.base.rdb seq 1 type b\n\0\xff\x1b[2J\n", "line 2"),
     ] {
-        let home = log_of(&[requests(["SET a 1"])]);
-        fs::write(part(&home, "manifest"), text).expect("a manifest");
-        let said = refusal(&home, &LOG);
+        let dir = log_of(&[requests(["SET a 1"])]);
+        fs::write(part(&dir, "manifest"), text).expect("a manifest");
+        let said = refusal(&dir, &LOG);
         assert!(said.contains("appendonlydir/appendonly.aof.manifest") && said.contains(why));
         assert!(!said.contains('\x1b'), "{said}");
         // Its examples are the files of a server that has never rewritten them.
         let lines: Vec<&str> = said.split('\'').filter(|part| part.starts_with("file ")).collect();
         let anew = &lines[lines.len() - 2..];
-        fs::write(part(&home, "manifest"), anew.join("\n")).expect("a manifest");
-        assert_eq!(keys(home), "[1 1 (null) (null)]");
+        fs::write(part(&dir, "manifest"), anew.join("\n")).expect("a manifest");
+        assert_eq!(keys(dir), "[1 1 (null) (null)]");
     }
 }
 
 #[test]
 fn parts_that_a_manifest_does_not_name_are_kept() {
     let increment = requests(["SET a 1"]);
-    let home = log_of(std::slice::from_ref(&increment));
-    fs::write(part(&home, "manifest"), "# nothing\n").expect("a manifest");
-    let server = Server::of(Program::Holdfast, home, &LOG);
+    let dir = log_of(std::slice::from_ref(&increment));
+    fs::write(part(&dir, "manifest"), "# nothing\n").expect("a manifest");
+    let server = Server::of(Program::Holdfast, dir, &LOG);
     assert_eq!(server.client().line("DBSIZE"), ":0");
-    let home = server.into_home();
-    assert_eq!(fs::read(part(&home, "1.incr.aof.lost")).expect("it is kept"), increment);
-    assert!(part(&home, "1.base.rdb.lost").exists());
+    let dir = server.into_dir();
+    assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
+    assert!(part(&dir, "1.base.rdb.lost").exists());
 }

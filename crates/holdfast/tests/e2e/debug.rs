@@ -4,7 +4,7 @@ use crate::support::debug::OPEN;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use testkit::client::show;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 use wire::value::Value;
 
 #[test]
@@ -93,15 +93,15 @@ fn a_crash_leaves_a_report() {
         assert_eq!(client.rest(), "");
         let status = server.process().wait();
         assert_eq!(status.signal(), Some(signal), "{how}");
-        let log = server.into_home().printed();
+        let log = server.into_dir().log();
         assert!(log.contains(&format!("crashed by signal: {signal}")), "{log}");
         assert!(log.contains("STACK TRACE") && log.contains("BUG REPORT END"), "{log}");
     }
-    let home = Home::new();
-    let logfile = home.file("server.log");
+    let dir = TestDir::new();
+    let logfile = dir.file("server.log");
     let name = logfile.to_string_lossy().into_owned();
     let mut server =
-        Server::of(Program::Holdfast, home, &[&OPEN[..], &["--logfile", &name]].concat());
+        Server::of(Program::Holdfast, dir, &[&OPEN[..], &["--logfile", &name]].concat());
     server.client().send(&testkit::client::requests(["DEBUG SEGFAULT"]));
     server.process().wait();
     until("the report is in the file", || {

@@ -25,7 +25,7 @@ fn snapshot() -> Vec<u8> {
     let mut client = server.client();
     assert_eq!(client.line("SET from hostile"), "+OK");
     assert_eq!(client.line("SAVE"), "+OK");
-    std::fs::read(server.home.file("dump.rdb")).expect("a file")
+    std::fs::read(server.dir.file("dump.rdb")).expect("a file")
 }
 
 /// A snapshot without keys, of a stream in a database that there is not.
@@ -161,7 +161,7 @@ fn survives(rdb: &[u8], load: &str) {
     // The change of role is saved in the background, through a temporary file.
     let expected = [String::from("dump.rdb"), format!("replicas-{}.conf", replica.port)];
     until("no temporary file is left", || {
-        replica.home.names().iter().all(|name| expected.contains(name)).then_some(())
+        replica.dir.file_names().iter().all(|name| expected.contains(name)).then_some(())
     });
 }
 

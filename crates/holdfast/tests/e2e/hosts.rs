@@ -6,14 +6,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::net::TcpStream;
 use testkit::ports;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn a_closed_terminal_ends_no_server() {
     let mut server = Server::start();
     server.process().signal(Signal::HUP);
     assert_eq!(server.client().line("PING"), "+PONG");
-    assert_eq!(server.end(Signal::TERM).0.code(), Some(0));
+    assert_eq!(server.stop(Signal::TERM).0.code(), Some(0));
 }
 
 /// Its nodes are servers, which no closed terminal ends.
@@ -36,8 +36,8 @@ fn a_closed_terminal_ends_up_and_its_nodes() {
 
 #[test]
 fn a_unix_socket_belongs_to_who_answers_there() {
-    let home = Home::new();
-    let path = home.beside("server.sock");
+    let dir = TestDir::new();
+    let path = dir.path("server.sock");
     let name = path.to_str().expect("a path in text");
     let first = Server::with(&["--save", "", "--unixsocket", name]);
     let mut command = Program::Holdfast.command();
@@ -49,7 +49,7 @@ fn a_unix_socket_belongs_to_who_answers_there() {
     assert!(said.contains("another server answers there: choose another 'unixsocket'"), "{said}");
     assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
     // What a killed server leaves behind is in nobody's use.
-    first.end(Signal::KILL);
+    first.stop(Signal::KILL);
     assert!(path.exists());
     let next = Server::with(&["--save", "", "--unixsocket", name]);
     assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
@@ -59,7 +59,7 @@ fn a_unix_socket_belongs_to_who_answers_there() {
 #[test]
 fn a_log_that_was_moved_away_is_begun_anew() {
     let server = Server::with(&["--logfile", "server.log"]);
-    let (log, moved) = (server.home.file("server.log"), server.home.file("server.log.1"));
+    let (log, moved) = (server.dir.file("server.log"), server.dir.file("server.log.1"));
     fs::rename(&log, &moved).expect("the log is moved");
     let before = fs::read(&moved).expect("the old log");
     assert_eq!(server.client().line("SAVE"), "+OK");
@@ -89,10 +89,10 @@ fn requests_behind_an_urgent_byte_are_read() {
 
 #[test]
 fn the_bus_listens_wherever_clients_do() {
-    let server = Server::run(Home::new(), |home, port| {
+    let server = Server::run(TestDir::new(), |dir, port| {
         let mut command = Program::Holdfast.command();
         command.args(["--port", &port.to_string(), "--cluster-enabled", "yes"]);
-        command.args(["--bind", "localhost", "127.0.0.2", "--dir"]).arg(home.data());
+        command.args(["--bind", "localhost", "127.0.0.2", "--dir"]).arg(dir.data());
         command
     });
     assert_eq!(server.client().line("CONFIG GET bind"), "[bind localhost 127.0.0.2]");

@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::process::Command;
-use testkit::server::{Home, holdfast};
+use testkit::server::{TestDir, holdfast};
 
 #[test]
 fn names_and_files_are_laid_out() {
-    let home = Home::new();
-    let prefix = home.beside("prefix");
+    let dir = TestDir::new();
+    let prefix = dir.path("prefix");
     // Twice: over an older one as well, and files that were edited stay.
     for _ in 0..2 {
         let output = Command::new(holdfast()).args(["install", "--prefix"]).arg(&prefix).output();
@@ -53,7 +53,7 @@ fn names_and_files_are_laid_out() {
         assert!(line.contains("6379"), "{line}");
     }
     let mut command = Command::new(prefix.join("bin/redis-server"));
-    command.arg(prefix.join("share/redis.conf")).args(["--port", "0", "--dir"]).arg(home.data());
+    command.arg(prefix.join("share/redis.conf")).args(["--port", "0", "--dir"]).arg(dir.data());
     let output = command.args(["--pidfile", ""]).output().expect("it runs");
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("Configured to not listen anywhere"), "{output:?}");

@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use testkit::client::request;
-use testkit::server::{PATIENCE, Server, until};
+use testkit::server::{Server, TIMEOUT, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// A snapshot with one key, and without a checksum.
@@ -49,7 +49,7 @@ fn await_line(heard: &Receiver<String>, wanted: &str) -> Vec<String> {
     let mut all = Vec::new();
     // It confirms its position every second, if nothing else.
     while all.len() < 30 {
-        all.push(heard.recv_timeout(PATIENCE).expect("the replica goes on"));
+        all.push(heard.recv_timeout(TIMEOUT).expect("the replica goes on"));
         if all.last().is_some_and(|line| line == wanted) {
             return all;
         }
@@ -73,7 +73,7 @@ fn what_is_not_level_is_never_confirmed() {
     let replica = Server::start();
     let mut client = replica.client();
     assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
-    let mut primary: TcpStream = incoming.recv_timeout(PATIENCE).expect("it comes");
+    let mut primary: TcpStream = incoming.recv_timeout(TIMEOUT).expect("it comes");
     await_line(&hears, "ack 0");
     let say = |primary: &mut TcpStream, lines: &[&str]| {
         let bytes: Vec<u8> =
@@ -101,6 +101,6 @@ fn what_is_not_level_is_never_confirmed() {
     let again = await_line(&hears, "ack 0");
     assert!(again.len() <= 2, "{again:?}");
     assert_eq!([client.line("KEYS *"), client.info("master_link_status")], ["[s]", "up"]);
-    let logged = || replica.home.printed().contains("cannot apply the command 'NOSUCH'");
+    let logged = || replica.dir.log().contains("cannot apply the command 'NOSUCH'");
     until("it is logged", || logged().then_some(()));
 }

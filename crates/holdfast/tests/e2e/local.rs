@@ -39,7 +39,7 @@ impl Folder {
         said
     }
 
-    fn names(&self) -> Vec<String> {
+    fn file_names(&self) -> Vec<String> {
         let entries = fs::read_dir(self.folder.path()).expect("a folder");
         let mut names: Vec<String> = entries
             .map(|entry| entry.expect("a file").file_name().into_string().expect("a name"))
@@ -101,7 +101,11 @@ fn servers_of_a_folder_start_stop_and_leave_nothing() {
     folder.good("local create -f");
     let before = folder.shape();
     assert_eq!(before.len(), 3);
-    assert!(folder.names().contains(&format!("nodes-{port}.conf")), "{:?}", folder.names());
+    assert!(
+        folder.file_names().contains(&format!("nodes-{port}.conf")),
+        "{:?}",
+        folder.file_names()
+    );
     assert_eq!(folder.good("local call ping"), "PONG\n".repeat(3));
     assert!(folder.run("local clean").1.contains("stop them first"));
     example_and_others(&folder);
@@ -113,7 +117,7 @@ fn servers_of_a_folder_start_stop_and_leave_nothing() {
     assert_eq!(folder.shape(), before);
     folder.good("local stop");
     folder.good("local clean");
-    assert_eq!(folder.names(), ["config.sh"]);
+    assert_eq!(folder.file_names(), ["config.sh"]);
     let usage = folder.good("local");
     for verb in "start create stop watch tail tailall clean clean-logs call".split(' ') {
         assert!(usage.lines().any(|line| line.starts_with(verb)), "{verb}: {usage}");

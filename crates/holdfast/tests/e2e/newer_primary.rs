@@ -79,5 +79,5 @@ fn its_stream_is_applied() {
         let at = client.integer(&format!("PEXPIRETIME {key}"));
         assert_eq!(at, if expires > 0 { 99_999_999_999_999 } else { -1 }, "{key}");
     }
-    assert!(!replica.home.printed().contains("CRITICAL"), "{}", replica.home.printed());
+    assert!(!replica.dir.log().contains("CRITICAL"), "{}", replica.dir.log());
 }

@@ -4,13 +4,13 @@ use rustix::process::Signal;
 use std::fs;
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Process, Program, until};
+use testkit::server::{Process, Program, TestDir, until};
 
 const AOF: &[&str] = &["--appendonly", "yes"];
 
 /// Servers of ports in a row, all with the same folder and directives.
 struct Folder {
-    home: Home,
+    dir: TestDir,
     first: u16,
     more: Vec<String>,
     running: Vec<(u16, Process)>,
@@ -19,27 +19,27 @@ struct Folder {
 impl Folder {
     fn new(more: &[&str]) -> Self {
         let more = more.iter().map(|word| word.to_string()).collect();
-        Folder { home: Home::new(), first: ports::reserve_range(10), more, running: Vec::new() }
+        Folder { dir: TestDir::new(), first: ports::reserve_range(10), more, running: Vec::new() }
     }
 
     fn spawn(&self, port: u16) -> Process {
         let mut command = Program::Holdfast.command();
         command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"]);
-        command.arg(self.home.data()).args(&self.more);
-        self.home.spawn(command)
+        command.arg(self.dir.data()).args(&self.more);
+        self.dir.spawn(command)
     }
 
     /// Starts the server of the port with this number, and waits until it has its data.
     fn start(&mut self, number: u16) -> Client {
         let port = self.first + number;
         let mut process = self.spawn(port);
-        let client = answers(port, &mut process, &self.home);
+        let client = answers(port, &mut process, &self.dir);
         self.running.push((port, process));
         client
     }
 
     /// Ends all.
-    fn end(&mut self, signal: Signal) {
+    fn stop(&mut self, signal: Signal) {
         self.running.iter().for_each(|(_, process)| process.signal(signal));
         for (_, mut process) in self.running.drain(..) {
             process.wait();
@@ -48,9 +48,9 @@ impl Folder {
 }
 
 /// Waits until a server has loaded its data.
-fn answers(port: u16, process: &mut Process, home: &Home) -> Client {
+fn answers(port: u16, process: &mut Process, dir: &TestDir) -> Client {
     until("the server answers", || {
-        assert_eq!(process.ended(), None, "{}", home.printed());
+        assert_eq!(process.exit_status(), None, "{}", dir.log());
         std::net::TcpStream::connect(("127.0.0.1", port)).ok()
     });
     let mut client = Client::connect(port);
@@ -68,26 +68,26 @@ fn each_port_has_its_own_data_whoever_starts_first() {
             assert_eq!(client.line("DBSIZE"), ":0", "{number} {more:?}");
             assert_eq!(client.line(&format!("SET key {number}")), "+OK");
         }
-        let (second, printed) = (folder.first + 1, folder.home.printed());
+        let (second, printed) = (folder.first + 1, folder.dir.log());
         let names = match more {
             [] => format!("keeps its data in dump-{second}.rdb there"),
             _ => format!("keeps its data in dump-{second}.rdb and appendonlydir-{second} there"),
         };
         assert_eq!(printed.matches(&names).count(), 1, "{printed}");
-        folder.end(Signal::TERM);
+        folder.stop(Signal::TERM);
         for order in [[2, 0, 1], [1, 2, 0]] {
             for number in order {
                 let mut client = folder.start(number);
                 assert_eq!(client.line("GET key"), number.to_string(), "{order:?} {more:?}");
                 assert_eq!(client.line("SAVE"), "+OK");
             }
-            folder.end(Signal::KILL);
+            folder.stop(Signal::KILL);
         }
         // The one with the plain names is gone: who is new does not get them, whoever else runs.
         for beside in [None, Some(1)] {
             beside.map(|number| folder.start(number));
             assert_eq!(folder.start(3).line("DBSIZE"), ":0", "{beside:?} {more:?}");
-            folder.end(Signal::KILL);
+            folder.stop(Signal::KILL);
         }
         assert_eq!(folder.start(0).line("GET key"), "0", "{more:?}");
     }
@@ -100,14 +100,14 @@ fn all_at_once_each_has_names_of_its_own() {
         let ports = folder.first..folder.first + 6;
         let mut all: Vec<_> = ports.map(|port| (port, folder.spawn(port))).collect();
         for (port, process) in &mut all {
-            let mut client = answers(*port, process, &folder.home);
+            let mut client = answers(*port, process, &folder.dir);
             match round {
                 0 => assert_eq!(client.line(&format!("SETNX key {port}")), ":1"),
                 _ => assert_eq!(client.line("GET key"), port.to_string()),
             }
         }
         folder.running = all;
-        folder.end(if round == 0 { Signal::KILL } else { Signal::TERM });
+        folder.stop(if round == 0 { Signal::KILL } else { Signal::TERM });
     }
 }
 
@@ -118,9 +118,9 @@ fn a_server_alone_finds_its_data_at_another_port() {
         for (count, number) in [0, 1, 0, 2].into_iter().enumerate() {
             let mut client = folder.start(number);
             assert_eq!(client.line("APPEND key x"), format!(":{}", count + 1), "{more:?}");
-            folder.end(Signal::TERM);
+            folder.stop(Signal::TERM);
         }
-        assert!(!folder.home.file("holdfast.ports").exists(), "nobody shares the folder");
+        assert!(!folder.dir.file("holdfast.ports").exists(), "nobody shares the folder");
     }
 }
 
@@ -130,7 +130,7 @@ fn who_was_tried_alone_without_keys_has_lost_nothing() {
         let mut folder = Folder::new(more);
         for number in [0, 1] {
             folder.start(number);
-            folder.end(Signal::TERM);
+            folder.stop(Signal::TERM);
         }
         for number in [0, 1] {
             assert_eq!(folder.start(number).line("SETNX key x"), ":1", "{more:?}");
@@ -147,12 +147,12 @@ fn the_end_of_the_server_before_is_waited_for() {
             client.line(&format!("SET {key} x"));
         }
         let (port, mut before) = folder.running.pop().expect("it was started");
-        let temporary = folder.home.file(&format!("temp-{}.rdb", before.id()));
+        let temporary = folder.dir.file(&format!("temp-{}.rdb", before.id()));
         client.send(b"SHUTDOWN\r\n");
         until("it saves", || temporary.exists().then_some(()));
         let mut after = folder.spawn(port + next);
         assert_eq!(before.wait().code(), Some(0));
-        let mut client = answers(port + next, &mut after, &folder.home);
+        let mut client = answers(port + next, &mut after, &folder.dir);
         assert_eq!(client.line("DBSIZE"), ":50");
     }
 }
@@ -161,16 +161,16 @@ fn the_end_of_the_server_before_is_waited_for() {
 fn no_start_is_empty_while_another_server_has_the_data() {
     let mut folder = Folder::new(&["--shutdown-timeout", "0"]);
     folder.start(0).line("SET key x");
-    folder.end(Signal::TERM);
+    folder.stop(Signal::TERM);
     folder.start(1);
     let (port, process) = &folder.running[0];
-    let data = folder.home.file("dump.rdb");
+    let data = folder.dir.file("dump.rdb");
     let why = format!("Another server (pid {}) keeps its data in {}", process.id(), data.display());
     // Its own port, and the one that the data came from.
     for port in [*port, folder.first] {
-        let before = folder.home.printed().matches(&why).count();
+        let before = folder.dir.log().matches(&why).count();
         assert_eq!(folder.spawn(port).wait().code(), Some(1));
-        let printed = folder.home.printed();
+        let printed = folder.dir.log();
         assert!(printed.matches(&why).count() > before, "{port}: {printed}");
     }
 }
@@ -180,16 +180,16 @@ fn a_settings_file_is_not_told_the_names_that_the_port_chose() {
     let mut folder = Folder::new(AOF);
     folder.start(0);
     let port = folder.first + 1;
-    let file = folder.home.beside("redis.conf");
+    let file = folder.dir.path("redis.conf");
     let text = format!(
         "port {port}\nbind 127.0.0.1\ndir {}\nappendonly yes\ndbfilename dump.rdb\n",
-        folder.home.data().display()
+        folder.dir.data().display()
     );
     fs::write(&file, &text).expect("a file");
     let mut command = Program::Holdfast.command();
     command.arg(&file);
-    let mut process = folder.home.spawn(command);
-    let mut client = answers(port, &mut process, &folder.home);
+    let mut process = folder.dir.spawn(command);
+    let mut client = answers(port, &mut process, &folder.dir);
     let names = format!("[dbfilename dump-{port}.rdb appenddirname appendonlydir-{port}]");
     let shown = client.line("CONFIG GET dbfilename appenddirname");
     assert!(shown == names || shown.contains(&format!("appendonlydir-{port}")), "{shown}");

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 /// Ends a process in the background when the test ends.
 struct Background(Pid);
@@ -22,19 +22,19 @@ impl Drop for Background {
 
 #[test]
 fn it_goes_to_the_background_and_cleans_up() {
-    let home = Home::new();
-    let program = home.beside("redis-server");
+    let dir = TestDir::new();
+    let program = dir.path("redis-server");
     fs::copy(holdfast(), &program).expect("a copy");
     let port = ports::reserve();
-    let (pid_file, socket) = (home.beside("server.pid"), home.beside("server.sock"));
+    let (pid_file, socket) = (dir.path("server.pid"), dir.path("server.sock"));
     let text = format!(
         "daemonize yes\nport {port}\nbind 127.0.0.1\ndir {}\npidfile {}\nlogfile log\n\
          unixsocket {}\nunixsocketperm 700\nhz 20\n",
-        home.data().display(),
+        dir.data().display(),
         pid_file.display(),
         socket.display()
     );
-    let file = home.beside("redis.conf");
+    let file = dir.path("redis.conf");
     fs::write(&file, text).expect("a file");
     for by_signal in [false, true] {
         let output = Command::new(&program).arg(&file).output().expect("it runs");
@@ -58,9 +58,9 @@ fn it_goes_to_the_background_and_cleans_up() {
             assert_eq!(client.rest(), "");
         }
         until("it is gone", || (!proc.exists()).then_some(()));
-        assert!(!pid_file.exists() && !socket.exists() && home.file("dump.rdb").exists());
+        assert!(!pid_file.exists() && !socket.exists() && dir.file("dump.rdb").exists());
     }
-    let log = fs::read_to_string(home.file("log")).expect("a log");
+    let log = fs::read_to_string(dir.file("log")).expect("a log");
     assert!(log.contains("The directive 'hz' is accepted, but has no effect yet"), "{log}");
 }
 
@@ -68,7 +68,7 @@ fn it_goes_to_the_background_and_cleans_up() {
 fn a_second_server_on_the_same_data_is_refused() {
     let mut first = Server::with(&[]);
     let pid = first.process().id();
-    let dir = first.home.data();
+    let dir = first.dir.data();
     let second = |more: &[&str]| {
         let mut command = Command::new(holdfast());
         command.args(["server", "--port", "0", "--dir"]).arg(&dir).args(more);
@@ -83,7 +83,7 @@ fn a_second_server_on_the_same_data_is_refused() {
         let said = second(more);
         assert!(said.contains("Configured to not listen anywhere"), "{said}");
     }
-    drop(first.end(Signal::KILL));
+    drop(first.stop(Signal::KILL));
     let said = second(&[]);
     assert!(!said.contains("Another server"), "a dead process holds nothing: {said}");
 }
@@ -118,18 +118,18 @@ fn strangers_are_denied_in_protected_mode() {
 
 #[test]
 fn a_supervisor_hears_when_the_server_is_ready() {
-    let home = Home::new();
-    let path = home.beside("notify");
+    let dir = TestDir::new();
+    let path = dir.path("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
-    socket.set_read_timeout(Some(testkit::server::PATIENCE)).expect("a limit");
-    let server = Server::run(Home::new(), |home, port| {
+    socket.set_read_timeout(Some(testkit::server::TIMEOUT)).expect("a limit");
+    let server = Server::run(TestDir::new(), |dir, port| {
         let mut command = Program::Holdfast.command();
         command.args(["--port", &port.to_string(), "--supervised", "systemd", "--dir"]);
-        command.arg(home.data()).env("NOTIFY_SOCKET", &path);
+        command.arg(dir.data()).env("NOTIFY_SOCKET", &path);
         command
     });
     let mut bytes = [0; 100];
-    let len = testkit::steadily(|| socket.recv(&mut bytes)).expect("word from the server");
+    let len = testkit::retry_interrupted(|| socket.recv(&mut bytes)).expect("word from the server");
     assert_eq!(bytes[..len], *b"STATUS=Ready to accept connections\nREADY=1\n");
     assert_eq!(server.client().line("PING"), "+PONG");
 }
@@ -139,12 +139,10 @@ fn the_log_tells_as_much_as_is_asked() {
     let server = Server::with(&["--loglevel", "nothing"]);
     let mut client = server.client();
     client.line("SAVE");
-    assert_eq!(server.home.printed(), "");
+    assert_eq!(server.dir.log(), "");
     client.line("CONFIG SET loglevel notice");
     client.line("SAVE");
-    until("the save is logged", || {
-        server.home.printed().contains("DB saved on disk").then_some(())
-    });
+    until("the save is logged", || server.dir.log().contains("DB saved on disk").then_some(()));
 }
 
 #[test]
@@ -154,12 +152,10 @@ fn who_insists_does_not_wait_for_the_save() {
     client.line("DEBUG POPULATE 1000");
     client.line("CONFIG SET rdb-key-save-delay 100000");
     let pid = server.process().id();
-    let temporary = server.home.file(&format!("temp-{pid}.rdb"));
+    let temporary = server.dir.file(&format!("temp-{pid}.rdb"));
     client.line("DEBUG PAUSE-CRON 1");
     server.process().signal(Signal::TERM);
-    until("the signal was noticed", || {
-        server.home.printed().contains("Received SIGTERM").then_some(())
-    });
+    until("the signal was noticed", || server.dir.log().contains("Received SIGTERM").then_some(()));
     assert_eq!(client.line("SHUTDOWN ABORT"), "+OK");
     client.line("DEBUG PAUSE-CRON 0");
     assert_eq!(client.line("PING"), "+PONG");
@@ -168,5 +164,5 @@ fn who_insists_does_not_wait_for_the_save() {
     server.process().signal(Signal::INT);
     assert_eq!(server.process().wait().code(), Some(1));
     assert!(!temporary.exists());
-    assert!(server.into_home().printed().contains("You insist... exiting now."));
+    assert!(server.into_dir().log().contains("You insist... exiting now."));
 }

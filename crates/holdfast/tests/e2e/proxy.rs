@@ -9,7 +9,7 @@ use std::process::Command;
 use std::thread;
 use testkit::client::{Client, requests};
 use testkit::ports;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 #[test]
 fn a_primary_dies_behind_a_proxy() {
@@ -70,8 +70,8 @@ fn a_pool_is_one_server_to_its_clients() {
         )
     };
     let list: Vec<String> = servers.iter().zip(["one", "two", "three"]).map(line).collect();
-    let pool = Server::run(Home::new(), |home, port| {
-        let file = home.file("nutcracker.yml");
+    let pool = Server::run(TestDir::new(), |dir, port| {
+        let file = dir.file("nutcracker.yml");
         let text = format!(
             "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n  \
              auto_eject_hosts: true\n  server_failure_limit: 1\n  \
@@ -125,11 +125,11 @@ fn the_primary_of_sentinels_has_one_address() {
 fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
     let watched = Watched::start([Program::Holdfast; 3], 60_000);
     for wrong in [watched.servers[1].port, ports::reserve()] {
-        let stale = Server::run(Home::new(), |home, port| {
+        let stale = Server::run(TestDir::new(), |dir, port| {
             let text = format!("port {port}\nsentinel monitor db 127.0.0.1 {wrong} 9\n");
-            std::fs::write(home.file("sentinel.conf"), text).expect("a file");
+            std::fs::write(dir.file("sentinel.conf"), text).expect("a file");
             let mut command = Command::new(holdfast());
-            command.arg("sentinel").arg(home.file("sentinel.conf"));
+            command.arg("sentinel").arg(dir.file("sentinel.conf"));
             command
         });
         let sentinels = [stale.port, watched.sentinels[0].port];
@@ -152,11 +152,11 @@ fn settings_of(server: &Server, port: u16) -> String {
 
 /// A pool of one server.
 pub(crate) fn pool_of(server: &Server) -> Server {
-    Server::run(Home::new(), |home, port| {
+    Server::run(TestDir::new(), |dir, port| {
         let text = settings_of(server, port);
-        std::fs::write(home.file("nutcracker.yml"), text).expect("a file");
+        std::fs::write(dir.file("nutcracker.yml"), text).expect("a file");
         let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(home.file("nutcracker.yml"));
+        command.arg("proxy").arg(dir.file("nutcracker.yml"));
         command
     })
 }
@@ -197,15 +197,15 @@ fn settings_are_read_again_and_nobody_is_disconnected() {
     let mut client = pool.client();
     assert_eq!(client.line("GET a"), "old");
     let write = |pool: &Server, text: &str| {
-        std::fs::write(pool.home.file("nutcracker.yml"), text).expect("a file");
+        std::fs::write(pool.dir.file("nutcracker.yml"), text).expect("a file");
     };
     write(&pool, "pool: nothing\n");
     pool.process().signal(Signal::HUP);
-    until("it complains", || pool.home.printed().contains("stay as they are").then_some(()));
+    until("it complains", || pool.dir.log().contains("stay as they are").then_some(()));
     assert_eq!(client.line("GET a"), "old");
     write(&pool, &settings_of(&old, new.port));
     pool.process().signal(Signal::HUP);
-    until("the port is taken", || pool.home.printed().contains("failed").then_some(()));
+    until("the port is taken", || pool.dir.log().contains("failed").then_some(()));
     until("it listens as before", || std::net::TcpStream::connect(("127.0.0.1", pool.port)).ok());
     write(&pool, &settings_of(&new, pool.port));
     pool.process().signal(Signal::HUP);

@@ -7,23 +7,23 @@ use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use testkit::ports;
-use testkit::server::{Home, Server, holdfast, until};
+use testkit::server::{Server, TestDir, holdfast, until};
 
 const PASSED_OVER: &str = "Pool \"cache\" is for memcached, and not served";
 
 /// Writes `pools.yml`: a pool for Redis that listens there, and one for memcached.
-fn write_pools(home: &Home, listen: &str) {
-    let servers = format!("  servers:\n   - {}:1\n", home.beside("server.sock").display());
-    let cache = format!("cache:\n  listen: {}\n{servers}", home.beside("cache.sock").display());
+fn write_pools(dir: &TestDir, listen: &str) {
+    let servers = format!("  servers:\n   - {}:1\n", dir.path("server.sock").display());
+    let cache = format!("cache:\n  listen: {}\n{servers}", dir.path("cache.sock").display());
     let text = format!("alpha:\n  listen: {listen}\n  redis: true\n{servers}{cache}");
-    fs::write(home.beside("pools.yml"), text).expect("a file");
+    fs::write(dir.path("pools.yml"), text).expect("a file");
 }
 
 /// Ours by the other name, with its stats at a port and its files in a home.
-fn nutcracker(home: &Home, port: u16) -> Command {
-    write_pools(home, &home.beside("alpha.sock").to_string_lossy());
+fn nutcracker(dir: &TestDir, port: u16) -> Command {
+    write_pools(dir, &dir.path("alpha.sock").to_string_lossy());
     let mut command = Command::new(holdfast());
-    command.arg0("sbin/nutcracker").current_dir(home.beside("."));
+    command.arg0("sbin/nutcracker").current_dir(dir.path("."));
     command.args("-c pools.yml -o log -p pid -a 127.0.0.1 -s".split(' ')).arg(port.to_string());
     command
 }
@@ -34,24 +34,24 @@ fn ended(command: &mut Command) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-fn logged(home: &Home, text: &str) {
-    until(text, || fs::read_to_string(home.beside("log")).ok().filter(|log| log.contains(text)));
+fn logged(dir: &TestDir, text: &str) {
+    until(text, || fs::read_to_string(dir.path("log")).ok().filter(|log| log.contains(text)));
 }
 
 #[test]
 fn pools_for_memcached_are_named_whenever_the_file_is_read() {
-    let mut proxy = Server::run(Home::new(), |home, port| {
-        write_pools(home, &format!("127.0.0.1:{port}"));
+    let mut proxy = Server::run(TestDir::new(), |dir, port| {
+        write_pools(dir, &format!("127.0.0.1:{port}"));
         let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(home.beside("pools.yml"));
+        command.arg("proxy").arg(dir.path("pools.yml"));
         command
     });
-    let said = |proxy: &Server| proxy.home.printed().matches(PASSED_OVER).count();
+    let said = |proxy: &Server| proxy.dir.log().matches(PASSED_OVER).count();
     let before = said(&proxy);
     assert_ne!(before, 0);
     proxy.process().signal(Signal::HUP);
     until("it is said again", || (said(&proxy) > before).then_some(()));
-    let (status, said) = ended(nutcracker(&Home::new(), ports::reserve()).arg("-t"));
+    let (status, said) = ended(nutcracker(&TestDir::new(), ports::reserve()).arg("-t"));
     assert!(status == Some(0) && said.contains(PASSED_OVER), "{said}");
 }
 
@@ -63,9 +63,9 @@ fn a_port_beside_the_file_is_refused() {
 
 #[test]
 fn signals_of_nutcracker_leave_a_line_in_the_log() {
-    let mut proxy = Server::run(Home::new(), nutcracker);
-    logged(&proxy.home, "Ready to accept connections");
-    logged(&proxy.home, PASSED_OVER);
+    let mut proxy = Server::run(TestDir::new(), nutcracker);
+    logged(&proxy.dir, "Ready to accept connections");
+    logged(&proxy.dir, PASSED_OVER);
     for (signal, text) in [
         (Signal::USR1, "SIGUSR1"),
         (Signal::USR2, "SIGUSR2"),
@@ -74,9 +74,9 @@ fn signals_of_nutcracker_leave_a_line_in_the_log() {
         (Signal::HUP, "SIGHUP"),
         (Signal::SEGV, "crashed by signal: 11"),
     ] {
-        fs::remove_file(proxy.home.beside("log")).expect("a log");
+        fs::remove_file(proxy.dir.path("log")).expect("a log");
         proxy.process().signal(signal);
-        logged(&proxy.home, text);
+        logged(&proxy.dir, text);
     }
 }
 
@@ -92,19 +92,19 @@ impl Drop for Daemon {
 
 #[test]
 fn the_pid_file_is_that_of_the_proxy_that_serves() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let port = until("a port is free", || {
         let port = ports::reserve();
-        let (status, said) = ended(nutcracker(&home, port).arg("-d"));
+        let (status, said) = ended(nutcracker(&dir, port).arg("-d"));
         assert!(status == Some(0) || said.contains("in use"), "{said}");
         (status == Some(0)).then_some(port)
     });
-    let read = || fs::read_to_string(home.beside("pid")).ok()?.trim().parse::<i32>().ok();
+    let read = || fs::read_to_string(dir.path("pid")).ok()?.trim().parse::<i32>().ok();
     let pid = read().expect("a pid file as soon as the command has ended");
     let daemon = Daemon(Pid::from_raw(pid).expect("a process"));
     let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("it runs");
     assert!(line.starts_with("sbin/nutcracker\0-c\0"), "{line:?}");
-    let (status, said) = ended(nutcracker(&home, port).arg("-d"));
+    let (status, said) = ended(nutcracker(&dir, port).arg("-d"));
     assert!(status == Some(1) && said.contains("in use"), "{said}");
     assert_eq!(read(), Some(pid));
     drop(daemon);

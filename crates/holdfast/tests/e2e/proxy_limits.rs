@@ -4,7 +4,7 @@ use crate::proxy::pool_of;
 use std::process::Command;
 use testkit::client::{Client, request, requests};
 use testkit::ports;
-use testkit::server::{Home, Server, holdfast, until};
+use testkit::server::{Server, TestDir, holdfast, until};
 
 /// A node that serves all slots, and the port of its proxy.
 fn node_with_proxy(arguments: &[&str]) -> (Server, u16) {
@@ -72,7 +72,7 @@ fn a_transaction_may_select_the_database_that_it_uses() {
 #[test]
 fn a_proxy_with_a_password_serves_a_cluster_without_one() {
     let (node, _) = node_with_proxy(&[]);
-    let proxy = Server::run(Home::new(), |_, port| {
+    let proxy = Server::run(TestDir::new(), |_, port| {
         let mut command = Command::new(holdfast());
         command.args(["proxy", "--pass", "soon", "--port", &port.to_string(), "--cluster"]);
         command.arg(format!("127.0.0.1:{}", node.port));
@@ -113,7 +113,7 @@ fn buffers_of_a_proxy_port_are_bounded_and_evict_no_keys() {
     while std::io::Write::write_all(&mut greedy.stream, &reads).is_ok() {
         assert_eq!(client.line("SET small 1"), "+OK");
     }
-    assert!(node.home.printed().contains("without reading their replies"));
+    assert!(node.dir.log().contains("without reading their replies"));
     assert!(node.peak_mebibytes() < 300, "{} MiB", node.peak_mebibytes());
     assert_eq!(node.client().info("evicted_keys"), "0");
 }

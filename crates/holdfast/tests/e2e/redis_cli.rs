@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::{fs, thread};
 use testkit::Pty;
-use testkit::server::{Home, Server, holdfast, until};
+use testkit::server::{Server, TestDir, holdfast, until};
 
 /// Ours, at a server.
 fn ours(server: &Server) -> Command {
@@ -56,9 +56,9 @@ fn a_new_connection_goes_on_where_the_last_one_broke() {
 #[test]
 fn the_prompt_outlives_a_command_that_is_given_up() {
     let server = Server::start();
-    let home = Home::new();
+    let dir = TestDir::new();
     let mut command = ours(&server);
-    command.env("HOME", home.data());
+    command.env("HOME", dir.data());
     let mut terminal = Pty::spawn(command).expect("a terminal");
     terminal.expect("> ").expect("a prompt");
     terminal.enter("select 2").expect("it is typed");
@@ -75,9 +75,9 @@ fn the_prompt_outlives_a_command_that_is_given_up() {
 #[test]
 fn lines_that_are_pasted_run_one_by_one() {
     let server = Server::start();
-    let home = Home::new();
+    let dir = TestDir::new();
     let mut command = ours(&server);
-    command.env("HOME", home.data());
+    command.env("HOME", dir.data());
     let mut terminal = Pty::spawn(command).expect("a terminal");
     terminal.expect("> ").expect("a prompt");
     let lines: Vec<String> = (0..300).map(|n| format!("set key:{n} value")).collect();
@@ -118,8 +118,8 @@ fn what_cannot_be_printed_is_told_and_stops_no_command() {
 #[test]
 fn a_backup_takes_the_place_of_the_last_one_as_a_whole() {
     let server = Server::start();
-    let home = Home::new();
-    let (file, link) = (home.file("backup.rdb"), home.file("latest.rdb"));
+    let dir = TestDir::new();
+    let (file, link) = (dir.file("backup.rdb"), dir.file("latest.rdb"));
     fs::write(&file, "the last one").expect("a file");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("ours alone");
     symlink("backup.rdb", &link).expect("a link");
@@ -144,13 +144,13 @@ fn a_backup_takes_the_place_of_the_last_one_as_a_whole() {
     assert!(fs::read(&file).expect("it is there").starts_with(b"REDIS"));
     assert_eq!(fs::metadata(&file).expect("it is there").permissions().mode() & 0o777, 0o600);
     assert!(fs::symlink_metadata(&link).expect("it is there").is_symlink());
-    assert_eq!(fs::read_dir(home.data()).expect("a folder").count(), 2, "nothing is left");
+    assert_eq!(fs::read_dir(dir.data()).expect("a folder").count(), 2, "nothing is left");
 }
 
 #[test]
 fn a_backup_of_functions_has_no_keys() {
     let server = Server::start();
-    let (home, port) = (Home::new(), server.port.to_string());
+    let (dir, port) = (TestDir::new(), server.port.to_string());
     let run = |args: &[&str]| {
         let output = Command::new(holdfast()).args(["cli", "-p", &port]).args(args).output();
         text(&output.expect("it runs").stdout)
@@ -158,7 +158,7 @@ fn a_backup_of_functions_has_no_keys() {
     let library = "#!lua name=shop\nredis.register_function('sell', function() return 5 end)";
     assert_eq!(run(&["function", "load", library]), "shop\n");
     run(&["set", "pen", "in stock"]);
-    let file = home.file("functions.rdb");
+    let file = dir.file("functions.rdb");
     run(&["--functions-rdb", file.to_str().expect("a path")]);
     let saved = text(&fs::read(&file).expect("it is there"));
     assert!(saved.contains("name=shop") && !saved.contains("in stock"), "{saved}");

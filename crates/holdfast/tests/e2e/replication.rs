@@ -21,7 +21,7 @@ fn the_link_comes_from_where_it_is_told() {
     until("the replica comes from there", || {
         client.info("slave0").starts_with("ip=127.0.0.2,").then_some(())
     });
-    let log = replica.home.printed();
+    let log = replica.dir.log();
     assert!(log.contains("repl-timeout (5) is not larger than repl-ping-replica-period (10)"));
 }
 
@@ -39,7 +39,7 @@ fn a_scheduled_save_waits_for_the_data() {
     until("it has the data", || (client.line("DBSIZE") == ":200000").then_some(()));
     client.line("CONFIG SET rdb-key-save-delay 0");
     until("all is saved", || (client.info("rdb_bgsave_in_progress") == "0").then_some(()));
-    let log = replica.home.printed();
+    let log = replica.dir.log();
     let load = log.find("Loading DB in memory").expect("it was loaded");
     let done = log[load..].find("Finished with success").expect("it was loaded") + load;
     assert!(!log[load..done].contains("saving started"), "{log}");
@@ -94,7 +94,7 @@ fn who_would_rather_end_than_differ_ends() {
         if ends {
             assert!(!replica.process().wait().success());
             let said = "This replica panicked sending an error to its master";
-            assert!(replica.home.printed().contains(said), "{behavior}");
+            assert!(replica.dir.log().contains(said), "{behavior}");
         } else {
             until("it goes on", || (replica.client().line("GET k") == "1").then_some(()));
         }

@@ -4,7 +4,7 @@ use crate::support::replication::{follow, linked};
 use crate::support::replies::eval;
 use std::fs;
 use testkit::client::request;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn keys_that_a_script_reads_are_tracked() {
@@ -68,30 +68,30 @@ fn the_log_names_roles_and_replicas() {
     let (primary, replica) = (Server::start(), Server::start());
     follow(&replica, primary.port);
     linked(&replica);
-    until("a line has the role", || replica.home.printed().contains(":S ").then_some(()));
+    until("a line has the role", || replica.dir.log().contains(":S ").then_some(()));
     let lost = format!("Connection with replica 127.0.0.1:{} lost.", replica.port);
     drop(replica);
-    until("the loss is logged", || primary.home.printed().contains(&lost).then_some(()));
+    until("the loss is logged", || primary.dir.log().contains(&lost).then_some(()));
 }
 
 #[test]
 fn an_odd_host_name_stays_text() {
     for host in ["a b", "a\nrole:forged"] {
-        let home = Home::new();
-        let file = home.beside("redis.conf");
+        let dir = TestDir::new();
+        let file = dir.path("redis.conf");
         fs::write(&file, "save \"\"\n").expect("a file");
-        let run = |home: &Home, port: u16| {
+        let run = |dir: &TestDir, port: u16| {
             let mut command = Program::Holdfast.command();
-            command.arg(&file).args(["--port", &port.to_string(), "--dir"]).arg(home.data());
+            command.arg(&file).args(["--port", &port.to_string(), "--dir"]).arg(dir.data());
             command
         };
-        let server = Server::run(home, run);
+        let server = Server::run(dir, run);
         assert_eq!(server.client().call(&["REPLICAOF", host, "6379"]), "+OK");
         assert_eq!(server.client().line("CONFIG REWRITE"), "+OK");
-        let server = Server::run(server.into_home(), run);
+        let server = Server::run(server.into_dir(), run);
         let mut client = server.client();
         assert_eq!(client.line("CONFIG GET replicaof"), format!("[replicaof {host} 6379]"));
         assert!(!client.line("INFO replication").contains("\nrole:forged"));
-        assert!(!server.home.printed().contains("\nrole:forged"));
+        assert!(!server.dir.log().contains("\nrole:forged"));
     }
 }

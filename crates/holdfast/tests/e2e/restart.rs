@@ -5,11 +5,11 @@ use std::fs;
 use std::net::TcpStream;
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Process, Program, until};
+use testkit::server::{Process, Program, TestDir, until};
 
 /// A server with a password and otherwise default settings, which keeps its port over restarts.
 struct Installed {
-    home: Home,
+    dir: TestDir,
     port: u16,
     arguments: Vec<String>,
     process: Process,
@@ -20,9 +20,9 @@ impl Installed {
         // Redis's `masterauth` is needed only on replicas, and operators often set it only there.
         let arguments = [&["--bind", "127.0.0.1", "--requirepass", "secret"], more].concat();
         let arguments: Vec<String> = arguments.into_iter().map(String::from).collect();
-        let (home, port) = (Home::new(), ports::reserve());
-        let process = Self::spawn(&home, port, &arguments);
-        let installed = Installed { home, port, arguments, process };
+        let (dir, port) = (TestDir::new(), ports::reserve());
+        let process = Self::spawn(&dir, port, &arguments);
+        let installed = Installed { dir, port, arguments, process };
         installed.wait("loading", "0");
         installed
     }
@@ -34,10 +34,10 @@ impl Installed {
         replica
     }
 
-    fn spawn(home: &Home, port: u16, arguments: &[String]) -> Process {
+    fn spawn(dir: &TestDir, port: u16, arguments: &[String]) -> Process {
         let mut command = Program::Holdfast.command();
-        command.args(["--port", &port.to_string(), "--dir"]).arg(home.data()).args(arguments);
-        let process = home.spawn(command);
+        command.args(["--port", &port.to_string(), "--dir"]).arg(dir.data()).args(arguments);
+        let process = dir.spawn(command);
         until("the server listens", || TcpStream::connect(("127.0.0.1", port)).ok());
         process
     }
@@ -71,7 +71,7 @@ impl Installed {
     }
 
     fn start(&mut self) {
-        self.process = Self::spawn(&self.home, self.port, &self.arguments);
+        self.process = Self::spawn(&self.dir, self.port, &self.arguments);
         self.wait("loading", "0");
     }
 
@@ -87,7 +87,7 @@ fn a_backup_copied_over_the_dump_it_came_from_is_restored() {
     let replica = Installed::replica_of(&primary);
     primary.replicate("old");
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let dump = primary.home.file("dump.rdb");
+    let dump = primary.dir.file("dump.rdb");
     let backup = fs::read(&dump).expect("a dump");
     primary.replicate("new");
     primary.shut_down("SHUTDOWN NOSAVE");
@@ -103,7 +103,7 @@ fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
     let mut primary = Installed::new(&[]);
     let _replica = Installed::replica_of(&primary);
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let dump = primary.home.file("dump.rdb");
+    let dump = primary.dir.file("dump.rdb");
     let backup = fs::read(&dump).expect("a dump");
     primary.replicate("new");
     primary.kill();
@@ -111,10 +111,10 @@ fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
     primary.start();
     primary.wait_for_keys("[new]");
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let kept = primary.home.names().into_iter().find(|name| name.starts_with("dump-kept-"));
+    let kept = primary.dir.file_names().into_iter().find(|name| name.starts_with("dump-kept-"));
     let kept = kept.expect("the backup is kept");
-    assert_eq!(fs::read(primary.home.file(&kept)).expect("the kept file"), backup);
-    until("it is logged", || primary.home.printed().contains(&kept).then_some(()));
+    assert_eq!(fs::read(primary.dir.file(&kept)).expect("the kept file"), backup);
+    until("it is logged", || primary.dir.log().contains(&kept).then_some(()));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_primary_in_an_empty_directory_gets_its_data_back() {
     let replica = Installed::replica_of(&primary);
     primary.replicate("old");
     primary.kill();
-    primary.home = Home::new();
+    primary.dir = TestDir::new();
     primary.start();
     primary.wait_for_keys("[old]");
     replica.wait("master_link_status", "up");
@@ -163,7 +163,7 @@ fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
 
     replica.shut_down("SHUTDOWN");
     primary.shut_down("SHUTDOWN");
-    assert!(replica.home.file("dump.rdb").exists());
+    assert!(replica.dir.file("dump.rdb").exists());
     replica.start();
     primary.start();
     replica.wait("master_link_status", "up");

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::{fs, thread};
 use testkit::client::{Client, request, requests, show};
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 /// Sets `count` keys in one pipeline: `key:N` to `value:N` and some padding.
 fn fill(client: &mut Client, count: usize, padding: usize) {
@@ -39,9 +39,9 @@ fn what_was_saved_is_there_after_a_restart() {
         assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
         assert!(client.integer("LASTSAVE") > 1_500_000_000);
         assert_eq!(client.line("SET after 1"), "+OK");
-        let server = Server::of(Program::Holdfast, server.into_home(), &arguments);
+        let server = Server::of(Program::Holdfast, server.into_dir(), &arguments);
         assert_stored(&server);
-        assert_eq!(server.home.names(), ["dump.rdb"]);
+        assert_eq!(server.dir.file_names(), ["dump.rdb"]);
     }
 }
 
@@ -65,7 +65,7 @@ fn a_snapshot_under_writes_is_of_one_moment() {
         assert!(during > 0, "nothing was written while the save ran");
     });
     assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_one_moment(&server, COUNT);
 }
 
@@ -140,7 +140,7 @@ fn save_answers_in_its_place_while_others_go_on() {
     assert_eq!(other.line("PING"), "+PONG");
     let replies: Vec<String> = (0..5).map(|_| show(&client.read())).collect();
     assert_eq!(replies, [":1", "+OK", ":2", "+PONG", ":3"]);
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("GET n"), "1");
 }
 
@@ -171,26 +171,26 @@ fn a_client_that_leaves_while_its_save_runs_leaves_no_reply_behind() {
 fn the_end_saves_when_there_are_save_points() {
     let server = Server::with(&["--save", "3600 1"]);
     fill(&mut server.client(), 50_000, 10);
-    let (status, home) = server.end(Signal::TERM);
+    let (status, dir) = server.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0));
-    let server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     assert_eq!(server.client().line("DBSIZE"), ":50000");
     assert_eq!(server.client().line("SET more 1"), "+OK");
-    let (status, home) = server.end(Signal::TERM);
+    let (status, dir) = server.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0));
-    let mut server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    let mut server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("EXISTS more"), ":0");
     assert_eq!(client.line("SET more 1"), "+OK");
     client.send(&request(&["SHUTDOWN", "SAVE"]));
     assert_eq!(client.rest(), "");
     assert_eq!(server.process().wait().code(), Some(0));
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", "3600 1"]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", "3600 1"]);
     let mut client = server.client();
     assert_eq!(client.line("DEL more"), ":1");
     client.send(&request(&["SHUTDOWN", "NOSAVE"]));
     assert_eq!(client.rest(), "");
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("EXISTS more"), ":1");
 }
 
@@ -202,10 +202,10 @@ fn the_end_saves_the_last_write_though_an_earlier_save_runs() {
     client.send(&requests(["BGSAVE", "SET key:1 last", "SET key:2 last"]));
     assert_eq!(show(&client.read()), "+Background saving started");
     (0..2).for_each(|_| assert_eq!(show(&client.read()), "+OK"));
-    let (status, home) = server.end(Signal::TERM);
+    let (status, dir) = server.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0));
-    assert_eq!(home.names(), ["dump.rdb"]);
-    let server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    assert_eq!(dir.file_names(), ["dump.rdb"]);
+    let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     assert_eq!(server.client().line("GET key:2"), "last");
     assert_eq!(server.client().line("DBSIZE"), ":200000");
 }
@@ -215,17 +215,17 @@ fn an_end_while_loading_leaves_the_file() {
     let server = Server::start();
     fill(&mut server.client(), 1_000_000, 0);
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let mut home = server.into_home();
+    let mut dir = server.into_dir();
     until("an end comes while the file is loaded", || {
-        let before = fs::read(home.file("dump.rdb")).expect("a file");
-        let printed = home.printed().len();
-        let folder = std::mem::replace(&mut home, Home::new());
+        let before = fs::read(dir.file("dump.rdb")).expect("a file");
+        let printed = dir.log().len();
+        let folder = std::mem::replace(&mut dir, TestDir::new());
         let server = Server::listening(Program::Holdfast, folder, &["--save", "1 1"]);
-        let (status, folder) = server.end(Signal::TERM);
-        home = folder;
+        let (status, folder) = server.stop(Signal::TERM);
+        dir = folder;
         assert_eq!(status.code(), Some(0));
-        let in_time = !home.printed()[printed..].contains("DB loaded from disk");
-        let same = fs::read(home.file("dump.rdb")).expect("a file") == before;
+        let in_time = !dir.log()[printed..].contains("DB loaded from disk");
+        let same = fs::read(dir.file("dump.rdb")).expect("a file") == before;
         in_time.then(|| assert!(same, "the file was written before it was read"))
     });
 }
@@ -239,7 +239,7 @@ fn a_save_point_saves_by_itself() {
     assert_eq!(client.line("SET tenth 1"), "+OK");
     until("it is saved", || (client.info("rdb_saves") == "1").then_some(()));
     assert_eq!(client.info("rdb_changes_since_last_save"), "0");
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("DBSIZE"), ":10");
 }
 
@@ -258,7 +258,7 @@ fn what_flushall_removed_does_not_come_back() {
         let lines = if inside { &["MULTI", "FLUSHALL", "EXEC"][..] } else { &["FLUSHALL"] };
         client.send(&requests(lines.iter().copied()));
         lines.iter().for_each(|_| drop(client.read()));
-        let server = Server::of(Program::Holdfast, server.end(Signal::KILL).1, &[]);
+        let server = Server::of(Program::Holdfast, server.stop(Signal::KILL).1, &[]);
         assert_eq!(server.client().line("DBSIZE"), left);
     }
 }
@@ -269,18 +269,18 @@ fn a_kill_while_saving_leaves_the_old_file() {
     let mut client = server.client();
     assert_eq!(client.line("SET a old"), "+OK");
     assert_eq!(client.line("SAVE"), "+OK");
-    let before = fs::read(server.home.file("dump.rdb")).expect("a file");
+    let before = fs::read(server.dir.file("dump.rdb")).expect("a file");
     fill(&mut client, 300_000, 100);
     assert_eq!(client.line("BGSAVE"), "+Background saving started");
     until("the temporary file grows", || {
-        let name = server.home.names().into_iter().find(|name| name != "dump.rdb")?;
-        let data = fs::metadata(server.home.file(&name));
+        let name = server.dir.file_names().into_iter().find(|name| name != "dump.rdb")?;
+        let data = fs::metadata(server.dir.file(&name));
         data.is_ok_and(|data| data.len() > 100_000).then_some(())
     });
-    let (status, home) = server.end(Signal::KILL);
+    let (status, dir) = server.stop(Signal::KILL);
     assert_eq!(status.code(), None);
-    assert_eq!(fs::read(home.file("dump.rdb")).expect("a file"), before);
-    let server = Server::of(Program::Holdfast, home, &["--save", ""]);
+    assert_eq!(fs::read(dir.file("dump.rdb")).expect("a file"), before);
+    let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     assert_eq!(server.client().line("GET a"), "old");
     assert_eq!(server.client().line("DBSIZE"), ":1");
 }
@@ -291,7 +291,7 @@ fn commands_wait_until_a_large_file_is_loaded() {
     fill(&mut server.client(), 1_000_000, 50);
     assert_eq!(server.client().line("SAVE"), "+OK");
     let arguments = ["--save", ""];
-    let server = Server::listening(Program::Holdfast, server.into_home(), &arguments);
+    let server = Server::listening(Program::Holdfast, server.into_dir(), &arguments);
     let mut client = server.client();
     let loading = "-LOADING Redis is loading the dataset in memory";
     assert_eq!(client.line("GET key:1"), loading);
@@ -325,6 +325,6 @@ fn a_save_takes_the_time_that_rdb_key_save_delay_asks_for() {
     settle(&mut client);
     assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
     assert_ne!(client.info("rdb_last_cow_size"), "0");
-    let server = Server::of(Program::Holdfast, server.into_home(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", ""]);
     assert_eq!(server.client().line("GET key:7"), "value:7");
 }

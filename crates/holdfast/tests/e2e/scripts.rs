@@ -2,7 +2,7 @@
 
 use crate::support::scripts::{cluster, eval};
 use rustix::process::Signal;
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 #[test]
 fn a_script_that_says_what_it_does_keeps_to_one_slot() {
@@ -33,8 +33,8 @@ fn what_a_script_wrote_is_there_after_a_death() {
         "LOAD",
         "#!lua name=a\nredis.register_function('f', function() return 7 end)",
     ]);
-    let (_, home) = server.end(Signal::KILL);
-    let server = Server::of(Program::Holdfast, home, &["--save", "", "--appendonly", "yes"]);
+    let (_, dir) = server.stop(Signal::KILL);
+    let server = Server::of(Program::Holdfast, dir, &["--save", "", "--appendonly", "yes"]);
     let mut client = server.client();
     assert_eq!(client.line("GET n"), "100");
     assert_eq!(client.line("LLEN l"), ":100");
@@ -43,7 +43,7 @@ fn what_a_script_wrote_is_there_after_a_death() {
 
 #[test]
 fn an_error_in_a_script_ends_no_server() {
-    let server = Server::of(Program::Holdfast, Home::new(), &["--save", ""]);
+    let server = Server::of(Program::Holdfast, TestDir::new(), &["--save", ""]);
     let mut client = server.client();
     for text in ["error({})", "return cjson.decode('x')", "return redis.call('nosuch')", "x = 1"] {
         assert!(eval(&mut client, text, &[]).starts_with("-ERR"), "{text}");

@@ -34,7 +34,7 @@ fn a_subscriber_is_disconnected() {
         assert_eq!(subscriber.line("SUBSCRIBE {06S}"), "[subscribe {06S} :1]");
         flood(&mut client, "PUBLISH", depth, 300);
         assert_eq!(client.line("PUBLISH {06S} last"), ":0");
-        assert!(server.home.printed().contains("output buffer limits"));
+        assert!(server.dir.log().contains("output buffer limits"));
         assert_eq!(client.line("DBSIZE"), ":100");
         assert!(server.peak_mebibytes() < 32 + 50, "{} MiB", server.peak_mebibytes());
     }

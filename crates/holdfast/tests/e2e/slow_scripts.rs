@@ -131,8 +131,8 @@ fn what_a_script_writes_in_a_rewrite_is_kept_once() {
             let now = client.infos(["aof_rewrites", "aof_rewrite_in_progress"]);
             (now == ["1", "0"]).then_some(())
         });
-        let home = server.end(Signal::KILL).1;
-        server = Server::of(Program::Holdfast, home, &LOG);
+        let dir = server.stop(Signal::KILL).1;
+        server = Server::of(Program::Holdfast, dir, &LOG);
         let mut client = server.client();
         assert_eq!(client.integer("LLEN l"), 20 * round);
         assert_eq!(client.line("GET n"), (20 * round).to_string());

@@ -30,7 +30,7 @@ fn who_says_sync_gets_a_snapshot_with_its_length_and_then_the_stream() {
     let _ = reader.read_to_end(&mut rest);
     assert!(!rest.windows(4).any(|window| window == b"PONG"));
     until("it is gone", || (client.info("connected_slaves") == "0").then_some(()));
-    let printed = server.home.printed();
+    let printed = server.dir.log();
     assert!(printed.contains("Replica generated a reply to command 'ping', disconnecting it: "));
 }
 
@@ -40,7 +40,7 @@ fn the_stream_alone_follows_a_snapshot_without_keys() {
     let mut client = server.client();
     assert_eq!(client.line("SET before 1"), "+OK");
     let mut stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
-    stream.set_read_timeout(Some(testkit::server::PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(testkit::server::TIMEOUT)).expect("a timeout");
     let mut seen = Vec::new();
     let mut read_until = |stream: &mut TcpStream, done: &dyn Fn(&str) -> bool| loop {
         let text = String::from_utf8_lossy(&seen).into_owned();
@@ -48,7 +48,7 @@ fn the_stream_alone_follows_a_snapshot_without_keys() {
             return text;
         }
         let mut part = [0; 4096];
-        let got = testkit::steadily(|| stream.read(&mut part)).expect("more");
+        let got = testkit::retry_interrupted(|| stream.read(&mut part)).expect("more");
         assert!(got > 0, "{text}");
         seen.extend_from_slice(&part[..got]);
     };

@@ -1,13 +1,13 @@
 //! Redis's own tools work on our server as they are.
 
 use std::process::Command;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 #[test]
 fn cli_goes_over_a_unix_socket() {
-    let home = Home::new();
-    let path = home.beside("server.sock").to_string_lossy().into_owned();
-    let server = Server::of(Program::Holdfast, home, &["--unixsocket", &path]);
+    let dir = TestDir::new();
+    let path = dir.path("server.sock").to_string_lossy().into_owned();
+    let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &path]);
     until("the socket stands", || std::path::Path::new(&path).exists().then_some(()));
     let cli = |arguments: &[&str]| {
         let output = Command::new(holdfast()).arg("cli").args(arguments).output().expect("it runs");

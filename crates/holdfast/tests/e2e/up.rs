@@ -88,7 +88,7 @@ fn data_that_is_there_is_never_touched() {
     let server = Server::start();
     assert_eq!(server.client().line("SET kept yes"), "+OK");
     assert_eq!(server.client().line("SAVE"), "+OK");
-    let saved = std::fs::read(server.into_home().file("dump.rdb")).expect("it was saved");
+    let saved = std::fs::read(server.into_dir().file("dump.rdb")).expect("it was saved");
     let folder = tempfile::tempdir().expect("a folder");
     let port = ports::reserve_range(10);
     let place = folder.path().join(port.to_string());

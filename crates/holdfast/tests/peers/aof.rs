@@ -5,14 +5,14 @@ use crate::support::aof::{LOG, check, part, rewrite, start, write};
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::{Client, requests};
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 #[test]
 fn the_folder_changes_hands_with_redis() {
     let programs = [Program::Holdfast, Program::Redis];
-    let (mut home, mut rounds) = (Home::new(), 0);
+    let (mut dir, mut rounds) = (TestDir::new(), 0);
     for program in programs.into_iter().cycle().take(6) {
-        let server = Server::of(program, home, &LOG);
+        let server = Server::of(program, dir, &LOG);
         let mut client = server.client();
         if rounds > 0 {
             check(&mut client, rounds);
@@ -26,7 +26,7 @@ fn the_folder_changes_hands_with_redis() {
             rounds += 1;
             write(&mut client, rounds);
         }
-        home = server.end(Signal::TERM).1;
+        dir = server.stop(Signal::TERM).1;
     }
 }
 
@@ -51,7 +51,7 @@ fn fill(client: &mut Client) {
 #[test]
 fn a_base_of_commands_holds_the_same() {
     let debug = ["--enable-debug-command", "yes"];
-    let server = start(Home::new(), &[&debug[..], &["--aof-use-rdb-preamble", "no"]].concat());
+    let server = start(TestDir::new(), &[&debug[..], &["--aof-use-rdb-preamble", "no"]].concat());
     let mut client = server.client();
     fill(&mut client);
     write(&mut client, 1);
@@ -61,14 +61,12 @@ fn a_base_of_commands_holds_the_same() {
     assert_eq!(client.line("DEBUG DIGEST"), digest);
     write(&mut client, 2);
     let digest = client.line("DEBUG DIGEST");
-    let home = server.end(Signal::KILL).1;
-    assert!(
-        fs::read(part(&home, "2.base.aof")).expect("a base").starts_with(b"*2\r\n$6\r\nSELECT")
-    );
-    let server = Server::of(Program::Redis, home, &[&LOG[..], &debug].concat());
+    let dir = server.stop(Signal::KILL).1;
+    assert!(fs::read(part(&dir, "2.base.aof")).expect("a base").starts_with(b"*2\r\n$6\r\nSELECT"));
+    let server = Server::of(Program::Redis, dir, &[&LOG[..], &debug].concat());
     assert_eq!(server.client().line("DEBUG DIGEST"), digest);
-    let server = start(server.end(Signal::TERM).1, &debug);
+    let server = start(server.stop(Signal::TERM).1, &debug);
     assert_eq!(server.client().line("DEBUG DIGEST"), digest);
     // Nobody has counted them.
-    assert!(!server.home.printed().contains("keys loaded"));
+    assert!(!server.dir.log().contains("keys loaded"));
 }

@@ -21,7 +21,7 @@ fn renamed_commands_reach_replicas_and_the_aof() {
         }
         assert_eq!(client.line("WAIT 1 0"), ":1");
         assert_eq!(replica.client().line("KEYS *"), "[new]", "{first:?} to {second:?}");
-        let mut server = start_in(primary.end(Signal::TERM).1, second, &renamed);
+        let mut server = start_in(primary.stop(Signal::TERM).1, second, &renamed);
         assert_eq!(server.client().line("KEYS *"), "[new]", "{first:?} to {second:?}");
         if (first, second) == (Program::Holdfast, Program::Holdfast) {
             server = restart(server, &AOF);
@@ -29,15 +29,15 @@ fn renamed_commands_reach_replicas_and_the_aof() {
         }
     }
     // Earlier releases wrote the usual name.
-    let home = with_single_file(&requests(["SET old 1", "FLUSHDB", "SET new 1"]));
-    assert_eq!(start_in(home, Program::Holdfast, &renamed).client().line("KEYS *"), "[new]");
+    let dir = with_single_file(&requests(["SET old 1", "FLUSHDB", "SET new 1"]));
+    assert_eq!(start_in(dir, Program::Holdfast, &renamed).client().line("KEYS *"), "[new]");
 }
 
 #[test]
 fn config_set_dir_moves_the_next_dump() {
     for program in [Program::Redis, Program::Holdfast] {
         let server = start(program, &["--enable-protected-configs", "yes"]);
-        let (mut client, other) = (server.client(), server.home.beside("other"));
+        let (mut client, other) = (server.client(), server.dir.path("other"));
         let path = other.to_str().expect("text");
         let missing = client.call(&["CONFIG", "SET", "dir", path]);
         assert!(missing.contains("argument 'dir') - No such file or directory"), "{missing}");
@@ -45,6 +45,6 @@ fn config_set_dir_moves_the_next_dump() {
         assert_eq!(client.call(&["CONFIG", "SET", "dir", path]), "+OK");
         assert_eq!(client.line("CONFIG GET dir"), format!("[dir {path}]"));
         assert_eq!(client.line("SAVE"), "+OK");
-        assert!(other.join("dump.rdb").exists() && !server.home.file("dump.rdb").exists());
+        assert!(other.join("dump.rdb").exists() && !server.dir.file("dump.rdb").exists());
     }
 }

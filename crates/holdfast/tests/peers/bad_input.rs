@@ -1,7 +1,7 @@
 //! Bytes that are not the protocol. Where Redis's answer is defined, ours is the same.
 
 use testkit::client::{request, requests};
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// All that a server answers to these bytes, and that it then closes.
 fn answer(server: &Server, bytes: &[u8]) -> String {
@@ -14,7 +14,7 @@ fn answer(server: &Server, bytes: &[u8]) -> String {
 
 fn peers(arguments: &[&str]) -> (Server, Server) {
     let ours = Server::with(arguments);
-    let theirs = Server::of(Program::Redis, Home::new(), arguments);
+    let theirs = Server::of(Program::Redis, TestDir::new(), arguments);
     (ours, theirs)
 }
 

@@ -1,7 +1,7 @@
 //! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
 
 use crate::support::bench::good;
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// What redis-benchmark calls its tests.
 const TITLES: [&str; 20] = [
@@ -32,7 +32,7 @@ const ONCE: &str = "set get incr rpush lpop rpop sadd hset spop zadd zpopmin mse
 #[test]
 fn every_test_does_what_it_says() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();
         for arguments in [&[][..], &["-P", "16"], &["-3"], &["--threads", "2"]] {
             client.line("CONFIG RESETSTAT");

@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 use wire::value::Value;
 
 /// Debian's program, then ours. Whoever runs the tests may have them ignore interrupts.
@@ -117,7 +117,7 @@ fn words(line: &str) -> Vec<&OsStr> {
 }
 
 fn with_password(program: Program) -> Server {
-    Server::of(program, Home::new(), &["--save", "", "--requirepass", "secret"])
+    Server::of(program, TestDir::new(), &["--save", "", "--requirepass", "secret"])
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use crate::support::moving::Pair;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 use wire::slot::slot;
 
 /// A server and what its clients have heard so far.
@@ -22,7 +22,7 @@ impl Stage {
     /// The same story at both; what is heard at ours.
     fn both(story: impl Fn(&mut Stage)) -> Vec<String> {
         let [ours, theirs] = [Program::Holdfast, Program::Redis].map(|program| {
-            let server = Server::of(program, Home::new(), &["--save", ""]);
+            let server = Server::of(program, TestDir::new(), &["--save", ""]);
             let teller = server.client();
             let mut stage = Stage { server, teller, waiting: 0, heard: Vec::new() };
             story(&mut stage);
@@ -224,7 +224,7 @@ fn replicas_hear_what_was_taken() {
     let ours = Server::start();
     let port = ours.port.to_string();
     let replica = ["--save", "", "--replicaof", "127.0.0.1", &port];
-    let replica = Server::of(Program::Redis, Home::new(), &replica);
+    let replica = Server::of(Program::Redis, TestDir::new(), &replica);
     let mut teller = ours.client();
     until("it follows", || (teller.info("connected_slaves") == "1").then_some(()));
     let mut stage = Stage { server: ours, teller, waiting: 0, heard: Vec::new() };

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
-use testkit::server::{Home, Program, Server, holdfast};
+use testkit::server::{Program, Server, TestDir, holdfast};
 
 /// What Debian's program says of a file, then ours.
 fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
@@ -32,7 +32,7 @@ fn alike(line: &str) -> String {
 
 /// A file with a key of every type, expiries and two databases.
 pub(super) fn saved(program: Program, types: &str) -> Vec<u8> {
-    let server = Server::of(program, Home::new(), &["--save", ""]);
+    let server = Server::of(program, TestDir::new(), &["--save", ""]);
     let mut client = server.client();
     let long = format!("SET long {}", "0123456789".repeat(20));
     for line in [
@@ -56,7 +56,7 @@ pub(super) fn saved(program: Program, types: &str) -> Vec<u8> {
         assert!(!reply.starts_with('-'), "{line}: {reply}");
     }
     assert_eq!(client.line("SAVE"), "+OK");
-    fs::read(server.home.file("dump.rdb")).expect("it was saved")
+    fs::read(server.dir.file("dump.rdb")).expect("it was saved")
 }
 
 const STREAM: &str = "XADD stream 1-1 a b\nXGROUP CREATE stream group 0\n\
@@ -64,11 +64,11 @@ const STREAM: &str = "XADD stream 1-1 a b\nXGROUP CREATE stream group 0\n\
 
 #[test]
 fn whole_files_are_sound() {
-    let home = Home::new();
+    let dir = TestDir::new();
     for (program, types) in
         [(Program::Holdfast, ""), (Program::Redis, ""), (Program::Redis, STREAM)]
     {
-        let path = home.file("dump.rdb");
+        let path = dir.file("dump.rdb");
         let mut bytes = saved(program, types);
         let length = bytes.len();
         fs::write(&path, &bytes).expect("a file");
@@ -88,8 +88,8 @@ fn whole_files_are_sound() {
 
 #[test]
 fn a_file_cut_anywhere_ends_at_the_same_offset() {
-    let home = Home::new();
-    let path = home.file("cut.rdb");
+    let dir = TestDir::new();
+    let path = dir.file("cut.rdb");
     let bytes = saved(Program::Redis, STREAM);
     for length in 0..bytes.len() {
         fs::write(&path, &bytes[..length]).expect("a file");
@@ -109,8 +109,8 @@ fn a_file_cut_anywhere_ends_at_the_same_offset() {
 
 #[test]
 fn damage_is_found_at_the_same_offset() {
-    let home = Home::new();
-    let path = home.file("damaged.rdb");
+    let dir = TestDir::new();
+    let path = dir.file("damaged.rdb");
     let sound = saved(Program::Redis, "");
     let after = |text: &[u8]| {
         let found = sound.windows(text.len()).position(|window| window == text);
@@ -141,8 +141,8 @@ fn damage_is_found_at_the_same_offset() {
 
 #[test]
 fn what_is_no_file_is_told() {
-    let home = Home::new();
-    let [theirs, ours] = both(&home.file("nothing"));
+    let dir = TestDir::new();
+    let [theirs, ours] = both(&dir.file("nothing"));
     assert_eq!(ours, theirs);
     assert_eq!(ours.0, Some(1));
     let output = Command::new(holdfast()).arg("check-rdb").output().expect("it runs");

@@ -1,7 +1,7 @@
 //! CLIENT, MONITOR, and the limits of clients.
 
 use testkit::client::{requests, show};
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// Requests whose answers are the same as at `redis-server`, each on a connection of its own.
 const SAME: &[&str] = &[
@@ -62,7 +62,7 @@ const SAME: &[&str] = &[
 #[test]
 fn what_clients_may_ask_is_answered_as_at_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     for line in SAME {
         let answer = |server: &Server| {
             let mut client = server.client();
@@ -93,7 +93,7 @@ fn what_clients_may_ask_is_answered_as_at_redis() {
 #[test]
 fn lolwut_without_a_number_tells_the_version_alone() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let answer = |server: &Server| {
         let mut client = server.client();
         let version = client.info("redis_version");
@@ -106,7 +106,7 @@ fn lolwut_without_a_number_tells_the_version_alone() {
 #[test]
 fn replies_are_left_out_when_they_are_not_wanted() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let large = "x".repeat(40_000);
     for lines in [
         vec!["CLIENT REPLY OFF", "SET k 1", "NOSUCH", "GET", "CLIENT REPLY ON", "GET k"],
@@ -135,7 +135,7 @@ fn replies_are_left_out_when_they_are_not_wanted() {
 #[test]
 fn monitor_shows_what_runs() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let lines = [
         "MULTI",
         "SET a 1",

@@ -63,13 +63,13 @@ fn collections_survive_every_way_to_where_they_go() {
     assert_eq!(client.line("DEBUG RELOAD"), "+OK");
     assert_eq!(digest(&ours), content);
     assert_eq!(client.line("SAVE"), "+OK");
-    let ours = start_in(ours.into_home(), Program::Holdfast, &DEBUG);
+    let ours = start_in(ours.into_dir(), Program::Holdfast, &DEBUG);
     assert_eq!(digest(&ours), content);
     assert_eq!(ours.client().line("SAVE"), "+OK");
-    let theirs = start_in(ours.into_home(), Program::Redis, &DEBUG);
+    let theirs = start_in(ours.into_dir(), Program::Redis, &DEBUG);
     assert_eq!(digest(&theirs), content);
     assert_eq!(theirs.client().line("SAVE"), "+OK");
-    let ours = start_in(theirs.into_home(), Program::Holdfast, &DEBUG);
+    let ours = start_in(theirs.into_dir(), Program::Holdfast, &DEBUG);
     assert_eq!(digest(&ours), content);
     carry(&ours, &redis, &content);
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
 use testkit::ports;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 use wire::value::Value;
 
 /// In 7.2 and not in 7.0, or ours.
@@ -34,8 +34,8 @@ fn all(server: &Server) -> BTreeMap<String, String> {
 
 #[test]
 fn names_and_defaults_are_those_of_redis() {
-    let ours = Server::of(Program::Holdfast, Home::new(), &[]);
-    let theirs = Server::of(Program::Redis, Home::new(), &[]);
+    let ours = Server::of(Program::Holdfast, TestDir::new(), &[]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &[]);
     let (mut ours, mut theirs) = (all(&ours), all(&theirs));
     // Given on the command line, and different for each.
     for name in ["port", "dir"] {
@@ -53,7 +53,7 @@ fn names_and_defaults_are_those_of_redis() {
 #[test]
 fn config_set_is_refused_and_taken_as_by_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for words in [
         &["maxmemory", "10x"][..],
@@ -110,15 +110,15 @@ fn config_set_is_refused_and_taken_as_by_redis() {
 #[test]
 fn a_password_may_be_any_bytes() {
     let servers = [Program::Holdfast, Program::Redis].map(|program| {
-        let home = Home::new();
-        let file = home.beside("redis.conf");
+        let dir = TestDir::new();
+        let file = dir.path("redis.conf");
         let text = b"# K\xe4se\ninclude part.conf\nrequirepass K\xe4se\n";
         fs::write(&file, text).expect("a file");
-        fs::write(home.file("part.conf"), "maxmemory 64mb\n").expect("a file");
-        Server::run(home, move |home, port| {
+        fs::write(dir.file("part.conf"), "maxmemory 64mb\n").expect("a file");
+        Server::run(dir, move |dir, port| {
             let mut command = program.command();
             // What a file includes is looked for where the server was started.
-            command.current_dir(home.data()).arg(&file).args(["--port", &port.to_string()]);
+            command.current_dir(dir.data()).arg(&file).args(["--port", &port.to_string()]);
             command.args(["--masterauth", "pw", "--save", "", "--bind", "127.0.0.1"]);
             command
         })
@@ -130,7 +130,7 @@ fn a_password_may_be_any_bytes() {
         assert_eq!(client.line("CONFIG GET maxmemory"), "[maxmemory 67108864]");
         assert_eq!(client.call(&[&b"CONFIG"[..], b"SET", b"masterauth", b"\xff "]), "+OK");
         assert_eq!(client.line("CONFIG REWRITE"), "+OK");
-        let text = fs::read(server.home.beside("redis.conf")).expect("a file");
+        let text = fs::read(server.dir.path("redis.conf")).expect("a file");
         assert!(text.starts_with(b"# K\xe4se\ninclude part.conf\nrequirepass \"K\\xe4se\"\n"));
         let line = b"\nmasterauth \"\\xff \"\n";
         assert!(text.windows(line.len()).any(|part| part == line));
@@ -139,8 +139,8 @@ fn a_password_may_be_any_bytes() {
 
 #[test]
 fn misspelt_lines_are_refused_with_a_hint() {
-    let home = Home::new();
-    let file = home.beside("redis.conf");
+    let dir = TestDir::new();
+    let file = dir.path("redis.conf");
     for (line, meant) in [
         ("port 6379 //默认", "port 6379"),
         ("repl-backlog-size lmb", "repl-backlog-size 1mb"),
@@ -169,13 +169,13 @@ fn commands_are_renamed_as_at_redis() {
     let text = "rename-command CONFIG \"\"\nrename-command get fetch\nrename-command DEL Get\n\
                 rename-command set \"store it\"\nrepl-diskless-sync-delay 0\n";
     let server = |program| {
-        let home = Home::new();
-        let file = home.beside("redis.conf");
+        let dir = TestDir::new();
+        let file = dir.path("redis.conf");
         fs::write(&file, text).expect("a file");
         let name = file.to_string_lossy().into_owned();
-        Server::run(home, move |home, port| {
+        Server::run(dir, move |dir, port| {
             let mut command = Program::command(program);
-            command.arg(&name).args(["--port", &port.to_string(), "--dir"]).arg(home.data());
+            command.arg(&name).args(["--port", &port.to_string(), "--dir"]).arg(dir.data());
             command
         })
     };
@@ -205,8 +205,8 @@ fn commands_are_renamed_as_at_redis() {
     assert_eq!(replica.line("GET a"), "(null)");
     for line in ["rename-command nosuch x", "rename-command get set"] {
         let said = |program: Program| {
-            let home = Home::new();
-            let file = home.beside("redis.conf");
+            let dir = TestDir::new();
+            let file = dir.path("redis.conf");
             fs::write(&file, format!("{line}\n")).expect("a file");
             let output = program.command().arg(&file).output().expect("it runs");
             assert_eq!(output.status.code(), Some(1), "{line}");
@@ -219,7 +219,7 @@ fn commands_are_renamed_as_at_redis() {
 
 #[test]
 fn a_server_moves_to_another_port_and_address() {
-    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, Home::new(), &[]));
+    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
     let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = holder.local_addr().expect("an address").port();
     for server in [&ours, &theirs] {

@@ -1,14 +1,14 @@
 //! Files that are damaged or cannot be written.
 
 use std::fs;
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 #[test]
 fn a_file_that_cannot_be_made_is_not_turned_on() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();
-        let folder = server.home.file("appendonlydir");
+        let folder = server.dir.file("appendonlydir");
         fs::write(&folder, "a file").expect("it is in the way");
         let set = "CONFIG SET maxclients 77 appendonly yes";
         assert_eq!(
@@ -19,7 +19,7 @@ fn a_file_that_cannot_be_made_is_not_turned_on() {
         assert_eq!(client.info("aof_enabled"), "0");
         assert_eq!(client.line("CONFIG GET appendonly"), "[appendonly no]");
         assert_ne!(client.line("CONFIG GET maxclients"), "[maxclients 77]");
-        assert!(server.home.printed().contains("appendonlydir: "), "{program:?}");
+        assert!(server.dir.log().contains("appendonlydir: "), "{program:?}");
         fs::remove_file(&folder).expect("it is there");
         assert_eq!(client.line(set), "+OK");
         assert_eq!(client.info("aof_enabled"), "1");

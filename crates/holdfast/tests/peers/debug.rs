@@ -2,10 +2,10 @@
 
 use crate::support::debug::OPEN;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 fn pair() -> (Server, Server) {
-    (Server::with(&OPEN), Server::of(Program::Redis, Home::new(), &OPEN))
+    (Server::with(&OPEN), Server::of(Program::Redis, TestDir::new(), &OPEN))
 }
 
 #[test]

@@ -3,18 +3,18 @@
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 /// A server of one program after the other in the same folder.
 fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
-    let (_, home) = server.end(Signal::TERM);
-    Server::of(program, home, arguments)
+    let (_, dir) = server.stop(Signal::TERM);
+    Server::of(program, dir, arguments)
 }
 
 #[test]
 fn functions_go_through_files_and_syncs() {
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
-    let first = Server::of(Program::Redis, Home::new(), &["--save", "900 1"]);
+    let first = Server::of(Program::Redis, TestDir::new(), &["--save", "900 1"]);
     assert_eq!(first.client().call(&["FUNCTION", "LOAD", library]), "shop");
     assert_eq!(first.client().line("SET a 1"), "+OK");
 
@@ -22,7 +22,7 @@ fn functions_go_through_files_and_syncs() {
     let ours = then(first, Program::Holdfast, &["--save", "900 1"]);
     assert_eq!(ours.client().line("SET a 2"), "+OK");
     let port = ours.port.to_string();
-    let replica = Server::of(Program::Redis, Home::new(), &["--replicaof", "127.0.0.1", &port]);
+    let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
     until("the replica has it", || (replica.client().line("GET a") == "2").then_some(()));
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
     drop(replica);
@@ -34,7 +34,7 @@ fn functions_go_through_files_and_syncs() {
     let middle = Server::with(&["--replicaof", "127.0.0.1", &port]);
     until("ours has it", || (middle.client().line("GET a") == "2").then_some(()));
     let port = middle.port.to_string();
-    let replica = Server::of(Program::Redis, Home::new(), &["--replicaof", "127.0.0.1", &port]);
+    let replica = Server::of(Program::Redis, TestDir::new(), &["--replicaof", "127.0.0.1", &port]);
     until("the replica has it", || (replica.client().line("GET a") == "2").then_some(()));
     assert_eq!(replica.client().call(&["FUNCTION", "LIST"]).matches("shop").count(), 1);
 }
@@ -42,9 +42,9 @@ fn functions_go_through_files_and_syncs() {
 #[test]
 fn redis_starts_on_our_nodes_conf() {
     let arguments = ["--cluster-enabled", "yes", "--save", ""];
-    let ours = Server::of(Program::Holdfast, Home::new(), &arguments);
+    let ours = Server::of(Program::Holdfast, TestDir::new(), &arguments);
     let named = ["--cluster-announce-hostname", "b.example"];
-    let other = Server::of(Program::Holdfast, Home::new(), &[&arguments[..], &named].concat());
+    let other = Server::of(Program::Holdfast, TestDir::new(), &[&arguments[..], &named].concat());
     let mut client = ours.client();
     client.call(&["CONFIG", "SET", "cluster-announce-human-nodename", "bücher"]);
     assert_eq!(client.line("CLUSTER ADDSLOTS 1 2 3 9"), "+OK");
@@ -66,13 +66,13 @@ fn redis_starts_on_our_nodes_conf() {
 
 #[test]
 fn redis_starts_on_a_file_that_we_rewrote() {
-    let ours = Server::run(Home::new(), |home, port| {
-        let file = home.beside("server.conf");
+    let ours = Server::run(TestDir::new(), |dir, port| {
+        let file = dir.path("server.conf");
         let lines = "server-cpulist 0-1\nbio-cpulist 0\nbgsave-cpulist 0\naof-rewrite-cpulist 0";
         let text = format!("port {port}\nbind 127.0.0.1\nsave \"\"\n{lines}\n");
         fs::write(&file, text).expect("a file");
         let mut command = Command::new(holdfast());
-        command.arg("server").arg(file).arg("--dir").arg(home.data());
+        command.arg("server").arg(file).arg("--dir").arg(dir.data());
         command
     });
     let mut client = ours.client();
@@ -96,10 +96,10 @@ fn redis_starts_on_a_file_that_we_rewrote() {
     }
     assert!(changed > 90, "{changed}");
     assert_eq!(client.line("CONFIG REWRITE"), "+OK");
-    let (_, home) = ours.end(Signal::TERM);
-    let theirs = Server::run(home, |home, port| {
+    let (_, dir) = ours.stop(Signal::TERM);
+    let theirs = Server::run(dir, |dir, port| {
         let mut command = Program::Redis.command();
-        command.arg(home.beside("server.conf")).args(["--port", &port.to_string()]);
+        command.arg(dir.path("server.conf")).args(["--port", &port.to_string()]);
         command
     });
     assert_eq!(theirs.client().line("CONFIG GET server_cpulist"), "[server_cpulist 0-1]");

@@ -20,7 +20,7 @@ fn redis_py_goes_on() {
     client.line("working").expect("it works");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     let killed = Instant::now();
-    client.tell("killed").expect("it reads");
+    client.send_line("killed").expect("it reads");
     client.line("back").expect("it works again");
     assert!(killed.elapsed() < BACK, "back after {:?}", killed.elapsed());
     client.close();
@@ -40,21 +40,21 @@ fn redis_cli_goes_on() {
     command.args(["-c", "-p", &up.port.to_string()]);
     let mut cli = Script::start(&mut command).expect("it starts");
     // In the slots of the first primary.
-    cli.tell("set hello 1").expect("it reads");
+    cli.send_line("set hello 1").expect("it reads");
     assert_eq!(cli.next(BACK).as_deref(), Some("OK"));
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     let killed = Instant::now();
     // What it cannot send it tells on its standard error; no line of output answers then.
     loop {
-        cli.tell("set hello 2").expect("it reads");
+        cli.send_line("set hello 2").expect("it reads");
         if cli.next(Duration::from_millis(200)).is_some_and(|line| line == "OK") {
             break;
         }
         assert!(killed.elapsed() < BACK, "it does not come back");
     }
-    cli.tell("set hello done\nget hello").expect("it reads");
+    cli.send_line("set hello done\nget hello").expect("it reads");
     cli.line("done").expect("an answer");
-    cli.tell("set foo bar").expect("it reads");
+    cli.send_line("set foo bar").expect("it reads");
     cli.line("OK").expect("an answer");
 }
 

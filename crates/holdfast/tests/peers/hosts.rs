@@ -3,20 +3,20 @@
 use rustix::process::Signal;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, holdfast};
+use testkit::server::{Program, Server, TestDir, holdfast};
 
 #[test]
 fn there_are_as_many_clients_as_files_allow() {
     let [ours, theirs] = ["\"$0\" server \"$@\"", "redis-server \"$@\""].map(|program| {
         let script = format!("ulimit -n 200; exec {program}");
-        let server = Server::run(Home::new(), |home, port| {
+        let server = Server::run(TestDir::new(), |dir, port| {
             let mut command = Command::new("sh");
             command.args(["-c", &script, holdfast(), "--port", &port.to_string(), "--save", ""]);
-            command.args(["--bind", "127.0.0.1", "--dir"]).arg(home.data());
+            command.args(["--bind", "127.0.0.1", "--dir"]).arg(dir.data());
             command
         });
         let clients = server.client().line("CONFIG GET maxclients");
-        let log = server.home.printed();
+        let log = server.dir.log();
         let lines = log.lines().filter_map(|line| line.split_once(" # "));
         let lines = lines.map(|(_, text)| String::from(text));
         let lines: Vec<String> = lines.filter(|text| text.contains("maximum open")).collect();
@@ -29,7 +29,7 @@ fn there_are_as_many_clients_as_files_allow() {
 fn the_first_16_kilobytes_of_a_reply_are_within_any_limit() {
     let limit = ["--save", "", "--client-output-buffer-limit", "normal 8192 0 0"];
     let lengths = |program| {
-        let server = Server::of(program, Home::new(), &limit);
+        let server = Server::of(program, TestDir::new(), &limit);
         [12_000, 16_300, 17_000].map(|length| {
             let mut client = server.client();
             client.line(&format!("SETRANGE {length} {} x", length - 1));
@@ -45,7 +45,7 @@ fn the_first_16_kilobytes_of_a_reply_are_within_any_limit() {
 #[test]
 fn the_title_can_be_changed() {
     let servers = [Program::Holdfast, Program::Redis].map(|program| {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let set = ["CONFIG", "SET", "proc-title-template"];
         let mut client = server.client();
         assert_eq!(client.call(&[&set[..], &["mine {title} {port} and more"]].concat()), "+OK");
@@ -83,10 +83,10 @@ os.execv(sys.argv[1], sys.argv[1:])
 
 #[test]
 fn a_service_may_forbid_what_is_only_courtesy() {
-    let mut server = Server::run(Home::new(), |home, port| {
+    let mut server = Server::run(TestDir::new(), |dir, port| {
         let mut command = Command::new("/usr/bin/python3");
         command.args(["-c", FILTER, holdfast(), "server", "--port", &port.to_string()]);
-        command.args(["--bind", "127.0.0.1", "--dir"]).arg(home.data());
+        command.args(["--bind", "127.0.0.1", "--dir"]).arg(dir.data());
         command
     });
     let seccomp = server.proc("status").lines().any(|line| line == "Seccomp:\t2");

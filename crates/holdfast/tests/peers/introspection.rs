@@ -1,11 +1,11 @@
 //! What a server says about itself, and how it is configured while it runs.
 
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 #[test]
 fn command_answers_as_at_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     for line in [
         "COMMAND INFO mset get rename copy nosuch",
         "COMMAND INFO object|encoding config|get config|nosuch",

@@ -1,6 +1,6 @@
 //! A limit on memory in a real process, and beside Redis.
 
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// Said to both; the replies must be equal.
 const REFUSED_OR_NOT: &[&str] = &[
@@ -78,7 +78,7 @@ const REFUSED_OR_NOT: &[&str] = &[
 #[test]
 fn what_is_refused_and_why_is_as_at_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for line in REFUSED_OR_NOT {
         assert_eq!(ours.line(line), theirs.line(line), "{line}");
@@ -88,7 +88,7 @@ fn what_is_refused_and_why_is_as_at_redis() {
 #[test]
 fn memory_stats_and_info_have_the_fields_of_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let names = |server: &Server, three: bool| {
         let mut client = server.client();
         if three {
@@ -118,15 +118,15 @@ fn memory_stats_and_info_have_the_fields_of_redis() {
 
 #[test]
 fn use_is_saved_and_loaded_as_the_policy_asks() {
-    let run = |program: Program, home: Home, policy: &str| {
+    let run = |program: Program, dir: TestDir, policy: &str| {
         // A frequency would decay when the minute changes.
         let args = ["--save", "", "--maxmemory-policy", policy, "--lfu-decay-time", "0"];
-        Server::of(program, home, &args)
+        Server::of(program, dir, &args)
     };
     for (writer, reader) in
         [(Program::Holdfast, Program::Redis), (Program::Redis, Program::Holdfast)]
     {
-        let server = run(writer, Home::new(), "allkeys-lfu");
+        let server = run(writer, TestDir::new(), "allkeys-lfu");
         let mut client = server.client();
         client.line("SET a text");
         let dump = client.ask(&["DUMP", "a"]);
@@ -135,15 +135,15 @@ fn use_is_saved_and_loaded_as_the_policy_asks() {
         client.ask(&restore);
         assert_eq!(client.line("OBJECT FREQ often"), ":99");
         assert_eq!(client.line("SAVE"), "+OK");
-        let server = run(reader, server.into_home(), "allkeys-lfu");
+        let server = run(reader, server.into_dir(), "allkeys-lfu");
         assert_eq!(server.client().line("OBJECT FREQ often"), ":99");
 
-        let server = run(writer, Home::new(), "allkeys-lru");
+        let server = run(writer, TestDir::new(), "allkeys-lru");
         let mut client = server.client();
         client.ask(&[b"RESTORE", &b"long"[..], b"0", &bytes, b"IDLETIME", b"1000"]);
         client.line("SET new 1");
         assert_eq!(client.line("SAVE"), "+OK");
-        let server = run(reader, server.into_home(), "allkeys-lru");
+        let server = run(reader, server.into_dir(), "allkeys-lru");
         let mut client = server.client();
         let idle = client.integer("OBJECT IDLETIME long");
         assert!((1000..1100).contains(&idle), "{idle} by {reader:?}");

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::{Client, requests, show};
 use testkit::ports;
-use testkit::server::{Home, Process, Program, holdfast, until};
+use testkit::server::{Process, Program, TestDir, holdfast, until};
 
 /// `cluster-node-timeout` of most nodes, in milliseconds.
 const NODE_TIMEOUT: &str = "3000";
@@ -20,7 +20,7 @@ const SILENCE: f64 = 8.0;
 
 struct Node {
     process: Process,
-    home: Home,
+    dir: TestDir,
     program: Program,
     port: u16,
     id: String,
@@ -44,9 +44,9 @@ impl Mixed {
     fn of(makes: [Program; 5], pairs: [(usize, usize); 2], node_timeout: &'static str) -> Self {
         let first = ports::reserve_range(10);
         let nodes = makes.into_iter().zip(first..).map(|(program, port)| {
-            let home = Home::new();
-            let process = spawn(&home, program, port, node_timeout);
-            Node { process, home, program, port, id: String::new() }
+            let dir = TestDir::new();
+            let process = spawn(&dir, program, port, node_timeout);
+            Node { process, dir, program, port, id: String::new() }
         });
         let mut mixed = Mixed { nodes: nodes.collect() };
         for index in 0..mixed.nodes.len() {
@@ -139,7 +139,7 @@ impl Mixed {
         self.nodes[primary].process.wait();
         self.promoted(replica);
         let node = &mut self.nodes[primary];
-        node.process = spawn(&node.home, node.program, node.port, NODE_TIMEOUT);
+        node.process = spawn(&node.dir, node.program, node.port, NODE_TIMEOUT);
         self.answers(primary);
         self.settle();
         assert!(self.say(primary, "ROLE").contains("slave"));
@@ -209,7 +209,7 @@ impl Drop for Mixed {
     fn drop(&mut self) {
         if thread::panicking() {
             for node in &self.nodes {
-                let printed = node.home.printed();
+                let printed = node.dir.log();
                 let lines: Vec<&str> = printed.lines().rev().take(30).collect();
                 eprintln!("--- {:?} at {} printed last:", node.program, node.port);
                 lines.iter().rev().for_each(|line| eprintln!("{line}"));
@@ -218,12 +218,12 @@ impl Drop for Mixed {
     }
 }
 
-fn spawn(home: &Home, program: Program, port: u16, node_timeout: &str) -> Process {
+fn spawn(dir: &TestDir, program: Program, port: u16, node_timeout: &str) -> Process {
     let mut command = program.command();
     command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]);
-    command.arg(home.data()).args(["--cluster-enabled", "yes"]);
+    command.arg(dir.data()).args(["--cluster-enabled", "yes"]);
     command.args(["--cluster-node-timeout", node_timeout, "--repl-diskless-sync-delay", "0"]);
-    home.spawn(command)
+    dir.spawn(command)
 }
 
 /// Ends the check; nothing may be lost.
@@ -302,7 +302,7 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
         let began = Instant::now();
         assert_eq!(mixed.say(2, "SET foo 1"), "+OK");
         assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
-        mixed.nodes[3].home.printed().contains("Manual failover timed out.").then_some(())
+        mixed.nodes[3].dir.log().contains("Manual failover timed out.").then_some(())
     });
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 /// Section and name of every field.
 fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
@@ -23,8 +23,9 @@ fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
 #[test]
 fn every_field_of_redis_is_there() {
     for mode in ["no", "yes"] {
-        let start =
-            |program| Server::of(program, Home::new(), &["--save", "", "--cluster-enabled", mode]);
+        let start = |program| {
+            Server::of(program, TestDir::new(), &["--save", "", "--cluster-enabled", mode])
+        };
         let (ours, theirs) = (start(Program::Holdfast), start(Program::Redis));
         let (mut ours, mut theirs) = (ours.client(), theirs.client());
         for line in ["INFO", "INFO everything", "INFO modules stats", "CLUSTER INFO"] {
@@ -45,18 +46,18 @@ fn every_field_of_redis_is_there() {
 
 #[test]
 fn what_they_say_is_true() {
-    let primary = Server::run(Home::new(), |home, port| {
-        let file = home.beside("server.conf");
+    let primary = Server::run(TestDir::new(), |dir, port| {
+        let file = dir.path("server.conf");
         fs::write(&file, format!("port {port}\nsave \"\"\nhz 50\n")).expect("a file");
         let mut command = Command::new(holdfast());
-        command.current_dir(home.beside("")).args(["server", "server.conf"]);
+        command.current_dir(dir.path("")).args(["server", "server.conf"]);
         command
     });
     let mut client = primary.client();
     let number = |client: &mut Client, name: &str| -> u64 {
         client.info(name).parse().unwrap_or_else(|_| panic!("{name}"))
     };
-    let file = primary.home.beside("server.conf");
+    let file = primary.dir.path("server.conf");
     assert_eq!(client.info("config_file"), file.to_string_lossy());
     assert_eq!(client.info("configured_hz"), "50");
     let before = number(&mut client, "total_reads_processed");
@@ -78,7 +79,7 @@ fn what_they_say_is_true() {
     until("it is found", || (client.info("expired_keys") == "1").then_some(()));
     assert_ne!(client.info("expired_stale_perc"), "0.00");
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     theirs.client().call(&["FUNCTION", "LOAD", library]);
     other.line(&format!("REPLICAOF 127.0.0.1 {}", theirs.port));
     until("it has the library", || (other.info("number_of_libraries") == "1").then_some(()));

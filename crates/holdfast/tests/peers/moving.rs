@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 use testkit::client::Client;
-use testkit::server::{Home, PATIENCE, Program, Server, until};
+use testkit::server::{Program, Server, TIMEOUT, TestDir, until};
 use wire::slot::slot;
 
 /// A client that follows redirections as `redis-cli -c` does, and counts.
@@ -140,7 +140,7 @@ fn slots_are_resharded_under_writes() {
         pair.reshard(0, 1, SLOTS);
         pair.reshard(1, 0, SLOTS);
         pair.check();
-        assert!(began.elapsed() < PATIENCE, "it took {:?}", began.elapsed());
+        assert!(began.elapsed() < TIMEOUT, "it took {:?}", began.elapsed());
         stop.store(true, Ordering::Relaxed);
         let figures: Vec<_> = load.into_iter().map(|load| load.join().expect("no error")).collect();
         assert!(figures.iter().all(|(total, _)| *total >= 40), "{figures:?}");
@@ -328,9 +328,9 @@ fn replies_are_those_of_redis() {
 #[test]
 fn open_slots_outlive_the_process() {
     for programs in [[Program::Redis, Program::Holdfast], [Program::Holdfast, Program::Redis]] {
-        let home = Home::new();
+        let dir = TestDir::new();
         let arguments = ["--cluster-enabled", "yes", "--save", ""];
-        let server = Server::of(programs[0], home, &arguments);
+        let server = Server::of(programs[0], dir, &arguments);
         let mut client = server.client();
         let id =
             until("its name", || Some(client.line("CLUSTER MYID")).filter(|id| id.len() == 40));
@@ -338,13 +338,13 @@ fn open_slots_outlive_the_process() {
         assert_eq!(client.line(&format!("CLUSTER SETSLOT 2 MIGRATING {id}")), "+OK");
         assert_eq!(client.line(&format!("CLUSTER SETSLOT 7 IMPORTING {id}")), "+OK");
         let open = format!("1-2 [2->-{id}] [7-<-{id}]");
-        let file = server.home.file("nodes.conf");
+        let file = server.dir.file("nodes.conf");
         until("it is saved", || {
             let text = std::fs::read_to_string(&file).ok()?;
             text.contains(&open).then_some(())
         });
-        let (_, home) = server.end(rustix::process::Signal::KILL);
-        let server = Server::of(programs[1], home, &arguments);
+        let (_, dir) = server.stop(rustix::process::Signal::KILL);
+        let server = Server::of(programs[1], dir, &arguments);
         let mut client = server.client();
         until("the slots", || client.line("CLUSTER NODES").contains(&open).then_some(()));
     }

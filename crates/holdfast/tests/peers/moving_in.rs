@@ -6,20 +6,20 @@ use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use testkit::client::{Client, requests};
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 /// A proxy for a pool of the servers at these ports, with more lines for its file.
 fn pool(servers: &[u16], lines: &str) -> Server {
-    Server::run(Home::new(), |home, port| {
+    Server::run(TestDir::new(), |dir, port| {
         let mut text =
             format!("shop:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n");
         text += &format!("  {lines}\n  servers:\n");
         for (name, port) in servers.iter().enumerate() {
             text += &format!("   - 127.0.0.1:{port}:1 server{name}\n");
         }
-        std::fs::write(home.file("nutcracker.yml"), text).expect("a file");
+        std::fs::write(dir.file("nutcracker.yml"), text).expect("a file");
         let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(home.file("nutcracker.yml"));
+        command.arg("proxy").arg(dir.file("nutcracker.yml"));
         command
     })
 }
@@ -29,7 +29,7 @@ fn servers() -> [Server; 3] {
     [(Program::Redis, "yes"), (Program::Redis, "no"), (Program::Holdfast, "yes")].map(
         |(program, diskless)| {
             let arguments = ["--repl-diskless-sync", diskless, "--repl-diskless-sync-delay", "0"];
-            Server::of(program, Home::new(), &arguments)
+            Server::of(program, TestDir::new(), &arguments)
         },
     )
 }
@@ -89,12 +89,12 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
     let filling: Vec<String> = (0..3000).map(|n| format!("HSET user{n} name {n}")).collect();
     client.send(&requests(filling.iter().map(String::as_str).chain(["SET twice fresh EX 9000"])));
     (0..=3000).for_each(|_| drop(client.read()));
-    let (home, mut command) = (Home::new(), Command::new(holdfast()));
+    let (dir, mut command) = (TestDir::new(), Command::new(holdfast()));
     command.args(["check", "127.0.0.1", &proxies[0].port.to_string()]);
     command.args(["--json", "--timeout-ms", "60000"]);
-    let mut check = home.spawn(command);
+    let mut check = dir.spawn(command);
     until("all counters are there", || (client.integer("DBSIZE") == 4003).then_some(()));
-    let (file, stop) = (proxies[0].home.file("nutcracker.yml"), AtomicBool::new(false));
+    let (file, stop) = (proxies[0].dir.file("nutcracker.yml"), AtomicBool::new(false));
     let other = pool(&ports[..2], &lines);
     for (from, proxy, why) in [
         (addresses(&servers[..1]), &proxies[0], "give --from its file"),
@@ -118,8 +118,8 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
         until("it is checked", || (client.line(&counter) != before).then_some(()));
     }
     check.signal(Signal::TERM);
-    assert!(check.wait().success(), "{}", home.printed());
-    assert!(home.printed().contains(r#""lost":0,"#), "{}", home.printed());
+    assert!(check.wait().success(), "{}", dir.log());
+    assert!(dir.log().contains(r#""lost":0,"#), "{}", dir.log());
     // One that starts with the same file finds out.
     let later = pool(&ports, &lines);
     let mut client = later.client();

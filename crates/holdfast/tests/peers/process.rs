@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use std::fs;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
@@ -11,7 +11,7 @@ fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
     for key in 0..50 {
         assert_eq!(client.line(&format!("SET {key} x")), "+OK");
     }
-    let real = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let real = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let mut redis = real.client();
     for words in ["SHUTDOWN ABORT", "SHUTDOWN SAVE NOSAVE", "SHUTDOWN ABORT NOW", "SHUTDOWN x"] {
         assert_eq!(client.line(words), redis.line(words), "{words}");
@@ -27,7 +27,7 @@ fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
     assert_eq!(client.call(&["CONFIG", "SET", "shutdown-on-sigterm", "nosave now"]), "+OK");
     server.process().signal(Signal::TERM);
     assert_eq!(server.process().wait().code(), Some(0));
-    assert!(!server.home.file("dump.rdb").exists());
+    assert!(!server.dir.file("dump.rdb").exists());
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn how_soon_the_system_ends_it_is_set_as_by_redis() {
     let score = |server: &Server| server.proc("oom_score_adj");
     let before = fs::read_to_string("/proc/self/oom_score_adj").expect("our own score");
     let rule = ["--save", "", "--oom-score-adj", "yes", "--oom-score-adj-values", "7 200 800"];
-    let servers = [Program::Holdfast, Program::Redis].map(|p| Server::of(p, Home::new(), &rule));
+    let servers = [Program::Holdfast, Program::Redis].map(|p| Server::of(p, TestDir::new(), &rule));
     let [ours, theirs] = &servers;
     let set = |words: &str| {
         let [ours, theirs] = [ours, theirs].map(|server| server.client().line(words));

@@ -67,13 +67,13 @@ fn a_cache_of_node_redis_is_never_stale() {
     let port = server.port.to_string();
     let mut program = Script::start(command.args([&port, "single"])).expect("it starts");
     program.line("working").expect("it works");
-    let (_, home) = server.end(Signal::KILL);
-    program.tell("killed").expect("it reads");
+    let (_, dir) = server.stop(Signal::KILL);
+    program.send_line("killed").expect("it reads");
     let mut again = Program::Holdfast.command();
-    again.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(home.data());
-    let _server = home.spawn(again);
+    again.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(dir.data());
+    let _server = dir.spawn(again);
     program.line("back").expect("it works again");
-    program.tell("well").expect("it reads");
+    program.send_line("well").expect("it reads");
     let figures = Figures(program.line("figures").expect("it ends"));
     figures.none(&["stale", "unused"]);
     figures.many("reads", 3000);
@@ -109,7 +109,7 @@ fn work_on_one_server(name: &str, more: &[&str]) -> Figures {
     let mut program = Script::start(&mut command).expect("it starts");
     for line in ["working", "back"] {
         program.line(line).expect("it works");
-        program.tell("go on").expect("it reads");
+        program.send_line("go on").expect("it reads");
     }
     Figures(program.line("figures").expect("it ends"))
 }
@@ -148,7 +148,7 @@ fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
     }
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     for program in &mut programs {
-        program.tell("killed").expect("it reads");
+        program.send_line("killed").expect("it reads");
     }
     let [queue, board, sessions, limiter] =
         programs.each_ref().map(|program| Figures(program.line("figures").expect("it ends")));
@@ -186,10 +186,10 @@ fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Figu
     let mut program = Script::start(&mut command).expect("it starts");
     program.line("working").expect("it works");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    program.tell("killed").expect("it reads");
+    program.send_line("killed").expect("it reads");
     program.line("back").expect("it works again");
     up.wait("the killed primary back as a replica", follows);
-    program.tell("well").expect("it reads");
+    program.send_line("well").expect("it reads");
     Figures(program.line("figures").expect("it ends"))
 }
 

@@ -4,7 +4,7 @@
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// What one server says, all of them together say: these lines go to both. Keys lie in many slots.
 const LINES: &str = "\
@@ -85,7 +85,7 @@ QUIT";
 fn a_plain_client_has_all_of_a_cluster() {
     let up = Up::patient();
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
-    let redis = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let redis = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (proxy.client(), redis.client());
     for line in LINES.lines() {
         // A reply for each channel.

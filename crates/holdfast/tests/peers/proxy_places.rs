@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 use testkit::client::{request, show};
-use testkit::server::{Home, PATIENCE, Server, until};
+use testkit::server::{Server, TIMEOUT, TestDir, until};
 use wire::value::decode;
 
 const HASHES: [&str; 12] = [
@@ -80,10 +80,10 @@ fn unix_server(path: &Path) -> String {
 }
 
 /// nutcracker with a file, and the same file as we read it.
-fn nutcracker(home: Home, file: &str) -> (Server, Settings) {
-    let path = home.beside("nutcracker.yml");
+fn nutcracker(dir: TestDir, file: &str) -> (Server, Settings) {
+    let path = dir.path("nutcracker.yml");
     std::fs::write(&path, file).expect("a file");
-    let server = Server::run(home, |_, port| {
+    let server = Server::run(dir, |_, port| {
         let mut command = Command::new("nutcracker");
         command.arg("-c").arg(&path).args(["-o", "/dev/stderr", "-a", "127.0.0.1", "-s"]);
         command.arg(port.to_string());
@@ -112,13 +112,13 @@ fn keys() -> Vec<Vec<u8>> {
 fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
     let Place::Unix(path) = &pool.listen.place else { panic!("not a path") };
     let mut stream = until("the pool listens", || UnixStream::connect(path).ok());
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let requests: Vec<u8> = keys.iter().flat_map(|key| request(&[b"GET", &key[..]])).collect();
     stream.write_all(&requests).expect("nutcracker reads");
     let (mut input, mut chunk) = (Vec::new(), vec![0; 1 << 16]);
     let (mut read, mut answers) = (0, Vec::new());
     while answers.len() < keys.len() {
-        let got = testkit::steadily(|| stream.read(&mut chunk)).expect("replies");
+        let got = testkit::retry_interrupted(|| stream.read(&mut chunk)).expect("replies");
         assert_ne!(got, 0, "closed after {} replies", answers.len());
         input.extend_from_slice(&chunk[..got]);
         while let Some((value, len)) = decode(&input[read..]).expect("a reply") {
@@ -146,20 +146,20 @@ fn compare(pool: &Pool, ring: &Ring, keys: &[Vec<u8>]) -> Vec<u32> {
 
 #[test]
 fn every_hash_and_distribution_finds_the_keys_of_nutcracker() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let servers = format!(
         "   - {}:1\n   - {}:3\n   - {}:2 gamma\n   - {}:1 a\n   - {}:2\n",
         tcp_server(),
         tcp_server(),
         tcp_server(),
         tcp_server(),
-        unix_server(&home.beside("redis.sock")),
+        unix_server(&dir.path("redis.sock")),
     );
     let mut file = String::new();
     for hash in HASHES {
         for (distribution, tag) in [("ketama", "{}"), ("modula", "$$")] {
             let name = format!("{hash}-{distribution}");
-            let path = home.beside(&name);
+            let path = dir.path(&name);
             file += &format!(
                 "{name}:\n  listen: {}\n  hash: {hash}\n  distribution: {distribution}\n  \
                  hash_tag: \"{tag}\"\n  redis: true\n  servers:\n{servers}",
@@ -167,7 +167,7 @@ fn every_hash_and_distribution_finds_the_keys_of_nutcracker() {
             );
         }
     }
-    let (_nutcracker, settings) = nutcracker(home, &file);
+    let (_nutcracker, settings) = nutcracker(dir, &file);
     assert_eq!(settings.pools.len(), 2 * HASHES.len());
     let keys = keys();
     for pool in &settings.pools {
@@ -180,8 +180,8 @@ fn every_hash_and_distribution_finds_the_keys_of_nutcracker() {
 
 #[test]
 fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
-    let home = Home::new();
-    let missing = home.beside("missing.sock");
+    let dir = TestDir::new();
+    let missing = dir.path("missing.sock");
     let servers = format!(
         "   - {}:1\n   - {}:2\n   - {}:3 a\n   - {}:2 b\n",
         tcp_server(),
@@ -191,7 +191,7 @@ fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
     );
     let mut file = String::new();
     for distribution in ["ketama", "modula"] {
-        let path = home.beside(distribution);
+        let path = dir.path(distribution);
         file += &format!(
             "{distribution}:\n  listen: {}\n  distribution: {distribution}\n  redis: true\n  \
              auto_eject_hosts: true\n  server_failure_limit: 1\n  \
@@ -199,7 +199,7 @@ fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
             path.display()
         );
     }
-    let (_nutcracker, settings) = nutcracker(home, &file);
+    let (_nutcracker, settings) = nutcracker(dir, &file);
     let keys = keys();
     for pool in &settings.pools {
         let live: Vec<bool> = pool.servers.iter().map(|server| server.name != "a").collect();

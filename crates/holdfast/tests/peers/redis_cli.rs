@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{fs, thread};
 use testkit::Pty;
-use testkit::server::{Home, Program, Server, holdfast};
+use testkit::server::{Program, Server, TestDir, holdfast};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
@@ -14,8 +14,8 @@ const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 fn both<T: Send>(play: impl Fn(&Path, &Server) -> T + Sync) -> [T; 2] {
     thread::scope(|scope| {
         let theirs = scope.spawn(|| play(Path::new("/usr/bin/redis-cli"), &server()));
-        let home = Home::new();
-        let ours = home.beside("redis-cli");
+        let dir = TestDir::new();
+        let ours = dir.path("redis-cli");
         symlink(holdfast(), &ours).expect("a link");
         [play(&ours, &server()), theirs.join().expect("it plays")]
     })
@@ -31,14 +31,14 @@ fn lines_of_shell_print_what_they_print_with_redis() {
     let lines: Vec<&str> =
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let [ours, theirs] = both(|program, server| {
-        let home = Home::new();
+        let dir = TestDir::new();
         let folder = program.parent().expect("a folder").display();
         let path = format!("{folder}:{}", std::env::var("PATH").unwrap_or_default());
         let port = server.port.to_string();
         let run = |line: &&str| {
             let mut command = Command::new("bash");
-            command.args(["-c", line]).current_dir(home.data()).stdin(Stdio::null());
-            command.env("PATH", &path).env("P", &port).env("HOME", home.data());
+            command.args(["-c", line]).current_dir(dir.data()).stdin(Stdio::null());
+            command.env("PATH", &path).env("P", &port).env("HOME", dir.data());
             let output = command.output().expect("a shell");
             let text = |bytes: &[u8]| bytes.escape_ascii().to_string().replace(&port, "PORT");
             let (out, err) = (text(&output.stdout), text(&output.stderr));
@@ -53,9 +53,9 @@ fn lines_of_shell_print_what_they_print_with_redis() {
 
 /// What a terminal shows for each line that is typed there, and the prompt behind it.
 fn typed(program: &Path, server: &Server, lines: &[&str]) -> Vec<String> {
-    let home = Home::new();
+    let dir = TestDir::new();
     let mut command = Command::new(program);
-    command.args(["-p", &server.port.to_string()]).env("HOME", home.data());
+    command.args(["-p", &server.port.to_string()]).env("HOME", dir.data());
     let mut terminal = Pty::spawn(command).expect("a terminal");
     let prompt = terminal.expect("> ").expect("a prompt");
     let mut shown = vec![prompt];
@@ -69,7 +69,7 @@ fn typed(program: &Path, server: &Server, lines: &[&str]) -> Vec<String> {
     terminal.rest().expect("it ends");
     shown.push(format!("{:?}", terminal.finish()));
     let port = server.port.to_string();
-    shown.push(fs::read_to_string(home.data().join(".rediscli_history")).expect("a history"));
+    shown.push(fs::read_to_string(dir.data().join(".rediscli_history")).expect("a history"));
     // Where on its line the cursor has been does not matter.
     shown.iter().map(|text| text.replace(&port, "PORT").replace('\r', "")).collect()
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use testkit::Relay;
 use testkit::client::{Client, request, requests, show};
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 pub(crate) const PAIRS: [(Program, Program); 3] = [
     (Program::Holdfast, Program::Redis),
@@ -133,7 +133,7 @@ fn full_and_partial_syncs_under_writes() {
             assert_equal(&replica, &primary);
         }
         assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
-        assert!(!replica.home.printed().contains("CRITICAL"));
+        assert!(!replica.dir.log().contains("CRITICAL"));
     }
 }
 
@@ -257,7 +257,7 @@ fn a_primary_with_a_password() {
         follow(&replica, primary.port);
         let mut client = replica.client();
         until("the password is refused", || {
-            replica.home.printed().contains("Unable to AUTH").then_some(())
+            replica.dir.log().contains("Unable to AUTH").then_some(())
         });
         assert_eq!(client.info("master_link_status"), "down");
         assert_eq!(client.line("CONFIG SET masterauth secret"), "+OK");
@@ -291,7 +291,7 @@ fn an_address_that_the_host_does_not_have_parts_nobody() {
     let port = primary.port.to_string();
     for program in [Program::Holdfast, Program::Redis] {
         let source = ["--bind-source-addr", "192.0.2.1", "--replicaof", "127.0.0.1", &port];
-        let replica = Server::of(program, Home::new(), &source);
+        let replica = Server::of(program, TestDir::new(), &source);
         let mut client = replica.client();
         until("the link stands", || (client.info("master_link_status") == "up").then_some(()));
     }
@@ -300,7 +300,7 @@ fn an_address_that_the_host_does_not_have_parts_nobody() {
 #[test]
 fn a_paused_replica_applies_nothing() {
     for theirs in [Program::Holdfast, Program::Redis] {
-        let primary = Server::of(theirs, Home::new(), &["--save", ""]);
+        let primary = Server::of(theirs, TestDir::new(), &["--save", ""]);
         let port = primary.port.to_string();
         let replica = Server::with(&["--replicaof", "127.0.0.1", &port]);
         let (mut writer, mut client) = (primary.client(), replica.client());
@@ -323,7 +323,7 @@ fn a_paused_replica_applies_nothing() {
 
 #[test]
 fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
-    let primary = Server::of(Program::Redis, Home::new(), &["--save", "", "--databases", "100"]);
+    let primary = Server::of(Program::Redis, TestDir::new(), &["--save", "", "--databases", "100"]);
     let mut writer = primary.client();
     writer.line("SELECT 50");
     writer.line("SET a 1");
@@ -332,7 +332,7 @@ fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
     client.line("SET mine 1");
     client.line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     until("it is refused", || {
-        replica.home.printed().contains("it has keys of database 50").then_some(())
+        replica.dir.log().contains("it has keys of database 50").then_some(())
     });
     assert_eq!(client.line("GET mine"), "1");
     assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");

@@ -3,7 +3,7 @@
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start_in};
 use rustix::process::Signal;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 /// The last pair says what is to be expected of the others.
 const PAIRS: [(Program, Program); 4] = [
@@ -15,35 +15,35 @@ const PAIRS: [(Program, Program); 4] = [
 /// It saves at its end, and sends no heartbeats.
 const SAVING: [&str; 4] = ["--save", "3600 1", "--repl-ping-replica-period", "3600"];
 
-fn saving(program: Program, home: Home, more: &[&str]) -> Server {
-    start_in(home, program, &[&SAVING, more].concat())
+fn saving(program: Program, dir: TestDir, more: &[&str]) -> Server {
+    start_in(dir, program, &[&SAVING, more].concat())
 }
 
-fn end(server: Server) -> Home {
-    let (status, home) = server.end(Signal::TERM);
+fn end(server: Server) -> TestDir {
+    let (status, dir) = server.stop(Signal::TERM);
     assert!(status.success(), "{status:?}");
-    home
+    dir
 }
 
 #[test]
 fn a_replica_goes_on_from_its_file() {
     for (of_primary, of_replica) in PAIRS {
-        let primary = saving(of_primary, Home::new(), &[]);
-        let replica = saving(of_replica, Home::new(), &[]);
+        let primary = saving(of_primary, TestDir::new(), &[]);
+        let replica = saving(of_replica, TestDir::new(), &[]);
         under_writes(&primary, || {
             follow(&replica, primary.port);
             linked(&replica);
         });
         let to = primary.port.to_string();
-        let mut home = end(replica);
+        let mut dir = end(replica);
         for round in 1..3 {
             under_writes(&primary, || {});
-            let replica = saving(of_replica, home, &["--replicaof", "127.0.0.1", &to]);
+            let replica = saving(of_replica, dir, &["--replicaof", "127.0.0.1", &to]);
             under_writes(&primary, || linked(&replica));
             assert_equal(&replica, &primary);
             assert_eq!(count(&primary, "sync_full"), 1, "{of_primary:?} {of_replica:?}");
             assert_eq!(count(&primary, "sync_partial_ok"), round);
-            home = end(replica);
+            dir = end(replica);
         }
     }
 }
@@ -51,8 +51,8 @@ fn a_replica_goes_on_from_its_file() {
 #[test]
 fn a_primary_that_was_shut_down_is_followed_partially() {
     for (of_primary, of_replica) in PAIRS {
-        let primary = saving(of_primary, Home::new(), &[]);
-        let replica = saving(of_replica, Home::new(), &[]);
+        let primary = saving(of_primary, TestDir::new(), &[]);
+        let replica = saving(of_replica, TestDir::new(), &[]);
         follow(&replica, primary.port);
         linked(&replica);
         under_writes(&primary, || {});
@@ -78,8 +78,8 @@ fn a_file_of_either_kind_is_gone_on_from_by_the_other() {
     for (before, after) in
         [(Program::Holdfast, Program::Redis), (Program::Redis, Program::Holdfast)]
     {
-        let primary = saving(Program::Redis, Home::new(), &[]);
-        let replica = saving(before, Home::new(), &[]);
+        let primary = saving(Program::Redis, TestDir::new(), &[]);
+        let replica = saving(before, TestDir::new(), &[]);
         follow(&replica, primary.port);
         linked(&replica);
         under_writes(&primary, || {});
@@ -104,16 +104,16 @@ fn a_file_of_either_kind_is_gone_on_from_by_the_other() {
 #[test]
 fn a_primary_that_was_killed_claims_no_more_than_its_file() {
     for (of_primary, of_replica) in PAIRS {
-        let primary = saving(of_primary, Home::new(), &[]);
-        let replica = saving(of_replica, Home::new(), &[]);
+        let primary = saving(of_primary, TestDir::new(), &[]);
+        let replica = saving(of_replica, TestDir::new(), &[]);
         follow(&replica, primary.port);
         linked(&replica);
         under_writes(&primary, || {});
         let mut client = primary.client();
         until("it has saved", || (client.line("SAVE") == "+OK").then_some(()));
         under_writes(&primary, || {});
-        let (_, home) = primary.end(Signal::KILL);
-        let primary = saving(of_primary, home, &[]);
+        let (_, dir) = primary.stop(Signal::KILL);
+        let primary = saving(of_primary, dir, &[]);
         follow(&replica, primary.port);
         linked(&replica);
         assert_equal(&replica, &primary);
@@ -124,8 +124,8 @@ fn a_primary_that_was_killed_claims_no_more_than_its_file() {
 
 /// A primary, its replica and a replica of that, which hold the same.
 fn chain(of_ends: Program, of_middle: Program) -> [Server; 3] {
-    let [top, leaf] = [0, 1].map(|_| saving(of_ends, Home::new(), &[]));
-    let middle = saving(of_middle, Home::new(), &[]);
+    let [top, leaf] = [0, 1].map(|_| saving(of_ends, TestDir::new(), &[]));
+    let middle = saving(of_middle, TestDir::new(), &[]);
     follow(&middle, top.port);
     linked(&middle);
     follow(&leaf, middle.port);

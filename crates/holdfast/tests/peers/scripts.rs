@@ -3,14 +3,14 @@
 use crate::support::scripts::{cluster, eval};
 use std::collections::BTreeSet;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 
 #[test]
 fn an_error_of_a_command_is_counted_once() {
     let counted = |program| {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();
         let mut told = Vec::new();
         // Nothing may be written.
@@ -52,7 +52,7 @@ fn what_a_replica_does_not_run_is_not_queued() {
             function_name='r', callback=function() return 1 end, flags={'no-writes'}}";
     let answered = |program| {
         let [primary, replica] =
-            [(); 2].map(|()| Server::of(program, Home::new(), &["--save", ""]));
+            [(); 2].map(|()| Server::of(program, TestDir::new(), &["--save", ""]));
         assert_eq!(primary.client().call(&["FUNCTION", "LOAD", LIBRARY]), "a");
         let mut client = replica.client();
         let [writes, reads] = ["#!lua\nreturn 2", "#!lua flags=no-writes\nreturn 2"];

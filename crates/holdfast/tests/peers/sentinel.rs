@@ -59,12 +59,12 @@ fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     let new = &group.servers[group.other(new)];
 
     let [one, two, three] = group.sentinels;
-    let homes = [one.into_home(), two.into_home()];
-    let swapped = programs[..2].iter().rev().zip(homes);
-    for (program, home) in swapped {
-        let ids = fs::read_to_string(home.file("sentinel.conf")).expect("a file");
+    let dirs = [one.into_dir(), two.into_dir()];
+    let swapped = programs[..2].iter().rev().zip(dirs);
+    for (program, dir) in swapped {
+        let ids = fs::read_to_string(dir.file("sentinel.conf")).expect("a file");
         let id = ids.lines().find_map(|line| line.strip_prefix("sentinel myid ")).expect("an id");
-        let again = watcher(*program, home, None);
+        let again = watcher(*program, dir, None);
         assert_eq!(again.client().line("SENTINEL MYID"), id);
         assert_eq!(primary(&again), place(new));
         let shown = again.client().line("SENTINEL MASTER db");

@@ -11,7 +11,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 use testkit::Script;
-use testkit::server::{PATIENCE, Program, until};
+use testkit::server::{Program, TIMEOUT, until};
 
 /// A program that counts, and never stops telling how far it is.
 struct Counting {
@@ -37,7 +37,7 @@ impl Counting {
     }
 
     fn figures(&self) -> Figures {
-        Figures((self.next)(PATIENCE).unwrap_or_else(|| panic!("{} says nothing", self.name)))
+        Figures((self.next)(TIMEOUT).unwrap_or_else(|| panic!("{} says nothing", self.name)))
     }
 
     /// Waits until it has written and heard for a while, all of it from now on.

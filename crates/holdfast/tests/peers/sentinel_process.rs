@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Program, Server, holdfast, until};
+use testkit::server::{Program, Server, TestDir, holdfast, until};
 
 /// Runs a program for which `pidfd_open` does not exist, as before Linux 5.3.
 const WITHOUT_PIDFD: &str = r#"
@@ -70,28 +70,29 @@ fn the_proxy_port_serves_half_closed_clients_with_4096_descriptors() {
 
 #[test]
 fn sentinels_and_pools_connect_when_the_first_name_server_is_silent() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/slow_dns.py");
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--net", "--mount", "--pid", "--kill-child"]);
-    command.args(["/usr/bin/python3", script, holdfast()]).current_dir(home.data());
-    let status = home.spawn(command).wait();
-    assert!(status.success(), "{}", home.printed());
+    command.args(["/usr/bin/python3", script, holdfast()]).current_dir(dir.data());
+    let status = dir.spawn(command).wait();
+    assert!(status.success(), "{}", dir.log());
 }
 
 /// A primary with a password and no `masterauth`, its replica, and a Sentinel that knows both.
 fn pair_with_sentinel(program: Program, primary_options: &[&str]) -> [Server; 3] {
     let options = ["--save", "", "--requirepass", "secret"];
-    let primary = Server::of(program, Home::new(), &[&options, primary_options].concat());
+    let primary = Server::of(program, TestDir::new(), &[&options, primary_options].concat());
     let port = primary.port.to_string();
     let upstream = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
-    let replica = Server::of(program, Home::new(), &[&options[..], &upstream].concat());
+    let replica = Server::of(program, TestDir::new(), &[&options[..], &upstream].concat());
     until("it is linked", || (login(&replica).info("master_link_status") == "up").then_some(()));
     let config = format!(
         "sentinel monitor db 127.0.0.1 {port} 1\nsentinel auth-pass db secret\n\
          sentinel down-after-milliseconds db 600000\n"
     );
-    let sentinel = crate::support::sentinel::watcher(Program::Holdfast, Home::new(), Some(&config));
+    let sentinel =
+        crate::support::sentinel::watcher(Program::Holdfast, TestDir::new(), Some(&config));
     assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
     until("the replica is known", || {
         sentinel.client().line("SENTINEL REPLICAS db").contains("link-status ok").then_some(())
@@ -141,6 +142,6 @@ fn a_manual_failover_works_without_masterauth_on_the_primary() {
         let [primary, replica, sentinel] = pair_with_sentinel(program, &[]);
         login(&primary).line("SET key value");
         fail_over(&sentinel, &replica);
-        assert!(sentinel.home.printed().contains("Check 'masterauth'"), "{program:?}");
+        assert!(sentinel.dir.log().contains("Check 'masterauth'"), "{program:?}");
     }
 }

@@ -13,11 +13,11 @@ fn signals_end_a_server_whose_script_does_not_end() {
         server.process().signal(Signal::TERM);
         // It ends when the script has ended; whoever cannot wait says so.
         until("the signal has come", || {
-            server.home.printed().contains("Received SIGTERM scheduling shutdown").then_some(())
+            server.dir.log().contains("Received SIGTERM scheduling shutdown").then_some(())
         });
-        assert!(server.process().ended().is_none());
+        assert!(server.process().exit_status().is_none());
         server.process().signal(Signal::INT);
         assert_eq!(server.process().wait().code(), Some(1), "{program:?}");
-        assert!(server.home.printed().contains("You insist... exiting now."));
+        assert!(server.dir.log().contains("You insist... exiting now."));
     }
 }

@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 const BOTH_WAYS: [[Program; 2]; 2] =
     [[Program::Holdfast, Program::Redis], [Program::Redis, Program::Holdfast]];
@@ -30,7 +30,7 @@ fn state(server: &Server) -> [String; 2] {
 fn replicas_of_the_other_make_have_the_same() {
     for programs in BOTH_WAYS {
         let start =
-            |program| Server::of(program, Home::new(), &["--repl-diskless-sync-delay", "0"]);
+            |program| Server::of(program, TestDir::new(), &["--repl-diskless-sync-delay", "0"]);
         let [primary, replica] = programs.map(start);
         let mut client = primary.client();
         work(&mut client);
@@ -46,11 +46,11 @@ fn replicas_of_the_other_make_have_the_same() {
 fn files_of_the_other_make_are_loaded() {
     for ([writer, reader], log) in BOTH_WAYS.into_iter().flat_map(|way| [(way, "no"), (way, "yes")])
     {
-        let server = Server::of(writer, Home::new(), &["--appendonly", log]);
+        let server = Server::of(writer, TestDir::new(), &["--appendonly", log]);
         work(&mut server.client());
         assert_eq!(server.client().line("SAVE"), "+OK");
         let before = state(&server);
-        let (_, home) = server.end(Signal::KILL);
-        assert_eq!(state(&Server::of(reader, home, &["--appendonly", log])), before);
+        let (_, dir) = server.stop(Signal::KILL);
+        assert_eq!(state(&Server::of(reader, dir, &["--appendonly", log])), before);
     }
 }

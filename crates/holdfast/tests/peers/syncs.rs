@@ -5,7 +5,7 @@ use crate::support::replication::{count, follow, linked, start};
 use crate::support::syncs::sync;
 use std::io::Read;
 use std::process::Command;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 #[test]
 fn every_way_out_and_every_way_in() {
@@ -36,14 +36,14 @@ fn a_tool_fetches_a_file_that_redis_loads() {
     for n in 0..1000 {
         assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
     }
-    let home = Home::new();
+    let dir = TestDir::new();
     let port = server.port.to_string();
-    let file = home.file("dump.rdb");
+    let file = dir.file("dump.rdb");
     let output = Command::new("redis-cli").args(["-p", &port, "--rdb"]).arg(&file).output();
     let output = output.expect("redis-cli");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     until("it is gone", || (client.info("connected_slaves") == "0").then_some(()));
-    let redis = Server::of(Program::Redis, home, &["--save", ""]);
+    let redis = Server::of(Program::Redis, dir, &["--save", ""]);
     assert_eq!(redis.client().line("DBSIZE"), ":1000");
     assert_eq!(redis.client().line("GET key:77"), "77");
 }
@@ -51,7 +51,7 @@ fn a_tool_fetches_a_file_that_redis_loads() {
 #[test]
 fn who_has_replies_to_come_gets_no_snapshot_among_them() {
     let answers = |program: Program| {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let answer = |request: &[u8]| {
             let mut client = server.client();
             client.send(request);
@@ -70,7 +70,7 @@ fn who_has_replies_to_come_gets_no_snapshot_among_them() {
 fn the_heartbeat_is_that_of_redis_byte_for_byte() {
     for program in [Program::Holdfast, Program::Redis] {
         let period = ["--save", "", "--repl-ping-replica-period", "1"];
-        let server = Server::of(program, Home::new(), &period);
+        let server = Server::of(program, TestDir::new(), &period);
         let (mut reader, _) = sync(server.port);
         let mut heartbeat = [0; 14];
         reader.read_exact(&mut heartbeat).expect("a heartbeat");
@@ -81,14 +81,14 @@ fn the_heartbeat_is_that_of_redis_byte_for_byte() {
 #[test]
 fn who_wants_no_keys_gets_none() {
     for program in [Program::Holdfast, Program::Redis] {
-        let server = Server::of(program, Home::new(), &["--save", ""]);
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();
         for n in 0..1000 {
             assert_eq!(client.line(&format!("SET key:{n} {n}")), "+OK");
         }
-        let home = Home::new();
+        let dir = TestDir::new();
         let port = server.port.to_string();
-        let file = home.file("dump.rdb");
+        let file = dir.file("dump.rdb");
         let output =
             Command::new("redis-cli").args(["-p", &port, "--functions-rdb"]).arg(&file).output();
         let output = output.expect("redis-cli");
@@ -96,7 +96,7 @@ fn who_wants_no_keys_gets_none() {
         let snapshot = std::fs::read(file).expect("a file");
         assert!(snapshot.starts_with(b"REDIS0010"));
         assert!(!snapshot.windows(4).any(|window| window == b"key:"), "{program:?}");
-        let redis = Server::of(Program::Redis, home, &["--save", ""]);
+        let redis = Server::of(Program::Redis, dir, &["--save", ""]);
         assert_eq!(redis.client().line("DBSIZE"), ":0");
         for (words, reply) in [
             ("REPLCONF rdb-filter-only functions", "+OK"),

@@ -1,7 +1,7 @@
 //! What clients are told in words, beside Redis: errors in a cluster, the arguments of commands.
 
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 use wire::command;
 use wire::value::Value;
 
@@ -48,7 +48,7 @@ MOVE a 1";
 #[test]
 fn errors_in_a_cluster_are_those_of_redis() {
     let start =
-        |program| Server::of(program, Home::new(), &["--save", "", "--cluster-enabled", "yes"]);
+        |program| Server::of(program, TestDir::new(), &["--save", "", "--cluster-enabled", "yes"]);
     let (ours, theirs) = (start(Program::Holdfast), start(Program::Redis));
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     let mut compare = |when: &str| {
@@ -74,7 +74,7 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
 
 #[test]
 fn arguments_of_commands_are_those_of_redis() {
-    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, Home::new(), &[]));
+    let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     // 7.2 has given these more.
     let newer = ["zrank", "zrevrank"];

@@ -1,6 +1,6 @@
 //! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
 
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 /// Lines of `client request`, where a client is a letter, as `redis-server` answers them.
 const SAME: &[&str] = &[
@@ -92,7 +92,7 @@ fn play(server: &Server, script: &str) -> Vec<String> {
 #[test]
 fn transactions_go_as_at_redis() {
     let ours = Server::start();
-    let theirs = Server::of(Program::Redis, Home::new(), &["--save", ""]);
+    let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     // The port is in an answer that is compared.
     let same = |text: &str, port: u16| text.replace(&port.to_string(), "PORT");
     for script in SAME {
@@ -117,7 +117,7 @@ const ON_COLLECTIONS: &str = "LREM l 0 no; LREM l 1 no; LREM l -1 no; LREM l 1 b
 
 #[test]
 fn changes_of_collections_are_seen_as_at_redis() {
-    let servers = [Server::start(), Server::of(Program::Redis, Home::new(), &["--save", ""])];
+    let servers = [Server::start(), Server::of(Program::Redis, TestDir::new(), &["--save", ""])];
     let large = "b CONFIG SET list-max-listpack-size 1; b CONFIG SET hash-max-listpack-entries 0; \
                  b CONFIG SET zset-max-listpack-entries 0";
     for form in ["b PING", large] {

@@ -18,7 +18,7 @@ fn restart_cache(topology: Topology) {
     let shards = deployment.stop_all();
     if shards.iter().all(|now| now.primary != shard.primary) {
         // As in Redis, a promoted replica has the dump of its last full sync and would load it.
-        let files = shards.iter().map(|it| deployment.servers[it.primary].home.file("dump.rdb"));
+        let files = shards.iter().map(|it| deployment.servers[it.primary].dir.file("dump.rdb"));
         files.for_each(|file| drop(fs::remove_file(file)));
     }
     deployment.start_all(Some(shards[0].replicas[0]));

@@ -4,24 +4,24 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Process, Program, holdfast, until};
+use testkit::server::{Process, Program, TestDir, holdfast, until};
 
 /// Some nodes that are to be a cluster.
 pub(crate) struct Nodes {
     pub(crate) port: u16,
-    pub(crate) nodes: Vec<(Process, Home)>,
+    pub(crate) nodes: Vec<(Process, TestDir)>,
 }
 
 impl Nodes {
     pub(crate) fn start(program: Program, count: u16) -> Self {
         let port = ports::reserve_range(10);
         let start = |port: u16| {
-            let home = Home::new();
+            let dir = TestDir::new();
             let mut command = program.command();
             command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
             command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
-            command.arg(home.data()).args(["--repl-diskless-sync-delay", "0"]);
-            (home.spawn(command), home)
+            command.arg(dir.data()).args(["--repl-diskless-sync-delay", "0"]);
+            (dir.spawn(command), dir)
         };
         let nodes = Nodes { port, nodes: (port..port + count).map(start).collect() };
         for index in 0..count {

@@ -2,16 +2,16 @@
 
 use std::path::PathBuf;
 use testkit::client::{Client, requests};
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 pub(crate) const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 
-pub(crate) fn start(home: Home, more: &[&str]) -> Server {
-    Server::of(Program::Holdfast, home, &[&LOG[..], more].concat())
+pub(crate) fn start(dir: TestDir, more: &[&str]) -> Server {
+    Server::of(Program::Holdfast, dir, &[&LOG[..], more].concat())
 }
 
-pub(crate) fn part(home: &Home, name: &str) -> PathBuf {
-    home.file("appendonlydir").join(format!("appendonly.aof.{name}"))
+pub(crate) fn part(dir: &TestDir, name: &str) -> PathBuf {
+    dir.file("appendonlydir").join(format!("appendonly.aof.{name}"))
 }
 
 pub(crate) fn rewrite(client: &mut Client) {

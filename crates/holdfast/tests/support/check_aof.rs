@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
-use testkit::server::{Home, holdfast};
+use testkit::server::{TestDir, holdfast};
 use wire::request::encode;
 
 /// Files by their names.
@@ -18,18 +18,18 @@ pub(crate) fn ours() -> Command {
 }
 
 pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
-    let home = Home::new();
+    let dir = TestDir::new();
     for (name, bytes) in files {
-        fs::write(home.file(name), bytes).expect("a file");
+        fs::write(dir.file(name), bytes).expect("a file");
     }
-    command.args(args).current_dir(home.data()).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.args(args).current_dir(dir.data()).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.stderr(Stdio::null()).spawn().expect("it runs");
     // Who is not asked does not read.
     let _ = child.stdin.take().expect("a pipe").write_all(answer.as_bytes());
     let output = child.wait_with_output().expect("it ends");
     let text = String::from_utf8_lossy(&output.stdout);
     let lines = text.lines().map(alike).filter(|line| !line.is_empty());
-    let read = |name| fs::read(home.file(name)).expect("it is still there");
+    let read = |name| fs::read(dir.file(name)).expect("it is still there");
     let after = files.iter().map(|(name, _)| read(name).escape_ascii().to_string());
     (output.status.code(), lines.collect(), after.collect())
 }

@@ -123,7 +123,7 @@ impl Up {
 
     /// Waits for a state of the cluster.
     pub(crate) fn wait(&self, what: &str, mut done: impl FnMut(&Self) -> bool) {
-        let end = Instant::now() + testkit::server::PATIENCE;
+        let end = Instant::now() + testkit::server::TIMEOUT;
         while !done(self) {
             assert!(Instant::now() < end, "not in time: {what}");
             std::thread::park_timeout(Duration::from_millis(50));

@@ -4,11 +4,11 @@ use std::process::Command;
 use std::thread;
 use testkit::client::Client;
 use testkit::ports;
-use testkit::server::{Home, Process, Program, until};
+use testkit::server::{Process, Program, TestDir, until};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
-    pub(crate) nodes: Vec<(Process, Home)>,
+    pub(crate) nodes: Vec<(Process, TestDir)>,
     pub(crate) ports: [u16; 2],
     pub(crate) names: [String; 2],
 }
@@ -18,12 +18,12 @@ impl Pair {
         let first = ports::reserve_range(10);
         let ports = [first, first + 1];
         let start = |(program, port): (Program, u16)| {
-            let home = Home::new();
+            let dir = TestDir::new();
             let mut command = program.command();
             command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
             command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
-            command.arg(home.data());
-            (home.spawn(command), home)
+            command.arg(dir.data());
+            (dir.spawn(command), dir)
         };
         let nodes = programs.into_iter().zip(ports).map(start).collect();
         let names = ports.map(|port| {
@@ -106,8 +106,8 @@ impl Pair {
 impl Drop for Pair {
     fn drop(&mut self) {
         if thread::panicking() {
-            for (_, home) in &self.nodes {
-                eprintln!("--- a node printed:\n{}", home.printed());
+            for (_, dir) in &self.nodes {
+                eprintln!("--- a node printed:\n{}", dir.log());
             }
         }
     }

@@ -2,21 +2,21 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 pub(crate) fn start(program: Program, more: &[&str]) -> Server {
-    start_in(Home::new(), program, more)
+    start_in(TestDir::new(), program, more)
 }
 
 /// The same, in a folder that may hold data.
-pub(crate) fn start_in(home: Home, program: Program, more: &[&str]) -> Server {
+pub(crate) fn start_in(dir: TestDir, program: Program, more: &[&str]) -> Server {
     let directives = [
         ["--save", ""],
         ["--repl-backlog-size", "256mb"],
         ["--repl-ping-replica-period", "1"],
         ["--repl-diskless-sync-delay", "0"],
     ];
-    Server::of(program, home, &[directives.as_flattened(), more].concat())
+    Server::of(program, dir, &[directives.as_flattened(), more].concat())
 }
 
 pub(crate) fn follow(replica: &Server, port: u16) {

@@ -1,11 +1,11 @@
 //! Fixtures for the tests in the modules named `scripts`.
 
 use testkit::client::Client;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 /// A cluster of one.
 pub(crate) fn cluster(program: Program) -> (Server, Client) {
-    let server = Server::of(program, Home::new(), &["--cluster-enabled", "yes", "--save", ""]);
+    let server = Server::of(program, TestDir::new(), &["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
     until("it serves", || (client.line("SET ready 1") == "+OK").then_some(()));

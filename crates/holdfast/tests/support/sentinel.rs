@@ -1,17 +1,17 @@
 //! Fixtures for the tests in the modules named `sentinel`.
 
 use std::fs;
-use testkit::server::{Home, Program, Server, until};
+use testkit::server::{Program, Server, TestDir, until};
 
 /// A Sentinel with this file, or with the one that stands in its folder.
-pub(crate) fn watcher(program: Program, home: Home, text: Option<&str>) -> Server {
-    let file = home.file("sentinel.conf");
+pub(crate) fn watcher(program: Program, dir: TestDir, text: Option<&str>) -> Server {
+    let file = dir.file("sentinel.conf");
     if let Some(text) = text {
         fs::write(&file, text).expect("a file");
     }
-    Server::run(home, |home, port| {
+    Server::run(dir, |dir, port| {
         let mut command = program.command();
-        command.arg(home.file("sentinel.conf")).arg("--sentinel");
+        command.arg(dir.file("sentinel.conf")).arg("--sentinel");
         command.args(["--port", &port.to_string()]);
         command
     })
@@ -35,7 +35,7 @@ impl Watched {
              sentinel down-after-milliseconds db {patience_ms}\n\
              sentinel failover-timeout db 5000\n"
         );
-        let sentinels = sentinels.map(|program| watcher(program, Home::new(), Some(&text)));
+        let sentinels = sentinels.map(|program| watcher(program, TestDir::new(), Some(&text)));
         for sentinel in &sentinels {
             // Or each would do nothing for half a minute after the machine has stopped for seconds.
             assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");

@@ -5,12 +5,12 @@ use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use testkit::ports;
-use testkit::server::{Home, Server, holdfast, until};
+use testkit::server::{Server, TestDir, holdfast, until};
 
 /// Starts a Sentinel through `launcher`. It monitors `primary`, and runs `script`, which it knows
 /// by a relative path, for the `+monitor` event.
 pub(crate) struct Launched {
-    pub(crate) home: Home,
+    pub(crate) dir: TestDir,
     pub(crate) port: u16,
     pub(crate) process: testkit::server::Process,
 }
@@ -22,8 +22,8 @@ impl Launched {
         script: &str,
         directives: &str,
     ) -> Self {
-        let (home, port) = (Home::new(), ports::reserve());
-        let path = home.file("notify.sh");
+        let (dir, port) = (TestDir::new(), ports::reserve());
+        let path = dir.file("notify.sh");
         // Written by another process: a descriptor that a concurrent fork inherits from this one
         // would make the file busy.
         let text = format!("#!/bin/sh\n[ \"$1\" = +monitor ] || exit 0\n{script}\n");
@@ -33,20 +33,20 @@ impl Launched {
         let config = format!(
             "port {port}\nbind 127.0.0.1\ndir {}\nsentinel monitor db 127.0.0.1 {} 1\n\
              sentinel notification-script db notify.sh\n{directives}\n",
-            home.data().display(),
+            dir.data().display(),
             primary.port
         );
-        fs::write(home.file("sentinel.conf"), config).expect("a file");
+        fs::write(dir.file("sentinel.conf"), config).expect("a file");
         let mut command = Command::new(launcher[0]);
-        command.args(&launcher[1..]).args([holdfast(), "sentinel"]).arg(home.file("sentinel.conf"));
-        let process = home.spawn(command);
+        command.args(&launcher[1..]).args([holdfast(), "sentinel"]).arg(dir.file("sentinel.conf"));
+        let process = dir.spawn(command);
         until("it listens", || TcpStream::connect(("127.0.0.1", port)).ok());
-        Launched { home, port, process }
+        Launched { dir, port, process }
     }
 
     /// The content of a file that the script writes, once it ends with a line feed.
     pub(crate) fn output(&self, name: &str) -> String {
-        let read = || fs::read_to_string(self.home.file(name)).ok();
+        let read = || fs::read_to_string(self.dir.file(name)).ok();
         until("the script has run", || read().filter(|text| text.ends_with('\n')))
     }
 }

@@ -8,7 +8,7 @@ pub(crate) const ENDLESS: &str = "redis.log(redis.LOG_WARNING, 'it runs') while 
 
 /// Begins a script that never ends, and waits until it runs.
 pub(crate) fn begin(server: &Server, client: &mut Client) {
-    let runs = || server.home.printed().matches("it runs").count();
+    let runs = || server.dir.log().matches("it runs").count();
     let before = runs();
     client.send(&request(&["EVAL", ENDLESS, "0"]));
     until("the script runs", || (runs() > before).then_some(()));

@@ -4,7 +4,7 @@
 
 use crate::support::harness::words;
 use testkit::client::{Client, request};
-use testkit::server::{Home, Program, Server};
+use testkit::server::{Program, Server, TestDir};
 
 /// A Redis of our own; ends with this value.
 pub(crate) struct Peer {
@@ -17,7 +17,7 @@ impl Peer {
     pub(crate) fn start() -> Self {
         let directives =
             ["--save", "", "--notify-keyspace-events", "EAmn", "--enable-debug-command", "yes"];
-        let server = Server::of(Program::Redis, Home::new(), &directives);
+        let server = Server::of(Program::Redis, TestDir::new(), &directives);
         let (mut commands, mut events) = (server.client(), server.client());
         events.ask(&[&b"psubscribe"[..], b"__keyevent@*", END]);
         events.read();

@@ -3,7 +3,7 @@
 use super::writer::{DATABASES, touches};
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
-use testkit::connection::{At, Connection, text};
+use testkit::connection::{Address, Connection, text};
 use testkit::server::try_until;
 use wire::value::Value;
 
@@ -14,12 +14,12 @@ type Content = BTreeMap<(u64, String), [String; 3]>;
 /// Nobody may write meanwhile. How many keys there are.
 pub(super) fn check(primary: u16, replicas: &[u16]) -> Result<usize> {
     settle(primary)?;
-    let replicas: Vec<At> = replicas.iter().map(|port| At::from(*port)).collect();
+    let replicas: Vec<Address> = replicas.iter().map(|port| Address::from(*port)).collect();
     settled(primary.into(), &replicas)
 }
 
 /// The same where no key lives for moments only.
-pub(super) fn settled(primary: At, replicas: &[At]) -> Result<usize> {
+pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
     level(primary, replicas)?;
     let wanted = content(primary)?;
     for replica in replicas {
@@ -38,8 +38,8 @@ pub(super) fn settled(primary: At, replicas: &[At]) -> Result<usize> {
 }
 
 /// Waits until all are at the same position.
-pub(super) fn level(primary: At, replicas: &[At]) -> Result<()> {
-    let offset = |at: At| Connection::open(at)?.info("master_repl_offset");
+pub(super) fn level(primary: Address, replicas: &[Address]) -> Result<()> {
+    let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
     try_until("all are at the same position", || {
         let at = offset(primary)?;
         let same = replicas.iter().map(|replica| Ok(offset(*replica)? == at));
@@ -60,7 +60,7 @@ fn settle(primary: u16) -> Result<()> {
     Ok(())
 }
 
-fn content(at: At) -> Result<Content> {
+fn content(at: Address) -> Result<Content> {
     let mut talk = Connection::open(at)?;
     // Replicas of a cluster would send us to their primary; others refuse it.
     talk.ask("READONLY")?;

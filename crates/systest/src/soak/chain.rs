@@ -254,7 +254,7 @@ impl Chain {
         }
         // Much more than the smallest backlog holds.
         (0..5).try_for_each(|_| self.writer.go_on())?;
-        cut.iter().for_each(|(_, relay, _)| relay.mend());
+        cut.iter().for_each(|(_, relay, _)| relay.restore());
         Ok(())
     }
 
@@ -263,14 +263,14 @@ impl Chain {
         self.writer.go_on()?;
         let port = self.upper.port.to_string();
         self.middle.again(&self.programs, &["--replicaof", "127.0.0.1", &port])?;
-        self.lower.aim(self.middle.port);
+        self.lower.redirect(self.middle.port);
         Ok(())
     }
 
     fn restart_top(&mut self) -> Result<()> {
         self.top.shut_down()?;
         self.top.again(&self.programs, &[])?;
-        self.upper.aim(self.top.port);
+        self.upper.redirect(self.top.port);
         self.aim(&self.top);
         self.writer.go_on()
     }

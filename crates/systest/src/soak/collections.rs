@@ -1,6 +1,6 @@
 //! What a save of very large collections costs those who change them meanwhile.
 
-use super::{LONGEST, Options, PATIENCE, longest, longest_pause, ours};
+use super::{LONGEST, Options, TIMEOUT, longest, longest_pause, ours};
 use anyhow::{Result, bail};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -62,7 +62,7 @@ fn round(asking: &mut Connection) -> Result<Round> {
     let began = Instant::now();
     asking.query("BGSAVE")?;
     while asking.info_in("persistence", "rdb_bgsave_in_progress")?.as_deref() != Some("0") {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             bail!("the save does not end");
         }
         thread::sleep(Duration::from_millis(20));
@@ -86,7 +86,7 @@ impl Load {
         for _ in 0..CONNECTIONS {
             let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
             stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(PATIENCE))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             streams.push(stream);
         }
         Ok(Load { streams, members: options.keys, rate: options.rate, chance: 1 })

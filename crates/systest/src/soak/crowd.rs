@@ -14,7 +14,7 @@ use testkit::measured::Server;
 /// No turn may take longer, in microseconds.
 const LONGEST: u64 = 5000;
 /// Nothing may take longer than this.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The facts about the process come ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
 
@@ -84,7 +84,7 @@ fn end(asking: &mut Connection) -> Result<u64> {
 fn wait_for(asking: &mut Connection, count: usize) -> Result<()> {
     let (began, count) = (Instant::now(), count.to_string());
     while asking.info_in("clients", "connected_clients")?.as_deref() != Some(&count) {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             bail!("there are not {count} clients");
         }
         thread::sleep(Duration::from_millis(20));
@@ -95,11 +95,11 @@ fn wait_for(asking: &mut Connection, count: usize) -> Result<()> {
 /// Sends a command and waits until it is answered, whatever it is answered.
 fn answered(stream: &mut TcpStream, command: &str) -> Result<()> {
     const END: &[u8] = b"+PONG\r\n";
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     write!(stream, "{command}\r\nPING\r\n")?;
     let (mut tail, mut bytes) = (Vec::new(), vec![0; 1 << 20]);
     while !tail.ends_with(END) {
-        let got = testkit::steadily(|| stream.read(&mut bytes))?;
+        let got = testkit::retry_interrupted(|| stream.read(&mut bytes))?;
         if got == 0 {
             bail!("'{command}' was not answered");
         }

@@ -1,7 +1,7 @@
 //! A replica is attached to a million keys under paced writes. The longest event-loop iteration of
 //! the measured end must stay under two milliseconds, and both must be equal in the end.
 
-use super::{LONGEST, PATIENCE, longest, longest_pause, ours, pace, write};
+use super::{LONGEST, TIMEOUT, longest, longest_pause, ours, pace, write};
 use crate::options::{Measured, Options};
 use anyhow::{Result, bail};
 use std::io::{Read, Write};
@@ -30,7 +30,7 @@ fn full_sync(options: &Options) -> Result<()> {
         }
     };
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, primary.port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     for from in (0..options.keys).step_by(10_000) {
         write(&mut stream, from..options.keys.min(from + 10_000), options.keys)?;
     }
@@ -70,7 +70,7 @@ fn attach(primary: &Server, replica: &Server) -> Result<(Duration, u64, u64)> {
     let began = Instant::now();
     b.query(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
     while b.info_in("replication", "master_link_status")?.as_deref() != Some("up") {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             bail!("the replica does not come up");
         }
         thread::sleep(Duration::from_millis(20));
@@ -87,7 +87,7 @@ fn compare(primary: &Server, replica: &Server, keys: u64) -> Result<()> {
     let began = Instant::now();
     let field = "master_repl_offset";
     while a.info_in("replication", field)? != b.info_in("replication", field)? {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             bail!("the replica does not catch up");
         }
         thread::sleep(Duration::from_millis(20));

@@ -7,7 +7,7 @@ use super::chance::Chance;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::collections::{BTreeMap, VecDeque};
 use std::thread::scope;
-use testkit::connection::{At, Connection, text};
+use testkit::connection::{Address, Connection, text};
 use wire::value::Value;
 
 /// The databases that are written to.
@@ -62,7 +62,7 @@ impl Ledger {
     }
 
     /// Writes until the connection ends or a write is refused: with which words.
-    fn write(&mut self, at: At) -> Result<Option<String>> {
+    fn write(&mut self, at: Address) -> Result<Option<String>> {
         let Ok(mut talk) = Connection::open(at) else { return Ok(None) };
         loop {
             let steps: Vec<Step> = (0..=self.chance.below(DEPTH)).map(|_| self.draw()).collect();
@@ -196,7 +196,7 @@ impl Change {
 /// All write while something is done; the first refusal that came.
 pub(super) fn write_all(
     ledgers: &mut [Ledger],
-    at: At,
+    at: Address,
     meanwhile: impl FnOnce() -> Result<()>,
 ) -> Result<Option<String>> {
     scope(|scope| {
@@ -212,7 +212,7 @@ pub(super) fn write_all(
 }
 
 /// Compares what a server has with what it must have.
-pub(super) fn settle_all(ledgers: &mut [Ledger], at: At) -> Result<()> {
+pub(super) fn settle_all(ledgers: &mut [Ledger], at: Address) -> Result<()> {
     let mut found = read(&mut Connection::open(at)?)?;
     ledgers.iter_mut().try_for_each(|ledger| ledger.settle(&mut found))?;
     ensure!(found.is_empty(), "there are keys that nobody wrote: {:?}", found.keys());

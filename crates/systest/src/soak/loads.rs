@@ -1,7 +1,7 @@
 //! How long a start takes with an append-only file of `--keys` mixed keys, beside Valkey if that is
 //! built: from commands, and from the base that a rewrite makes of them.
 
-use super::{Options, PATIENCE, ours};
+use super::{Options, TIMEOUT, ours};
 use anyhow::{Result, bail, ensure};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -68,7 +68,7 @@ impl Folder {
         let server = start(program, &self.0)?;
         let mut client = Connection::open(server.port)?;
         while client.query("PING").is_err() {
-            ensure!(began.elapsed() < PATIENCE, "it does not come to an end");
+            ensure!(began.elapsed() < TIMEOUT, "it does not come to an end");
             thread::sleep(Duration::from_millis(5));
         }
         let took = began.elapsed().as_secs_f64();
@@ -83,7 +83,7 @@ impl Folder {
         client.query("BGREWRITEAOF")?;
         let began = Instant::now();
         while client.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TIMEOUT {
                 bail!("the rewrite does not end");
             }
             thread::sleep(Duration::from_millis(20));

@@ -6,7 +6,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use testkit::connection::{At, Connection};
+use testkit::connection::{Address, Connection};
 use testkit::peers::{cached_valkey, on_path};
 use testkit::ports;
 use testkit::server::Process;
@@ -196,7 +196,7 @@ impl Member {
 
     /// Waits until its process has ended by itself.
     pub(super) fn wait(&mut self) -> Result<ExitStatus> {
-        try_until("a server ends", || Ok(self.child.ended()))
+        try_until("a server ends", || Ok(self.child.exit_status()))
     }
 
     /// Sends its process a signal.
@@ -240,8 +240,8 @@ impl Member {
     }
 
     /// Where it listens.
-    pub(super) fn at(&self) -> At {
-        At((self.ip, self.port).into())
+    pub(super) fn at(&self) -> Address {
+        Address((self.ip, self.port).into())
     }
 
     /// Its log.
@@ -263,7 +263,7 @@ impl Member {
 
     fn wait_until_up(&mut self) -> Result<()> {
         try_until("a server comes up", || {
-            if self.child.ended().is_some() {
+            if self.child.exit_status().is_some() {
                 bail!("{} does not come up; it says:\n{}", self.kind.name(), self.log());
             }
             let reply = self.connect().and_then(|mut talk| talk.ask("PING"));

@@ -30,7 +30,7 @@ struct Packages {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let kind = options.server;
     let servers = Programs::only(kind, &options.ours)?;
-    let cache = testkit::tree::target_folder().join("tmp");
+    let cache = testkit::tree::target_dir().join("tmp");
     let node = npm::modules(&cache, &NODE_PACKAGES)?;
     let packages = Packages { node, python: pip::packages(&cache, &PYTHON_PACKAGES)? };
     let rows: Vec<_> = everywhere().filter(|(name, ..)| name.contains(&options.only)).collect();
@@ -98,10 +98,10 @@ fn play(
     let mut script = Script::start(&mut command)?;
     script.line("working")?;
     place.kill()?;
-    script.tell("killed")?;
+    script.send_line("killed")?;
     place.mend(servers)?;
     script.line("back")?;
-    script.tell("well")?;
+    script.send_line("well")?;
     script.line("figures")
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::client::requests;
-use testkit::server::{Home, PATIENCE, Server};
+use testkit::server::{Server, TIMEOUT, TestDir};
 
 const SERVERS: usize = 2;
 /// To all servers together.
@@ -65,7 +65,7 @@ struct Crowd {
 impl Crowd {
     /// What the proxy causes comes in every round, what the host does to it does not.
     fn quickest(&mut self, rounds: u32) -> Result<Duration> {
-        (0..rounds * 5).try_fold(PATIENCE, |least, _| Ok(least.min(self.round()?)))
+        (0..rounds * 5).try_fold(TIMEOUT, |least, _| Ok(least.min(self.round()?)))
     }
 
     /// All ask before the first one reads. Replies name their client and round, and a counter shows
@@ -118,12 +118,12 @@ fn expect(client: &mut TcpStream, replies: &str) -> Result<()> {
 
 fn connect(proxy: &Server) -> Result<TcpStream> {
     let client = TcpStream::connect((Ipv4Addr::LOCALHOST, proxy.port))?;
-    client.set_read_timeout(Some(PATIENCE))?;
+    client.set_read_timeout(Some(TIMEOUT))?;
     Ok(client)
 }
 
 fn server(ours: &Path) -> Server {
-    Server::run(Home::new(), |home, port| {
+    Server::run(TestDir::new(), |home, port| {
         let mut command = Command::new(ours);
         command.args(["server", "--save", "", "--bind", "127.0.0.1", "--port", &port.to_string()]);
         command.current_dir(home.data());
@@ -132,14 +132,14 @@ fn server(ours: &Path) -> Server {
 }
 
 fn proxy(ours: &Path, servers: &[Server], clients: usize) -> Server {
-    Server::run(Home::new(), |home, port| {
+    Server::run(TestDir::new(), |home, port| {
         let mut text = format!(
             "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  backlog: 4096\n  \
              server_connections: {}\n  servers:\n",
             CONNECTIONS / SERVERS
         );
         text.extend(servers.iter().map(|server| format!("   - 127.0.0.1:{}:1\n", server.port)));
-        let file = home.beside("nutcracker.yml");
+        let file = home.path("nutcracker.yml");
         std::fs::write(&file, text).expect("a file in a folder of our own");
         let mut command = Command::new(ours);
         command.arg("proxy").arg(file).args(["--clients", &clients.to_string()]);

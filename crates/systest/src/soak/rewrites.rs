@@ -1,7 +1,7 @@
 //! What rewriting the append-only file costs clients, and in memory; beside Valkey if that is
 //! built.
 
-use super::{Options, PATIENCE, longest_pause, ours};
+use super::{Options, TIMEOUT, longest_pause, ours};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::io::{Read, Write};
@@ -65,7 +65,7 @@ fn measure(mut program: Program, options: &Options) -> Result<Cost> {
     let server = Server::start(&program)?;
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     for from in (0..options.keys).step_by(1000) {
         write(&mut stream, from..options.keys.min(from + 1000), options.keys)?;
     }
@@ -81,7 +81,7 @@ fn measure(mut program: Program, options: &Options) -> Result<Cost> {
         let mut most = before;
         asking.query("BGREWRITEAOF")?;
         while asking.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
-            if began.elapsed() > PATIENCE {
+            if began.elapsed() > TIMEOUT {
                 bail!("the rewrite does not end");
             }
             most = most.max(resident(&server)?);

@@ -73,8 +73,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// What the runner prints for a proxy.
 fn report(name: &str, proxy: &Path, only: &str) -> Result<String> {
-    let client = testkit::pip::packages(&tree::target_folder().join("tmp"), &[CLIENT])?;
-    let folder = tree::target_folder().join("twemproxy").join(name);
+    let client = testkit::pip::packages(&tree::target_dir().join("tmp"), &[CLIENT])?;
+    let folder = tree::target_dir().join("twemproxy").join(name);
     // There is none the first time.
     let _ = fs::remove_dir_all(&folder);
     fs::create_dir_all(&folder)?;

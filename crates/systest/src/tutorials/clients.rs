@@ -30,7 +30,7 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
 };
 
 /// For libraries that wait long before they connect again.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn run(stage: &mut Stage) -> Result<()> {
     let modules = libraries::modules();
@@ -79,7 +79,7 @@ impl Play {
 
     /// Waits until all get on; who does not is at fault.
     fn get_on(&mut self, when: &str, deaf: bool) -> Result<()> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
             self.players.iter_mut().try_for_each(Player::read)?;
             if self.players.iter().all(|player| player.stuck(deaf).is_empty()) {

@@ -41,14 +41,14 @@ fn cuts(stage: &mut Stage) -> Result<()> {
     wire.cut();
     stage.say(PRIMARY, "set few 1")?;
     std::thread::sleep(Duration::from_secs(1));
-    wire.mend();
+    wire.restore();
     linked(stage, REPLICA)?;
     level(stage, &[PRIMARY, REPLICA])?;
     ensure!(syncs(stage)? == ["1", "1"], "after a short cut: {:?}", syncs(stage)?);
 
     wire.cut();
     stage.sh("redis-benchmark -p 6379 -q -n 50 -d 100000 -t set")?;
-    wire.mend();
+    wire.restore();
     linked(stage, REPLICA)?;
     level(stage, &[PRIMARY, REPLICA])?;
     ensure!(syncs(stage)? == ["2", "1"], "after a long cut: {:?}", syncs(stage)?);

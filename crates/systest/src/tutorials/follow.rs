@@ -130,14 +130,14 @@ fn heartbeats() -> Result<f64> {
     let (mut seen, mut bytes, mut first) = (Vec::new(), [0; 4096], None);
     stream.write_all(b"REPLCONF listening-port 1\r\n")?;
     ensure!(
-        testkit::steadily(|| stream.read(&mut bytes))? == b"+OK\r\n".len(),
+        testkit::retry_interrupted(|| stream.read(&mut bytes))? == b"+OK\r\n".len(),
         "REPLCONF is refused"
     );
     stream.write_all(b"PSYNC ? -1\r\n")?;
     let end = Instant::now() + Duration::from_secs(60);
     loop {
         ensure!(Instant::now() < end, "no two PINGs within a minute");
-        let n = testkit::steadily(|| stream.read(&mut bytes))?;
+        let n = testkit::retry_interrupted(|| stream.read(&mut bytes))?;
         ensure!(n > 0, "the primary ended the link");
         seen.extend_from_slice(&bytes[..n]);
         let ping = b"*1\r\n$4\r\nping\r\n";

@@ -215,7 +215,7 @@ impl Stage {
     /// An error with its log, if the server that was started last has ended.
     pub(crate) fn runs(&mut self, port: u16) -> Result<()> {
         let (_, child) = self.servers.last_mut().context("it was started")?;
-        if let Some(status) = child.ended() {
+        if let Some(status) = child.exit_status() {
             let log = self.log(port).unwrap_or_default();
             bail!("the server at port {port} ended ({status}):\n{log}");
         }

@@ -50,7 +50,7 @@ fn build_ours() -> Result<PathBuf> {
     if !cargo.status().context("starting cargo")?.success() {
         bail!("holdfast does not build; --ours PATH measures another one");
     }
-    Ok(testkit::tree::target_folder().join("release/holdfast"))
+    Ok(testkit::tree::target_dir().join("release/holdfast"))
 }
 
 fn valkey(options: &Options) -> Result<Option<PathBuf>> {

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use testkit::server::Program;
 
 /// Only ends a test that hangs. Default timeouts add up to a minute in some procedures.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The server under test.
 pub(crate) fn program() -> Program {
@@ -31,7 +31,7 @@ pub(crate) fn program() -> Program {
 /// Waits until `check` succeeds. Its last error explains a failure.
 #[track_caller]
 pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match check() {
             Ok(result) => return result,

@@ -6,11 +6,11 @@ use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use std::fs;
 use testkit::ports;
-use testkit::server::{Home, Process};
+use testkit::server::{Process, TestDir};
 
 pub(crate) struct Node {
     pub(crate) port: u16,
-    pub(crate) home: Home,
+    pub(crate) dir: TestDir,
     is_sentinel: bool,
     process: Option<Process>,
 }
@@ -27,13 +27,13 @@ impl Node {
     }
 
     fn new(directives: &str, is_sentinel: bool) -> Self {
-        let (port, home) = (ports::reserve(), Home::new());
+        let (port, dir) = (ports::reserve(), TestDir::new());
         let config = format!(
             "port {port}\nbind 127.0.0.1\ndir {}\nrequirepass {PASSWORD}\n{directives}\n",
-            home.data().display()
+            dir.data().display()
         );
-        fs::write(home.beside("redis.conf"), config).expect("a configuration file");
-        let mut node = Node { port, home, is_sentinel, process: None };
+        fs::write(dir.path("redis.conf"), config).expect("a configuration file");
+        let mut node = Node { port, dir, is_sentinel, process: None };
         node.start();
         node
     }
@@ -41,10 +41,10 @@ impl Node {
     /// Starts the process and waits until it accepts connections. It may still be loading.
     pub(crate) fn start(&mut self) {
         let mut command = program().command();
-        command.arg(self.home.beside("redis.conf")).args(self.is_sentinel.then_some("--sentinel"));
-        let process = self.process.insert(self.home.spawn(command));
+        command.arg(self.dir.path("redis.conf")).args(self.is_sentinel.then_some("--sentinel"));
+        let process = self.process.insert(self.dir.spawn(command));
         wait_for("a node to listen", || {
-            assert_eq!(process.ended(), None, "port {} has exited", self.port);
+            assert_eq!(process.exit_status(), None, "port {} has exited", self.port);
             connect(self.port)
         });
     }
@@ -118,7 +118,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let log = self.home.printed();
+            let log = self.dir.log();
             let lines: Vec<&str> = log.lines().collect();
             let tail = lines[lines.len().saturating_sub(30)..].join("\n");
             eprintln!("--- the log of port {} ends:\n{tail}", self.port);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::connection::{At, Connection, text};
+use testkit::connection::{Address, Connection, text};
 use testkit::server::try_until;
 use testkit::tree;
 
@@ -169,7 +169,7 @@ fn folder_of(host: Host) -> String {
 
 /// Connects within the host that this thread is on, and logs in at a server.
 pub(super) fn connect(address: &str) -> Result<Connection> {
-    let mut talk = Connection::within(LATE, At(address.parse::<SocketAddr>()?))?;
+    let mut talk = Connection::with_timeout(LATE, Address(address.parse::<SocketAddr>()?))?;
     if address.ends_with(&format!(":{SERVER}")) {
         let said = text(&talk.pipeline(&[format!("AUTH {PASSWORD}")])?[0]);
         ensure!(said == "OK", "{said}");

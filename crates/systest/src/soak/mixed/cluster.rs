@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use testkit::connection::At;
+use testkit::connection::Address;
 use testkit::ports;
 use testkit::server::try_until;
 
@@ -91,7 +91,7 @@ impl Cluster {
             cluster.must(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1))?;
         }
         for index in 1..cluster.nodes.len() {
-            let At(at) = cluster.nodes[index].member.at();
+            let Address(at) = cluster.nodes[index].member.at();
             cluster.must(0, &format!("CLUSTER MEET {} {}", at.ip(), at.port()))?;
         }
         cluster.settle()?;
@@ -156,7 +156,7 @@ impl Cluster {
     }
 
     /// Where all of them listen.
-    pub(super) fn addresses(&self) -> Vec<At> {
+    pub(super) fn addresses(&self) -> Vec<Address> {
         self.nodes.iter().map(|node| node.member.at()).collect()
     }
 
@@ -260,11 +260,11 @@ impl Cluster {
     /// Whether every replica holds what its primary holds; nobody may write meanwhile.
     pub(super) fn compare(&self) -> Result<()> {
         let text = self.ask(0, "CLUSTER NODES")?;
-        let at = |id: &str| -> Result<At> {
+        let at = |id: &str| -> Result<Address> {
             let node = self.nodes.iter().find(|node| node.id == id).context("an unknown node")?;
             Ok(node.member.at())
         };
-        let mut shards: BTreeMap<At, Vec<At>> = BTreeMap::new();
+        let mut shards: BTreeMap<Address, Vec<Address>> = BTreeMap::new();
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             if let Some(primary) = words.get(3).filter(|primary| **primary != "-") {

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::Duration;
-use testkit::connection::{At, Connection, text};
+use testkit::connection::{Address, Connection, text};
 use wire::slot::slot;
 
 /// The slots that are moved are the first ones, since these are taken first.
@@ -25,7 +25,7 @@ pub(super) struct Counts {
 
 impl Counts {
     /// Has the clients write to a cluster while something is done to it.
-    pub(super) fn meanwhile<T>(&self, nodes: &[At], act: impl FnOnce() -> T) -> T {
+    pub(super) fn meanwhile<T>(&self, nodes: &[Address], act: impl FnOnce() -> T) -> T {
         thread::scope(|scope| {
             for number in 0..CLIENTS {
                 let client = Client::new(nodes, number);
@@ -40,15 +40,15 @@ impl Counts {
 
 /// A client that raises counters in the slots that move, and remembers what it was answered.
 struct Client {
-    nodes: Vec<At>,
-    links: BTreeMap<At, Connection>,
-    owners: BTreeMap<u16, At>,
+    nodes: Vec<Address>,
+    links: BTreeMap<Address, Connection>,
+    owners: BTreeMap<u16, Address>,
     /// Each with its slot and the last answer.
     counters: Vec<(String, u16, u64)>,
 }
 
 impl Client {
-    fn new(nodes: &[At], number: usize) -> Self {
+    fn new(nodes: &[Address], number: usize) -> Self {
         let tags = (0..).map(|n: u32| n.to_string()).filter(|tag| slot(tag.as_bytes()) < SLOTS);
         let mut tagged: BTreeMap<u16, String> = BTreeMap::new();
         for tag in tags {
@@ -102,11 +102,11 @@ impl Client {
             let mut words = said.split(' ');
             match (words.next(), words.nth(1)) {
                 (Some("-MOVED"), Some(to)) => {
-                    at = At(to.parse().ok()?);
+                    at = Address(to.parse().ok()?);
                     self.owners.insert(slot, at);
                     asking = false;
                 }
-                (Some("-ASK"), Some(to)) => (at, asking) = (At(to.parse().ok()?), true),
+                (Some("-ASK"), Some(to)) => (at, asking) = (Address(to.parse().ok()?), true),
                 (Some(value), None) => return value.parse().ok(),
                 _ => return None,
             }
@@ -114,7 +114,7 @@ impl Client {
         None
     }
 
-    fn say(&mut self, at: At, lines: &[String]) -> Option<String> {
+    fn say(&mut self, at: Address, lines: &[String]) -> Option<String> {
         let link = match self.links.entry(at) {
             Entry::Occupied(link) => link.into_mut(),
             Entry::Vacant(place) => place.insert(Connection::open(at).ok()?),

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::Read;
 use std::process::{Child, Command, Stdio};
-use testkit::connection::At;
+use testkit::connection::Address;
 
 /// A check that runs; killed when dropped.
 pub(super) struct Load {
@@ -32,10 +32,10 @@ pub(super) struct Figures {
 
 impl Load {
     /// Starts it with these nodes to begin with.
-    pub(super) fn start(programs: &Programs, nodes: &[At]) -> Result<Self> {
+    pub(super) fn start(programs: &Programs, nodes: &[Address]) -> Result<Self> {
         let mut command = Command::new(&programs.holdfast);
         command.args(["check", "--json"]);
-        for At(at) in nodes {
+        for Address(at) in nodes {
             command.args([at.ip().to_string(), at.port().to_string()]);
         }
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
-use testkit::connection::{At, Connection};
+use testkit::connection::{Address, Connection};
 
 /// `cluster-node-timeout` as it is by default, and a short one, in milliseconds.
 const USUAL: u16 = 15_000;
@@ -159,7 +159,7 @@ fn pull(cluster: &Cluster, lan: &Lan) -> Result<Duration> {
 
 /// Writes to a node, one key after the other, until it is told to stop; when the last write was
 /// acknowledged.
-fn last_write(at: At, stop: &AtomicBool) -> Result<Instant> {
+fn last_write(at: Address, stop: &AtomicBool) -> Result<Instant> {
     let own = |n: &u64| wire::slot::slot(format!("cut:{n}").as_bytes()) < 5461;
     let key = (0..).find(own).context("a key of its slots")?;
     let mut talk = Connection::open(at)?;

@@ -6,7 +6,7 @@ use super::load::{Figures, Load};
 use super::replace;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use testkit::connection::At;
+use testkit::connection::Address;
 use testkit::server::try_until;
 
 /// See the module's documentation.
@@ -126,7 +126,7 @@ const REPLICA: usize = 3;
 
 /// The load, once it writes everywhere and its writes reach the replicas.
 pub(super) fn load(cluster: &Cluster) -> Result<Load> {
-    let nodes: Vec<At> = cluster.nodes.iter().map(|node| node.member.at()).collect();
+    let nodes: Vec<Address> = cluster.nodes.iter().map(|node| node.member.at()).collect();
     let load = Load::start(&cluster.programs, &nodes)?;
     try_until("the check writes", || {
         let mut keys = 0;

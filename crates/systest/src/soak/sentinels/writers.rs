@@ -101,9 +101,9 @@ impl Writers {
 /// A connection to the primary that a Sentinel names, if it takes itself for one.
 fn find(watchers: &[u16]) -> Result<Connection> {
     let port = watchers.iter().find_map(|watcher| {
-        group::ask_for_primary(&mut Connection::within(LATE, *watcher).ok()?).ok().flatten()
+        group::ask_for_primary(&mut Connection::with_timeout(LATE, *watcher).ok()?).ok().flatten()
     });
-    let mut talk = Connection::within(LATE, port.context("no Sentinel knows the primary")?)?;
+    let mut talk = Connection::with_timeout(LATE, port.context("no Sentinel knows the primary")?)?;
     let role = talk.pipeline(&["ROLE"])?.pop().context("no reply")?;
     match role {
         wire::value::Value::Array(words) if words.first().map(text) == Some("master".into()) => {

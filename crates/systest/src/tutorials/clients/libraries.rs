@@ -107,7 +107,7 @@ pub(super) const NEVER_TRIED: [(&str, &str); 1] = [("StackExchange.Redis", "NuGe
 
 /// Where programs of JavaScript find their packages, if they can be had.
 pub(super) fn modules() -> PathBuf {
-    npm::modules(&tree::target_folder().join("tmp"), &MODULES).unwrap_or_else(|error| {
+    npm::modules(&tree::target_dir().join("tmp"), &MODULES).unwrap_or_else(|error| {
         println!("no packages of npm: {error:#}");
         PathBuf::new()
     })

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{self, Home, Program};
+use testkit::server::{self, Program, TestDir};
 use wire::value::Value;
 
 /// A running server and a connection to it; stopped when dropped.
@@ -14,7 +14,7 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn start() -> Self {
         let directives = ["--save", "", "--enable-debug-command", "yes"];
-        let server = server::Server::of(Program::Redis, Home::new(), &directives);
+        let server = server::Server::of(Program::Redis, TestDir::new(), &directives);
         Server { client: server.client(), server }
     }
 
@@ -37,17 +37,17 @@ impl Server {
     }
 
     pub(crate) fn write_dump(&self, bytes: &[u8]) {
-        std::fs::write(self.server.home.file("dump.rdb"), bytes).expect("a file for the server");
+        std::fs::write(self.server.dir.file("dump.rdb"), bytes).expect("a file for the server");
     }
 
     pub(crate) fn read_dump(&self) -> Vec<u8> {
-        std::fs::read(self.server.home.file("dump.rdb")).expect("the server's file")
+        std::fs::read(self.server.dir.file("dump.rdb")).expect("the server's file")
     }
 
     /// Has redis-check-rdb look at the file.
     pub(crate) fn check_dump(&self) {
         let output = Command::new("redis-check-rdb")
-            .arg(self.server.home.file("dump.rdb"))
+            .arg(self.server.dir.file("dump.rdb"))
             .output()
             .expect("these tests need redis-check-rdb (Debian package redis-tools) in the path");
         assert!(output.status.success(), "{}", output.stdout.escape_ascii());

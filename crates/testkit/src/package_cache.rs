@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// A folder in this one with these packages, each with its version; `install` gives what puts them
 /// there.
-pub(crate) fn kept(
+pub(crate) fn cached(
     cache: &Path,
     packages: &[&str],
     install: impl FnOnce(&Path) -> Command,
