@@ -1,8 +1,9 @@
 //! All system tests, and their selection by name.
 
 use crate::options::Options;
-use crate::soak::{collections, crowd, disks, full_sync, kills, layouts, loads, mixed, new_seeds};
-use crate::soak::{pairs, programs, proxied, returns, rewrites, sentinels, twemproxy};
+use crate::soak::{aof_kill, aof_load, aof_rewrite, applications, collections, disk_faults};
+use crate::soak::{full_sync, layouts, many_clients, mixed, new_seeds, primary_restart};
+use crate::soak::{proxy_load, replication_chains, sentinels, twemproxy};
 use crate::tutorials;
 use anyhow::{Result, bail};
 
@@ -27,23 +28,23 @@ const LONG_RUNS: &[Row] = &[
         "no event-loop iteration takes over 2 ms during a full sync"),
     ("latency/large-collections", 3, collections::run,
         "nor while collections of millions are saved"),
-    ("latency/many-clients", 3, crowd::run,
+    ("latency/many-clients", 3, many_clients::run,
         "nobody waits over 5 ms while 10,000 clients come and go"),
-    ("latency/aof-rewrite", 3, rewrites::run,
+    ("latency/aof-rewrite", 3, aof_rewrite::run,
         "the longest wait and the memory during an AOF rewrite"),
-    ("latency/aof-load", 3, loads::run,
+    ("latency/aof-load", 3, aof_load::run,
         "startup time with a large AOF"),
-    ("load/proxy", 3, proxied::run,
+    ("load/proxy", 3, proxy_load::run,
         "10,000 proxy clients, one of which never reads"),
-    ("durability/aof-kill", 3, kills::run,
+    ("durability/aof-kill", 3, aof_kill::run,
         "kill -9 under load loses nothing from the AOF"),
-    ("durability/disk-faults", 3, disks::run,
+    ("durability/disk-faults", 3, disk_faults::run,
         "full, stalled and failing disks (needs root)"),
-    ("durability/primary-restart", 3, returns::run,
+    ("durability/primary-restart", 3, primary_restart::run,
         "a killed primary restarts without losing writes"),
-    ("durability/migration-kill", 3, mixed::moves::run,
+    ("durability/migration-kill", 3, mixed::migration_kill::run,
         "an end of a slot migration is killed"),
-    ("durability/cluster-fix", 3, mixed::mend::run,
+    ("durability/cluster-fix", 3, mixed::cluster_fix::run,
         "`cluster fix` completes interrupted migrations"),
     ("failover/cluster", 3, mixed::failovers,
         "downtime when a cluster loses primaries or a host"),
@@ -51,11 +52,11 @@ const LONG_RUNS: &[Row] = &[
         "downtime and lost writes under Sentinels, compared with Redis (17 min)"),
     ("failover/sentinel-layouts", 3, layouts::run,
         "what each of examples/sentinel survives (needs root)"),
-    ("interop/replication", 3, pairs::run,
+    ("interop/replication", 3, replication_chains::run,
         "every chain of three of Holdfast, Redis and Valkey (10 min)"),
     ("interop/cluster", 3, mixed::with_peers,
         "clusters that mix Holdfast with Redis or Valkey (6 min)"),
-    ("interop/applications", 3, programs::run,
+    ("interop/applications", 3, applications::run,
         "queues, locks, caches and sessions through a failover (10 min)"),
     ("interop/twemproxy", 3, twemproxy::run,
         "twemproxy's own tests, on nutcracker and on Holdfast"),

@@ -1,25 +1,25 @@
 //! The long runs, and what those that measure latency share.
 
-mod alike;
+pub(crate) mod aof_kill;
+pub(crate) mod aof_load;
+pub(crate) mod aof_rewrite;
+pub(crate) mod applications;
 mod chain;
-mod chance;
 pub(crate) mod collections;
-pub(crate) mod crowd;
+mod compare;
 mod disk;
-pub(crate) mod disks;
+pub(crate) mod disk_faults;
 pub(crate) mod full_sync;
-pub(crate) mod kills;
 pub(crate) mod layouts;
 mod ledger;
-pub(crate) mod loads;
+pub(crate) mod many_clients;
 pub(crate) mod member;
 pub(crate) mod mixed;
 pub(crate) mod new_seeds;
-pub(crate) mod pairs;
-pub(crate) mod programs;
-pub(crate) mod proxied;
-pub(crate) mod returns;
-pub(crate) mod rewrites;
+pub(crate) mod primary_restart;
+pub(crate) mod proxy_load;
+pub(crate) mod replication_chains;
+mod rng;
 pub(crate) mod sentinels;
 pub(crate) mod twemproxy;
 mod writer;

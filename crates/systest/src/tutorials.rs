@@ -5,39 +5,39 @@
 //! be deliberate. The ports are those of the tutorials.
 
 mod ask;
-mod broken;
 mod checker;
 mod clients;
+mod consistency;
 mod create;
-mod cuts;
+mod directories;
 mod example;
 mod fields;
-mod folders;
-mod follow;
-mod handover;
+mod first_session;
+mod host_failures;
 mod hosts;
-mod losses;
-mod members;
-mod moves;
+mod interrupted_migration;
+mod link_failures;
+mod manual_failover;
+mod membership;
 mod no_fork;
 mod nutcracker;
 mod one_address;
-mod orphans;
-mod place;
-mod play;
 mod pools;
-mod prove;
+mod replica_migration;
+mod replication;
+mod resharding;
+mod sandbox;
 mod segfault;
 mod sentinels;
-mod stage;
+mod standalone;
 mod supervised;
 mod throughput;
-mod typed;
+mod two_hosts;
 mod view;
 
 use crate::options::Options;
 use anyhow::{Context, Result, bail};
-use stage::{Side, Stage};
+use sandbox::{Sandbox, Side};
 use testkit::tree;
 
 /// One tutorial.
@@ -48,45 +48,45 @@ pub(crate) struct Tutorial {
     better: &'static [&'static str],
     /// It starts Redis's server by itself and compares.
     compares: bool,
-    run: fn(&mut Stage) -> Result<()>,
+    run: fn(&mut Sandbox) -> Result<()>,
 }
 
 pub(crate) const ALL: &[Tutorial] = &[
-    typed::INSTALL,
-    typed::DAEMON,
-    typed::WRONG,
+    standalone::INSTALL,
+    standalone::DAEMON,
+    standalone::WRONG,
     no_fork::TUTORIAL,
     throughput::TUTORIAL,
-    typed::FILES,
-    typed::REACH,
+    standalone::FILES,
+    standalone::REACH,
     hosts::CREATE,
     hosts::FAILS,
     hosts::AGAIN,
     hosts::DEMO,
-    losses::TUTORIAL,
-    folders::CREATE_CLUSTER,
-    folders::CLUSTER_TEST,
+    host_failures::TUTORIAL,
+    directories::CREATE_CLUSTER,
+    directories::CLUSTER_TEST,
     create::TUTORIAL,
-    play::TUTORIAL,
+    first_session::TUTORIAL,
     example::TUTORIAL,
-    prove::TUTORIAL,
+    consistency::TUTORIAL,
     segfault::TUTORIAL,
     fields::TUTORIAL,
-    handover::TUTORIAL,
-    moves::TUTORIAL,
-    broken::TUTORIAL,
+    manual_failover::TUTORIAL,
+    resharding::TUTORIAL,
+    interrupted_migration::TUTORIAL,
     ask::TUTORIAL,
-    members::ADD,
-    members::REPLICA,
-    members::REMOVE,
-    orphans::TUTORIAL,
-    follow::WAYS,
-    follow::INFO,
-    cuts::CUTS,
-    cuts::GATES,
-    follow::TREE,
-    cuts::BEATS,
-    follow::BY_HAND,
+    membership::ADD,
+    membership::REPLICA,
+    membership::REMOVE,
+    replica_migration::TUTORIAL,
+    replication::WAYS,
+    replication::INFO,
+    link_failures::CUTS,
+    link_failures::GATES,
+    replication::TREE,
+    link_failures::BEATS,
+    replication::BY_HAND,
     sentinels::THREE,
     sentinels::LAYOUTS,
     sentinels::ISOLATED,
@@ -113,14 +113,14 @@ fn facts(
     side: Side,
     options: &Options,
 ) -> Result<Vec<(&'static str, String)>> {
-    let mut stage = Stage::new(side, &options.ours, options.rounds as usize)?;
-    let outcome = (tutorial.run)(&mut stage);
+    let mut sandbox = Sandbox::new(side, &options.ours, options.rounds as usize)?;
+    let outcome = (tutorial.run)(&mut sandbox);
     let kept = tree::target_dir().join("systest").join(tutorial.name).join(side.name());
     if outcome.is_err() {
-        stage.keep(&kept)?;
+        sandbox.keep(&kept)?;
     }
     outcome.with_context(|| format!("on {} (its files are in {})", side.name(), kept.display()))?;
-    Ok(std::mem::take(&mut stage.facts))
+    Ok(std::mem::take(&mut sandbox.facts))
 }
 
 /// Prints where the two differ; a difference that is not on purpose is an error.

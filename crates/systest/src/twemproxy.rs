@@ -9,11 +9,11 @@ const OBTAIN: &str = include_str!("twemproxy.sh");
 /// The folder with `tests`, `conf` and `scripts`, downloaded unless it is there.
 pub(crate) fn obtain() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").context("HOME is not set")?;
-    let folder = Path::new(&home).join(".cache/holdfast-peers/twemproxy-0.5");
-    let output = Command::new("bash").args(["-c", OBTAIN, "twemproxy"]).arg(&folder).output()?;
+    let dir = Path::new(&home).join(".cache/holdfast-peers/twemproxy-0.5");
+    let output = Command::new("bash").args(["-c", OBTAIN, "twemproxy"]).arg(&dir).output()?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "twemproxy's source cannot be obtained: {said}");
-    Ok(folder)
+    Ok(dir)
 }
 
 /// Runs a script where ports, processes and mounts are its own, for ten minutes at most: what comes

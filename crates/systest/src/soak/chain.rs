@@ -1,7 +1,7 @@
 //! A primary, a replica of it and a replica of that one, and what happens to them while a client
 //! writes: cuts, restarts, a promotion, a handover.
 
-use super::alike;
+use super::compare;
 use super::member::{BACKLOG, Kind, Member, Programs};
 use super::writer::Writer;
 use anyhow::{Context, Result, bail};
@@ -191,7 +191,7 @@ impl Chain {
         let members = [&self.top, &self.middle, &self.leaf];
         let replicas: Vec<u16> =
             members.iter().map(|member| member.port).filter(|port| *port != head).collect();
-        self.keys = alike::check(head, &replicas)?;
+        self.keys = compare::check(head, &replicas)?;
         self.aim(self.head()?);
         Ok(())
     }
@@ -208,16 +208,21 @@ impl Chain {
 
     fn syncs(&self) -> Result<[Syncs; 2]> {
         let count = |member: &Member| -> Result<Syncs> {
-            let mut talk = member.connect()?;
-            Ok([talk.info("sync_full")?.parse()?, talk.info("sync_partial_ok")?.parse()?])
+            let mut connection = member.connect()?;
+            Ok([
+                connection.info("sync_full")?.parse()?,
+                connection.info("sync_partial_ok")?.parse()?,
+            ])
         };
         Ok([count(&self.top)?, count(&self.middle)?])
     }
 
     fn are_linked(&self) -> Result<bool> {
         for member in [&self.top, &self.middle, &self.leaf] {
-            let mut talk = member.connect()?;
-            if talk.info("role")? != "master" && talk.info("master_link_status")? != "up" {
+            let mut connection = member.connect()?;
+            if connection.info("role")? != "master"
+                && connection.info("master_link_status")? != "up"
+            {
                 return Ok(false);
             }
         }
@@ -279,7 +284,7 @@ impl Chain {
     /// its history.
     fn promote(&mut self) -> Result<()> {
         self.writer.rest();
-        alike::check(self.top.port, &[self.middle.port, self.leaf.port])?;
+        compare::check(self.top.port, &[self.middle.port, self.leaf.port])?;
         expect(&self.middle, "REPLICAOF NO ONE", "OK")?;
         self.aim(&self.middle);
         self.writer.go_on()?;
@@ -295,9 +300,9 @@ impl Chain {
             Ok(over.then_some(()))
         })?;
         self.aim(&self.top);
-        let mut talk: Connection = self.top.connect()?;
-        let written = talk.ask("SET waited 1")?;
-        let have = talk.ask("WAIT 1 20000")?;
+        let mut connection: Connection = self.top.connect()?;
+        let written = connection.ask("SET waited 1")?;
+        let have = connection.ask("WAIT 1 20000")?;
         if (written.as_str(), have.as_str()) != ("OK", "1") {
             bail!("SET: {written}, WAIT: {have}");
         }

@@ -25,23 +25,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let mut load = Load::new(server.port, options)?;
     load.fill()?;
     let (stop, mut asking) = (AtomicBool::new(false), Connection::open(server.port)?);
-    let figures = thread::scope(|scope| {
+    let metrics = thread::scope(|scope| {
         let writer = scope.spawn(|| load.change(&stop));
-        let figures: Result<Vec<_>> = (0..options.rounds).map(|_| round(&mut asking)).collect();
+        let metrics: Result<Vec<_>> = (0..options.rounds).map(|_| round(&mut asking)).collect();
         stop.store(true, Relaxed);
         let changes = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
-        figures.map(|figures| (figures, changes))
+        metrics.map(|metrics| (metrics, changes))
     });
-    let (figures, changes) = figures?;
+    let (metrics, changes) = metrics?;
     println!("{} members each, {changes:.0} changes a second,", options.keys);
     println!("longest turn in microseconds (target: {LONGEST}):");
     println!("{:>10} {:>10} {:>10}", "at rest", "saving", "seconds");
-    for Round { at_rest, saving, took } in &figures {
+    for Round { at_rest, saving, took } in &metrics {
         println!("{at_rest:>10} {saving:>10} {:>10.1}", took.as_secs_f64());
     }
     let pause = longest_pause(Duration::from_secs(5)).as_micros();
     println!("a loop that does nothing was interrupted for up to {pause} just after");
-    if figures.iter().map(|round| round.saving).min() > Some(LONGEST) {
+    if metrics.iter().map(|round| round.saving).min() > Some(LONGEST) {
         bail!("the longest turn during a save is over the target in every round");
     }
     Ok(())
@@ -77,7 +77,7 @@ struct Load {
     streams: Vec<TcpStream>,
     members: u64,
     rate: u64,
-    chance: u64,
+    rng: u64,
 }
 
 impl Load {
@@ -89,7 +89,7 @@ impl Load {
             stream.set_read_timeout(Some(TIMEOUT))?;
             streams.push(stream);
         }
-        Ok(Load { streams, members: options.keys, rate: options.rate, chance: 1 })
+        Ok(Load { streams, members: options.keys, rate: options.rate, rng: 1 })
     }
 
     /// Every member once.
@@ -142,9 +142,9 @@ impl Load {
 
     /// A member; the order need not be secret.
     fn random(&mut self) -> u64 {
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
-        self.chance % self.members
+        self.rng ^= self.rng << 13;
+        self.rng ^= self.rng >> 7;
+        self.rng ^= self.rng << 17;
+        self.rng % self.members
     }
 }

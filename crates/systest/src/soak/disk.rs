@@ -1,6 +1,6 @@
 //! A small disk for one server, in a mount namespace that nobody else sees.
 
-use super::member::folder_of;
+use super::member::dir_of;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
 use std::io::{Read, Write};
@@ -14,7 +14,7 @@ const PATH: &str = "PATH=$PATH:/sbin:/usr/sbin";
 pub(super) struct Disk {
     /// The namespace lasts as long as it does.
     holder: Child,
-    folder: PathBuf,
+    dir: PathBuf,
     image: PathBuf,
 }
 
@@ -32,14 +32,14 @@ impl Disk {
     }
 
     fn new(port: u16, mount: &str) -> Result<Self> {
-        let folder = folder_of(port);
-        let image = folder.with_extension("disk");
-        fs::create_dir_all(&folder)?;
+        let dir = dir_of(port);
+        let image = dir.with_extension("disk");
+        fs::create_dir_all(&dir)?;
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", &format!("{PATH}; {mount} && echo && exec cat")]);
-        command.args([&folder, &image]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.args([&dir, &image]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let holder = command.spawn().context("starting unshare")?;
-        let mut disk = Disk { holder, folder, image };
+        let mut disk = Disk { holder, dir, image };
         let mounted = disk.holder.stdout.as_mut().map(|said| said.read(&mut [0]));
         ensure!(matches!(mounted, Some(Ok(1))), "no disk could be mounted; it takes root");
         Ok(disk)
@@ -57,7 +57,7 @@ impl Disk {
     }
 
     /// One that has failed is taken out and put in again; nobody may use it.
-    pub(super) fn mend(&self) -> Result<()> {
+    pub(super) fn repair(&self) -> Result<()> {
         self.run("umount \"$0\" && mount -o loop,errors=remount-ro \"$1\" \"$0\"")
     }
 
@@ -73,7 +73,7 @@ impl Disk {
         let script = &format!("{PATH}; {script}");
         let mut command = Command::new("nsenter");
         command.args(["--mount", "--target", &self.holder().to_string(), "sh", "-c", script]);
-        let output = command.args([&self.folder, &self.image]).output()?;
+        let output = command.args([&self.dir, &self.image]).output()?;
         if !output.status.success() {
             bail!("{script}: {}", String::from_utf8_lossy(&output.stderr));
         }
@@ -97,8 +97,8 @@ impl Disk {
 
     /// The names of all files, also those in folders.
     pub(super) fn names(&self) -> Result<Vec<String>> {
-        fn add(folder: &Path, names: &mut Vec<String>) -> Result<()> {
-            for entry in fs::read_dir(folder)? {
+        fn add(dir: &Path, names: &mut Vec<String>) -> Result<()> {
+            for entry in fs::read_dir(dir)? {
                 let entry = entry?;
                 match entry.file_type()?.is_dir() {
                     true => add(&entry.path(), names)?,
@@ -114,8 +114,8 @@ impl Disk {
 
     /// Where it is for who is not in the namespace.
     fn seen(&self) -> PathBuf {
-        let folder = self.folder.strip_prefix("/").unwrap_or(&self.folder);
-        Path::new("/proc").join(self.holder().to_string()).join("root").join(folder)
+        let dir = self.dir.strip_prefix("/").unwrap_or(&self.dir);
+        Path::new("/proc").join(self.holder().to_string()).join("root").join(dir)
     }
 }
 

@@ -35,14 +35,14 @@ fn full_sync(options: &Options) -> Result<()> {
         write(&mut stream, from..options.keys.min(from + 10_000), options.keys)?;
     }
     let stop = AtomicBool::new(false);
-    let figures = thread::scope(|scope| {
+    let metrics = thread::scope(|scope| {
         let writer = scope.spawn(|| pace(&mut stream, options, &stop));
-        let figures = attach(&primary, &replica);
+        let metrics = attach(&primary, &replica);
         stop.store(true, Relaxed);
         let writes = writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))??;
-        figures.map(|figures| (figures, writes))
+        metrics.map(|metrics| (metrics, writes))
     });
-    let ((took, of_primary, of_replica), writes) = figures?;
+    let ((took, of_primary, of_replica), writes) = metrics?;
     compare(&primary, &replica, options.keys)?;
     let seconds = took.as_secs_f64();
     println!("synced in {seconds:.1} s under {writes} writes, longest turn in microseconds:");

@@ -9,13 +9,13 @@
 
 pub(crate) mod address;
 mod client;
+mod deployment;
 pub(crate) mod isolated;
-mod site;
 
 use crate::lan::Host::{self, A, B, C};
 use anyhow::{Context, Result, ensure};
 use client::Client;
-use site::{Kind, Site};
+use deployment::{Deployment, Role};
 use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
@@ -32,7 +32,7 @@ const AT_ONCE: usize = 3;
 /// What happens to a layout.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
-    Killed(Host, Kind),
+    Killed(Host, Role),
     CutOff(Host),
     Apart([Host; 2]),
 }
@@ -50,14 +50,14 @@ static LAYOUTS: [Layout; 4] = [
         name: "1-one-server",
         servers: &[A],
         sentinels: &[],
-        fatal: &[Fault::Killed(A, Kind::Server), Fault::CutOff(A)],
+        fatal: &[Fault::Killed(A, Role::Server), Fault::CutOff(A)],
     },
     Layout {
         name: "2-pair-one-sentinel",
         servers: &[A, B],
         sentinels: &[C],
         // Clients ask the Sentinel where to write.
-        fatal: &[Fault::Killed(C, Kind::Sentinel), Fault::CutOff(C)],
+        fatal: &[Fault::Killed(C, Role::Sentinel), Fault::CutOff(C)],
     },
     Layout {
         name: "3-two-hosts",
@@ -76,8 +76,8 @@ impl Layout {
         let killed = |hosts: &[Host], kind| {
             hosts.iter().map(move |host| Fault::Killed(*host, kind)).collect::<Vec<_>>()
         };
-        let mut faults = killed(self.servers, Kind::Server);
-        faults.extend(killed(self.sentinels, Kind::Sentinel));
+        let mut faults = killed(self.servers, Role::Server);
+        faults.extend(killed(self.sentinels, Role::Sentinel));
         faults.extend(hosts.iter().map(|host| Fault::CutOff(*host)));
         for (index, host) in hosts.iter().enumerate() {
             faults.extend(hosts[index + 1..].iter().map(|other| Fault::Apart([*host, *other])));
@@ -171,17 +171,17 @@ fn shown(ours: &Path, layout: &'static Layout, fault: Fault) -> bool {
 
 /// A fault from its beginning until all is well again.
 fn play(ours: &Path, layout: &'static Layout, fault: Fault) -> Result<Outcome> {
-    let mut site = Site::start(ours, layout, |_| Ok(()))?;
-    site.settle()?;
-    let client = Client::begin(&site)?;
+    let mut deployment = Deployment::start(ours, layout, |_| Ok(()))?;
+    deployment.settle()?;
+    let client = Client::begin(&deployment)?;
     let began = Instant::now();
-    site.strike(fault)?;
+    deployment.inject(fault)?;
     thread::sleep(FAULT);
     let ended = Instant::now();
-    site.heal(fault)?;
-    let primary = site.settle()?;
+    deployment.repair(fault)?;
+    let primary = deployment.settle()?;
     let seen = client.end()?;
-    let lost = seen.lost(&mut site.connect(primary, site::SERVER)?)?;
+    let lost = seen.lost(&mut deployment.connect(primary, deployment::SERVER)?)?;
     let (survived, gap) = (seen.wrote(ended - LAST, ended), seen.gap(began, ended));
     Ok(Outcome { survived, gap, lost })
 }

@@ -3,7 +3,7 @@
 //! Its steps are carried out in order. So there must be what the first so many of them make: all
 //! that were acknowledged, of those sent after them any number, and each of them whole.
 
-use super::chance::Chance;
+use super::rng::Rng;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::collections::{BTreeMap, VecDeque};
 use std::thread::scope;
@@ -24,7 +24,7 @@ type Data = BTreeMap<(usize, String), Vec<String>>;
 /// See the module's documentation.
 pub(super) struct Ledger {
     name: String,
-    chance: Chance,
+    rng: Rng,
     /// No two values are alike.
     number: u64,
     /// What the acknowledged steps have made.
@@ -56,24 +56,24 @@ enum Act {
 
 impl Ledger {
     /// One whose keys begin with this name.
-    pub(super) fn new(name: String, chance: Chance) -> Self {
+    pub(super) fn new(name: String, rng: Rng) -> Self {
         let (data, sent) = (Data::new(), VecDeque::new());
-        Ledger { name, chance, number: 0, data, sent, acknowledged: 0, unanswered: 0 }
+        Ledger { name, rng, number: 0, data, sent, acknowledged: 0, unanswered: 0 }
     }
 
     /// Writes until the connection ends or a write is refused: with which words.
     fn write(&mut self, at: Address) -> Result<Option<String>> {
-        let Ok(mut talk) = Connection::open(at) else { return Ok(None) };
+        let Ok(mut connection) = Connection::open(at) else { return Ok(None) };
         loop {
-            let steps: Vec<Step> = (0..=self.chance.below(DEPTH)).map(|_| self.draw()).collect();
+            let steps: Vec<Step> = (0..=self.rng.below(DEPTH)).map(|_| self.draw()).collect();
             let lines: Vec<String> = steps.iter().flat_map(Step::lines).collect();
             self.sent.extend(steps);
-            if talk.send(&lines).is_err() {
+            if connection.send(&lines).is_err() {
                 return Ok(None);
             }
             let mut refused = None;
             while let Some(step) = self.sent.front() {
-                let Some(refusal) = step.answer(&mut talk) else { return Ok(None) };
+                let Some(refusal) = step.answer(&mut connection) else { return Ok(None) };
                 let step = self.sent.pop_front().context("it was there")?;
                 if refusal.is_none() {
                     step.apply(&mut self.data)?;
@@ -105,25 +105,25 @@ impl Ledger {
     }
 
     fn draw(&mut self) -> Step {
-        let changes = if self.chance.below(6) == 0 { 2 + self.chance.below(4) } else { 1 };
+        let changes = if self.rng.below(6) == 0 { 2 + self.rng.below(4) } else { 1 };
         Step((0..changes).map(|_| self.change()).collect())
     }
 
     fn change(&mut self) -> Change {
         self.number += 1;
-        let (chance, number) = (&mut self.chance, self.number);
-        let (kind, keys, act) = match chance.below(16) {
+        let (rng, number) = (&mut self.rng, self.number);
+        let (kind, keys, act) = match rng.below(16) {
             0..5 => ('c', 20, Act::Count),
             5..9 => {
-                let len = if chance.below(1500) == 0 { LARGE } else { chance.below(120) };
+                let len = if rng.below(1500) == 0 { LARGE } else { rng.below(120) };
                 ('t', 150, Act::Set("0".repeat(len) + &number.to_string()))
             }
             9..12 => ('l', 5, Act::Push(number.to_string())),
-            12..15 => ('h', 5, Act::Field(chance.below(30).to_string(), number.to_string())),
-            _ => (['c', 't', 'l', 'h'][chance.below(4)], 20, Act::Delete),
+            12..15 => ('h', 5, Act::Field(rng.below(30).to_string(), number.to_string())),
+            _ => (['c', 't', 'l', 'h'][rng.below(4)], 20, Act::Delete),
         };
-        let key = format!("{}:{kind}{}", self.name, chance.below(keys));
-        Change { db: chance.below(DATABASES), key, act }
+        let key = format!("{}:{kind}{}", self.name, rng.below(keys));
+        Change { db: rng.below(DATABASES), key, act }
     }
 }
 
@@ -137,10 +137,10 @@ impl Step {
     }
 
     /// Takes the answers to its lines: a refusal, if there is one. None: the connection has ended.
-    fn answer(&self, talk: &mut Connection) -> Option<Option<String>> {
+    fn answer(&self, connection: &mut Connection) -> Option<Option<String>> {
         let mut refusal = None;
         for _ in self.lines() {
-            let reply = talk.reply().ok()?;
+            let reply = connection.reply().ok()?;
             let error = matches!(reply, Value::Error(_)).then(|| text(&reply));
             refusal = refusal.or(error);
         }
@@ -220,11 +220,13 @@ pub(super) fn settle_all(ledgers: &mut [Ledger], at: Address) -> Result<()> {
 }
 
 /// All that a server has.
-fn read(talk: &mut Connection) -> Result<Data> {
+fn read(connection: &mut Connection) -> Result<Data> {
     let mut data = Data::new();
     for db in 0..DATABASES {
-        let keys =
-            talk.pipeline(&[format!("SELECT {db}"), "KEYS *".into()])?.pop().context("keys")?;
+        let keys = connection
+            .pipeline(&[format!("SELECT {db}"), "KEYS *".into()])?
+            .pop()
+            .context("keys")?;
         let keys = texts(&keys);
         let ask = |key: &String| {
             // The letter behind a writer's name says what it is.
@@ -235,7 +237,7 @@ fn read(talk: &mut Connection) -> Result<Data> {
                 _ => format!("GET {key}"),
             }
         };
-        let values = talk.pipeline(&keys.iter().map(ask).collect::<Vec<_>>())?;
+        let values = connection.pipeline(&keys.iter().map(ask).collect::<Vec<_>>())?;
         for (key, value) in keys.into_iter().zip(values) {
             ensure!(!matches!(value, Value::Error(_)), "{key}: {}", text(&value));
             let mut parts = texts(&value);

@@ -145,7 +145,7 @@ pub(super) struct Member {
     /// Where it listens; another after it was started again.
     pub(super) port: u16,
     ip: Ipv4Addr,
-    folder: PathBuf,
+    dir: PathBuf,
     child: Process,
 }
 
@@ -172,10 +172,10 @@ impl Member {
         (ip, port): (Ipv4Addr, u16),
         more: &[&str],
     ) -> Result<Self> {
-        let folder = folder_of(port);
-        fs::create_dir_all(&folder)?;
-        let child = spawn(programs, kind, &folder, (ip, port), more)?;
-        let mut member = Self { kind, port, ip, folder, child };
+        let dir = dir_of(port);
+        fs::create_dir_all(&dir)?;
+        let child = spawn(programs, kind, &dir, (ip, port), more)?;
+        let mut member = Self { kind, port, ip, dir, child };
         member.wait_until_up()?;
         Ok(member)
     }
@@ -230,7 +230,7 @@ impl Member {
 
     /// The same, without waiting for it.
     pub(super) fn begin_again(&mut self, programs: &Programs, more: &[&str]) -> Result<()> {
-        self.child = spawn(programs, self.kind, &self.folder, (self.ip, self.port), more)?;
+        self.child = spawn(programs, self.kind, &self.dir, (self.ip, self.port), more)?;
         Ok(())
     }
 
@@ -258,7 +258,7 @@ impl Member {
 
     /// A text in its folder; empty if there is none.
     pub(super) fn file(&self, name: &str) -> String {
-        fs::read_to_string(self.folder.join(name)).unwrap_or_default()
+        fs::read_to_string(self.dir.join(name)).unwrap_or_default()
     }
 
     fn wait_until_up(&mut self) -> Result<()> {
@@ -266,7 +266,7 @@ impl Member {
             if self.child.exit_status().is_some() {
                 bail!("{} does not come up; it says:\n{}", self.kind.name(), self.log());
             }
-            let reply = self.connect().and_then(|mut talk| talk.ask("PING"));
+            let reply = self.connect().and_then(|mut connection| connection.ask("PING"));
             Ok(reply.ok().filter(|reply| !reply.starts_with("-LOADING")))
         })?;
         Ok(())
@@ -276,26 +276,26 @@ impl Member {
 impl Drop for Member {
     fn drop(&mut self) {
         self.child.kill();
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 
 fn spawn(
     programs: &Programs,
     kind: Kind,
-    folder: &Path,
+    dir: &Path,
     (ip, port): (Ipv4Addr, u16),
     more: &[&str],
 ) -> Result<Process> {
     let straight = if programs.by_file { "no" } else { "yes" };
     let mut command = programs.command(kind);
     command.args(["--bind", &ip.to_string(), "--port", &port.to_string()]);
-    command.arg("--dir").arg(folder).args(DIRECTIVES);
+    command.arg("--dir").arg(dir).args(DIRECTIVES);
     command.args(["--repl-diskless-sync", straight]).args(more);
-    Process::spawn(command, &folder.join("log"))
+    Process::spawn(command, &dir.join("log"))
 }
 
 /// Where the server of a port has its data.
-pub(super) fn folder_of(port: u16) -> PathBuf {
+pub(super) fn dir_of(port: u16) -> PathBuf {
     std::env::temp_dir().join(format!("holdfast-pairs-{}-{port}", std::process::id()))
 }

@@ -8,23 +8,23 @@
 //! replicas hold what their primaries hold.
 
 pub(super) mod cluster;
+pub(crate) mod cluster_fix;
 mod counters;
+mod failovers;
 mod load;
-pub(crate) mod mend;
-pub(crate) mod moves;
-mod ours;
+pub(crate) mod migration_kill;
 mod replace;
 mod rows;
 
 use super::Options;
 use super::member::{Kind, Programs};
 use anyhow::{Result, bail};
-use load::Figures;
+use load::Metrics;
 use rows::Row;
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
-    let rows = (0..options.rounds).flat_map(|_| ours::rows()).collect();
+    let rows = (0..options.rounds).flat_map(|_| failovers::rows()).collect();
     run(options, &Programs::only_ours(&options.ours)?, rows)
 }
 
@@ -47,10 +47,10 @@ fn run(options: &Options, programs: &Programs, rows: Vec<Row>) -> Result<()> {
     for row in &wanted {
         let played = row.play(programs);
         match &played {
-            Ok(figures) => println!("{:<width$}  {}", row.name(), cells(figures, row.within)),
+            Ok(metrics) => println!("{:<width$}  {}", row.name(), cells(metrics, row.within)),
             Err(_) => println!("{:<width$}  failed", row.name()),
         }
-        let fault = played.and_then(|figures| row.judge(&figures)).err();
+        let fault = played.and_then(|metrics| row.judge(&metrics)).err();
         faults.extend(fault.map(|fault| format!("{}: {fault:#}", row.name())));
     }
     faults.iter().for_each(|fault| println!("{fault}"));
@@ -61,8 +61,8 @@ fn run(options: &Options, programs: &Programs, rows: Vec<Row>) -> Result<()> {
     Ok(())
 }
 
-fn cells(figures: &Figures, within: f64) -> String {
-    let Figures { gap, lost, unacknowledged, errors, writes, .. } = figures;
+fn cells(metrics: &Metrics, within: f64) -> String {
+    let Metrics { gap, lost, unacknowledged, errors, writes, .. } = metrics;
     format!(
         "{gap:>9.3} s  {within:>5.1} s  {lost:>4}  {unacknowledged:>6}  {errors:>6}  {writes:>6}"
     )

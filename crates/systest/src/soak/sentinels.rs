@@ -62,13 +62,13 @@ impl Fault {
 }
 
 /// What clients met in all rounds of a fault.
-struct Figures {
+struct Metrics {
     /// The longest time without a write in each round, in seconds; the shortest first.
     gaps: Vec<f64>,
     lost: usize,
 }
 
-impl Figures {
+impl Metrics {
     fn median(&self) -> f64 {
         let count = self.gaps.len();
         (self.gaps[(count - 1) / 2] + self.gaps[count / 2]) / 2.0
@@ -110,10 +110,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let rounds = fault.rounds(options.rounds);
         let mut row = format!("{:<17}{rounds:>7}", fault.name());
         for (kind, programs) in &makes {
-            let figures = play(programs, *kind, fault, rounds)
+            let metrics = play(programs, *kind, fault, rounds)
                 .with_context(|| format!("{} under {}", fault.name(), kind.name()))?;
-            row += &figures.cells();
-            misses.extend(figures.miss(fault).filter(|_| *kind == Kind::Holdfast));
+            row += &metrics.cells();
+            misses.extend(metrics.miss(fault).filter(|_| *kind == Kind::Holdfast));
         }
         println!("{row}");
     }
@@ -123,23 +123,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// One fault, again and again, on a group of its own.
-fn play(programs: &Programs, kind: Kind, fault: Fault, rounds: u32) -> Result<Figures> {
+fn play(programs: &Programs, kind: Kind, fault: Fault, rounds: u32) -> Result<Metrics> {
     let mut group = Group::start(programs, kind)?;
-    let mut figures = Figures { gaps: Vec::new(), lost: 0 };
+    let mut metrics = Metrics { gaps: Vec::new(), lost: 0 };
     for round in 1..=rounds {
         let (gap, lost) = once(&mut group, fault).with_context(|| format!("round {round}"))?;
-        figures.gaps.push(gap.as_secs_f64());
-        figures.lost += lost;
+        metrics.gaps.push(gap.as_secs_f64());
+        metrics.lost += lost;
     }
-    figures.gaps.sort_by(f64::total_cmp);
-    Ok(figures)
+    metrics.gaps.sort_by(f64::total_cmp);
+    Ok(metrics)
 }
 
 /// The longest time without a write, and how many were lost.
 fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     let old = group.settle()?;
     group.at(old)?.connect()?.ask("FLUSHALL")?;
-    let (mut seen, primary) = writers::during(&group.watchers(), |writers| {
+    let (mut seen, primary) = writers::during(&group.sentinels(), |writers| {
         writers.go_on(WRITES)?;
         match fault {
             Fault::Kill => group.at(old)?.kill()?,

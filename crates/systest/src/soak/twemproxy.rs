@@ -74,16 +74,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 /// What the runner prints for a proxy.
 fn report(name: &str, proxy: &Path, only: &str) -> Result<String> {
     let client = testkit::pip::packages(&tree::target_dir().join("tmp"), &[CLIENT])?;
-    let folder = tree::target_dir().join("twemproxy").join(name);
+    let dir = tree::target_dir().join("twemproxy").join(name);
     // There is none the first time.
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder)?;
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir)?;
     let mut command = twemproxy::apart(PREPARE);
     command.arg(twemproxy::obtain()?.join("tests")).arg(proxy).args([RUNNER, only]);
-    command.current_dir(&folder).env("PYTHONPATH", client).stderr(Stdio::inherit());
+    command.current_dir(&dir).env("PYTHONPATH", client).stderr(Stdio::inherit());
     let output = command.output()?;
     let (status, report) = (output.status, String::from_utf8(output.stdout)?);
-    ensure!(status.success(), "{report}the tests ended ({status}): see {}/log", folder.display());
+    ensure!(status.success(), "{report}the tests ended ({status}): see {}/log", dir.display());
     Ok(report)
 }
 

@@ -82,11 +82,12 @@ impl Shared {
             let port = self.port.load(SeqCst);
             open = open.filter(|(to, _)| *to == port);
             if port != 0 {
-                open = open.or_else(|| Connection::open(port).ok().map(|talk| (port, talk)));
+                open = open
+                    .or_else(|| Connection::open(port).ok().map(|connection| (port, connection)));
             }
-            if let Some((_, talk)) = &mut open {
+            if let Some((_, connection)) = &mut open {
                 // A primary may be starting again; what it did not answer is written or is not.
-                match talk.pipeline(&lines(number, self.newer.load(SeqCst))) {
+                match connection.pipeline(&lines(number, self.newer.load(SeqCst))) {
                     Ok(replies) => {
                         let refused =
                             replies.iter().any(|r| testkit::connection::text(r).starts_with('-'));

@@ -1,6 +1,6 @@
 //! `holdfast check`, run beside a scene and read: the same program on either side.
 
-use super::stage::Stage;
+use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::Pty;
@@ -25,17 +25,17 @@ pub(crate) struct Seen {
 
 impl Check {
     /// Starts it on the tutorials' cluster, and waits until every counter was raised a few times.
-    pub(crate) fn start(stage: &Stage) -> Result<Self> {
-        Self::start_with(stage, &[])
+    pub(crate) fn start(sandbox: &Sandbox) -> Result<Self> {
+        Self::start_with(sandbox, &[])
     }
 
     /// The same for a busy machine: a reply that is late is no error, only one that says so.
-    pub(crate) fn patient(stage: &Stage) -> Result<Self> {
-        Self::start_with(stage, &["--timeout-ms", "10000"])
+    pub(crate) fn patient(sandbox: &Sandbox) -> Result<Self> {
+        Self::start_with(sandbox, &["--timeout-ms", "10000"])
     }
 
-    fn start_with(stage: &Stage, more: &[&str]) -> Result<Self> {
-        let mut command = Command::new(&stage.ours);
+    fn start_with(sandbox: &Sandbox, more: &[&str]) -> Result<Self> {
+        let mut command = Command::new(&sandbox.ours);
         command.args(["check", "127.0.0.1", "7000", "--duration", LONGEST]).args(more);
         let mut check = Check { pty: Pty::spawn(command)? };
         check.until(|seen| seen.writes >= 10_000)?;

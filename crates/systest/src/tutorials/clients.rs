@@ -9,15 +9,15 @@
 //! the library; and `error …` when it tries again.
 
 mod libraries;
-mod player;
+mod runner;
 
 use super::Tutorial;
+use super::sandbox::{PORTS, Sandbox, Side, covered, until};
 use super::sentinels;
-use super::stage::{PORTS, Side, Stage, covered, until};
 use super::view::{linked, nodes, only_replica};
 use anyhow::{Context, Result, ensure};
 use libraries::{LIBRARIES, Library, Mode};
-use player::Player;
+use runner::Runner;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -32,11 +32,11 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
 /// For libraries that wait long before they connect again.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn run(stage: &mut Stage) -> Result<()> {
+fn run(sandbox: &mut Sandbox) -> Result<()> {
     let modules = libraries::modules();
     let mut installed = Vec::new();
     for library in &LIBRARIES {
-        if let Some(version) = library.version(stage, &modules)? {
+        if let Some(version) = library.version(sandbox, &modules)? {
             installed.push((library, version));
         }
     }
@@ -44,34 +44,34 @@ fn run(stage: &mut Stage) -> Result<()> {
         println!("not tried: {name}, which is had from {registry}");
     }
     ensure!(!installed.is_empty(), "there is nobody to play");
-    let mut play = Play { installed, modules, players: Vec::new(), faults: Vec::new() };
+    let mut play = Scenario { installed, modules, runners: Vec::new(), faults: Vec::new() };
     println!("\nby Sentinels");
-    by_sentinels(stage, &mut play).context("by Sentinels")?;
+    by_sentinels(sandbox, &mut play).context("by Sentinels")?;
     let mut faults = std::mem::take(&mut play.faults);
-    stage.fact("by Sentinels", faults.join("; "));
+    sandbox.fact("by Sentinels", faults.join("; "));
     println!("\nin a cluster");
-    in_a_cluster(stage, &mut play).context("in a cluster")?;
-    stage.fact("in a cluster", play.faults.join("; "));
+    in_a_cluster(sandbox, &mut play).context("in a cluster")?;
+    sandbox.fact("in a cluster", play.faults.join("; "));
     faults.append(&mut play.faults);
-    ensure!(stage.side == Side::Real || faults.is_empty(), "{}", faults.join("; "));
+    ensure!(sandbox.side == Side::Real || faults.is_empty(), "{}", faults.join("; "));
     Ok(())
 }
 
 /// All libraries at play.
-struct Play {
+struct Scenario {
     installed: Vec<(&'static Library, String)>,
     modules: PathBuf,
-    players: Vec<Player>,
+    runners: Vec<Runner>,
     /// What was wrong so far.
     faults: Vec<String>,
 }
 
-impl Play {
-    fn start(&mut self, stage: &Stage, mode: Mode, ports: &[u16]) -> Result<()> {
+impl Scenario {
+    fn start(&mut self, sandbox: &Sandbox, mode: Mode, ports: &[u16]) -> Result<()> {
         for (library, version) in &self.installed {
             if library.modes.contains(&mode) {
                 let named = (*library, version.as_str());
-                self.players.push(Player::start(stage, &self.modules, named, mode, ports)?);
+                self.runners.push(Runner::start(sandbox, &self.modules, named, mode, ports)?);
             }
         }
         self.get_on("at first", false)
@@ -81,78 +81,78 @@ impl Play {
     fn get_on(&mut self, when: &str, deaf: bool) -> Result<()> {
         let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
-            self.players.iter_mut().try_for_each(Player::read)?;
-            if self.players.iter().all(|player| player.stuck(deaf).is_empty()) {
+            self.runners.iter_mut().try_for_each(Runner::read)?;
+            if self.runners.iter().all(|runner| runner.stuck(deaf).is_empty()) {
                 break;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
         println!("{when}: the longest pauses in seconds, of who pushes, pops and hears");
-        for player in &self.players {
-            let stuck = player.stuck(deaf);
-            let [push, pop, hear] = player.pauses();
-            println!("{:<20} {push:>6} {pop:>6} {hear:>6}", player.name);
+        for runner in &self.runners {
+            let stuck = runner.stuck(deaf);
+            let [push, pop, hear] = runner.pauses();
+            println!("{:<20} {push:>6} {pop:>6} {hear:>6}", runner.name);
             if !stuck.is_empty() {
-                self.faults.push(format!("{when}, {} does not {}", player.name, stuck.join(", ")));
+                self.faults.push(format!("{when}, {} does not {}", runner.name, stuck.join(", ")));
             }
         }
         Ok(())
     }
 
     fn mark(&mut self) -> Result<()> {
-        self.players.iter_mut().try_for_each(Player::read)?;
-        self.players.iter_mut().for_each(Player::mark);
+        self.runners.iter_mut().try_for_each(Runner::read)?;
+        self.runners.iter_mut().for_each(Runner::mark);
         Ok(())
     }
 
     /// Ends all. Jobs that come out behind the last one have been lost.
-    fn end(&mut self, stage: &Stage, port: u16) -> Result<()> {
-        self.players.iter_mut().for_each(Player::close);
-        for player in &self.players {
-            let said = stage.say(port, &format!("-c lpush '{}jobs' 0", player.key))?;
+    fn end(&mut self, sandbox: &Sandbox, port: u16) -> Result<()> {
+        self.runners.iter_mut().for_each(Runner::close);
+        for runner in &self.runners {
+            let said = sandbox.query(port, &format!("-c lpush '{}jobs' 0", runner.key))?;
             ensure!(said.parse::<u64>().is_ok(), "the last job: {said}");
         }
         until("the last job is taken", || {
-            self.players.iter_mut().try_for_each(Player::read)?;
-            Ok(self.players.iter().all(|player| player.has(0)))
+            self.runners.iter_mut().try_for_each(Runner::read)?;
+            Ok(self.runners.iter().all(|runner| runner.has(0)))
         })?;
         println!(
             "{:<20} {:>6} {:>6} {:>6} {:>10} {:>6}  mostly",
             "", "jobs", "lost", "ms off", "subscribed", "errors"
         );
-        self.faults.extend(self.players.drain(..).flat_map(|player| player.judge()));
+        self.faults.extend(self.runners.drain(..).flat_map(|runner| runner.judge()));
         Ok(())
     }
 }
 
-fn by_sentinels(stage: &mut Stage, play: &mut Play) -> Result<()> {
-    sentinels::group(stage)?;
-    play.start(stage, Mode::Sentinel, &sentinels::SENTINELS)?;
-    let first = primary(stage)?;
+fn by_sentinels(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
+    sentinels::group(sandbox)?;
+    play.start(sandbox, Mode::Sentinel, &sentinels::SENTINELS)?;
+    let first = primary(sandbox)?;
     play.mark()?;
-    let said = stage.say(sentinels::SENTINELS[0], "sentinel failover mymaster")?;
+    let said = sandbox.query(sentinels::SENTINELS[0], "sentinel failover mymaster")?;
     ensure!(said == "OK", "SENTINEL FAILOVER: {said}");
-    until("another is the primary", || Ok(primary(stage)? != first))?;
+    until("another is the primary", || Ok(primary(sandbox)? != first))?;
     play.get_on("after SENTINEL FAILOVER", false)?;
-    until("the old one follows", || Ok(stage.field(first, "master_link_status")? == "up"))?;
-    let second = primary(stage)?;
+    until("the old one follows", || Ok(sandbox.field(first, "master_link_status")? == "up"))?;
+    let second = primary(sandbox)?;
     play.mark()?;
-    stage.end(second);
+    sandbox.kill(second);
     play.get_on("after the primary's death", false)?;
-    let last = primary(stage)?;
+    let last = primary(sandbox)?;
     ensure!(last != second, "{second} is dead, and the primary");
-    play.end(stage, last)?;
+    play.end(sandbox, last)?;
     for port in sentinels::SENTINELS.into_iter().chain(sentinels::SERVERS) {
-        stage.end(port);
+        sandbox.kill(port);
     }
     Ok(())
 }
 
 /// Where the Sentinels have the primary, when they agree.
-fn primary(stage: &Stage) -> Result<u16> {
+fn primary(sandbox: &Sandbox) -> Result<u16> {
     let mut found = String::new();
     until("the Sentinels agree", || {
-        let ask = |port| stage.say(port, "sentinel get-master-addr-by-name mymaster");
+        let ask = |port| sandbox.query(port, "sentinel get-master-addr-by-name mymaster");
         let [one, two, three] = sentinels::SENTINELS.map(ask);
         found = one?;
         Ok(found == two? && found == three?)
@@ -161,59 +161,59 @@ fn primary(stage: &Stage) -> Result<u16> {
     Ok(port.parse()?)
 }
 
-fn in_a_cluster(stage: &mut Stage, play: &mut Play) -> Result<()> {
-    stage.cluster()?;
+fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
+    sandbox.cluster()?;
     let all: Vec<u16> = PORTS.collect();
-    play.start(stage, Mode::Cluster, &all)?;
-    let first = owner(stage, all[0])?;
-    let heir = only_replica(stage, first)?;
+    play.start(sandbox, Mode::Cluster, &all)?;
+    let first = owner(sandbox, all[0])?;
+    let heir = only_replica(sandbox, first)?;
     play.mark()?;
-    let said = stage.say(heir, "cluster failover")?;
+    let said = sandbox.query(heir, "cluster failover")?;
     ensure!(said == "OK", "CLUSTER FAILOVER: {said}");
-    until("the replica has taken over", || Ok(owner(stage, heir)? == heir))?;
+    until("the replica has taken over", || Ok(owner(sandbox, heir)? == heir))?;
     play.get_on("after CLUSTER FAILOVER", false)?;
-    linked(stage, first)?;
+    linked(sandbox, first)?;
     // Whoever listens may do so anywhere: it goes on until every subscriber's node has died.
     let (mut next, mut bereaved) = (Some(heir), Vec::new());
     while let Some(port) = next {
-        for player in &play.players {
-            if listens(stage, port, player)? {
-                bereaved.push(player.key.clone());
+        for runner in &play.runners {
+            if listens(sandbox, port, runner)? {
+                bereaved.push(runner.key.clone());
             }
         }
-        die(stage, play, port)?;
+        die(sandbox, play, port)?;
         next = None;
-        for player in play.players.iter().filter(|player| !bereaved.contains(&player.key)) {
+        for runner in play.runners.iter().filter(|runner| !bereaved.contains(&runner.key)) {
             for port in PORTS {
-                next = next.or(listens(stage, port, player)?.then_some(port));
+                next = next.or(listens(sandbox, port, runner)?.then_some(port));
             }
         }
     }
-    play.end(stage, all[0])
+    play.end(sandbox, all[0])
 }
 
 /// Who owns the slot of all keys, as a node sees it.
-fn owner(stage: &Stage, at: u16) -> Result<u16> {
-    let slot = stage.say(at, &format!("cluster keyslot '{}'", player::TAG))?.parse()?;
-    let owner = nodes(stage, at)?.into_iter().find(|node| node.is("master") && node.has(slot));
+fn owner(sandbox: &Sandbox, at: u16) -> Result<u16> {
+    let slot = sandbox.query(at, &format!("cluster keyslot '{}'", runner::TAG))?.parse()?;
+    let owner = nodes(sandbox, at)?.into_iter().find(|node| node.is("master") && node.has(slot));
     Ok(owner.context("nobody has the slot")?.port)
 }
 
-fn listens(stage: &Stage, port: u16, player: &Player) -> Result<bool> {
-    let said = stage.say(port, &format!("pubsub numsub '{}news'", player.key))?;
+fn listens(sandbox: &Sandbox, port: u16, runner: &Runner) -> Result<bool> {
+    let said = sandbox.query(port, &format!("pubsub numsub '{}news'", runner.key))?;
     let count = said.lines().nth(1).with_context(|| format!("PUBSUB NUMSUB: {said}"))?;
     Ok(count != "0")
 }
 
 /// A node dies and comes back; who has subscribed there hears again by then.
-fn die(stage: &mut Stage, play: &mut Play, port: u16) -> Result<()> {
+fn die(sandbox: &mut Sandbox, play: &mut Scenario, port: u16) -> Result<()> {
     play.mark()?;
-    stage.end(port);
+    sandbox.kill(port);
     play.get_on(&format!("after the death of {port}"), true)?;
-    stage.serve_node(port, &[])?;
+    sandbox.serve_node(port, &[])?;
     covered()?;
     // Its primary may be the next to die.
-    linked(stage, port)?;
+    linked(sandbox, port)?;
     play.mark()?;
     play.get_on(&format!("after the return of {port}"), false)
 }

@@ -1,7 +1,7 @@
 //! A cluster on one host, made by the classic tool, its line continued on the next.
 
 use super::Tutorial;
-use super::stage::{PORTS, Side, Stage, covered};
+use super::sandbox::{PORTS, Sandbox, Side, covered};
 use super::view::{Node, nodes};
 use anyhow::{Result, ensure};
 
@@ -13,11 +13,11 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
     run,
 };
 
-fn run(stage: &mut Stage) -> Result<()> {
-    stage.six()?;
-    let mut shell = stage.shell()?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.six()?;
+    let mut shell = sandbox.shell()?;
     // Debian's redis-trib.rb only says what to type instead.
-    shell.enter(match stage.side {
+    shell.enter(match sandbox.side {
         Side::Ours => "redis-trib.rb create --replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\",
         Side::Real => {
             "redis-cli --cluster create --cluster-replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\"
@@ -36,18 +36,18 @@ fn run(stage: &mut Stage) -> Result<()> {
     covered()?;
 
     let (primaries, replicas): (Vec<Node>, Vec<Node>) =
-        nodes(stage, PORTS.start)?.into_iter().partition(|node| node.is("master"));
+        nodes(sandbox, PORTS.start)?.into_iter().partition(|node| node.is("master"));
     let mut nodes: Vec<String> =
         primaries.iter().map(|node| format!("{} {}", node.port, node.slots.join(" "))).collect();
     nodes.sort();
     let nodes = nodes.join(", ");
     ensure!(nodes == "7000 0-5460, 7001 5461-10922, 7002 10923-16383", "primaries: {nodes}");
     ensure!(replicas.len() == 3, "{replicas:?}");
-    stage.fact("primaries", nodes);
+    sandbox.fact("primaries", nodes);
     let host = plan.contains("in the same host as their");
     ensure!(host, "nothing says that replicas share the host: {plan}");
     let advice = plan.contains("Losing that host loses a primary and its replica at once");
-    ensure!(advice || stage.side == Side::Real, "no advice: {plan}");
-    stage.fact("hint", format!("warning {host}, advice {advice}"));
+    ensure!(advice || sandbox.side == Side::Real, "no advice: {plan}");
+    sandbox.fact("hint", format!("warning {host}, advice {advice}"));
     Ok(())
 }

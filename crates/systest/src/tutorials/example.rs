@@ -1,7 +1,7 @@
 //! The example program: it writes one number after the other and never ends.
 
 use super::Tutorial;
-use super::stage::{PORTS, Stage, covered, until};
+use super::sandbox::{PORTS, Sandbox, covered, until};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::Pty;
@@ -15,32 +15,32 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
     run,
 };
 
-fn example(stage: &Stage, nodes: &[&str]) -> Result<Pty> {
-    let mut command = Command::new(&stage.ours);
+fn example(sandbox: &Sandbox, nodes: &[&str]) -> Result<Pty> {
+    let mut command = Command::new(&sandbox.ours);
     command.arg("example").args(nodes);
     Pty::spawn(command)
 }
 
-fn run(stage: &mut Stage) -> Result<()> {
-    stage.cluster()?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.cluster()?;
     let both = ["127.0.0.1:7000", "127.0.0.1:7001"];
-    let mut program = example(stage, &both)?;
+    let mut program = example(sandbox, &both)?;
     program.expect("1\r\n2\r\n3\r\n")?;
     program.interrupt()?;
     // A signal is its only end.
     ensure!(program.finish().is_err(), "it ends by itself");
-    let last: u64 = stage.sh("redis-cli -c -p 7000 get __last__")?.1.trim().parse()?;
+    let last: u64 = sandbox.sh("redis-cli -c -p 7000 get __last__")?.1.trim().parse()?;
     ensure!(last >= 3, "it remembers {last}");
 
-    let mut program = example(stage, &["127.0.0.1:7999", both[1]])?;
+    let mut program = example(sandbox, &["127.0.0.1:7999", both[1]])?;
     program.expect(&format!("{}\r\n{}\r\n", last + 1, last + 2))?;
     // A replica that has no data yet cannot take over.
     for port in PORTS {
         until("replicas follow", || {
-            Ok(!stage.say(port, "info replication")?.contains("master_link_status:down"))
+            Ok(!sandbox.query(port, "info replication")?.contains("master_link_status:down"))
         })?;
     }
-    stage.end(7002);
+    sandbox.kill(7002);
     let before = program.expect("error ")?;
     // It goes on, each number in its turn, once the replica has taken over.
     let failed =
@@ -48,12 +48,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     program.expect(&format!("\r\n{}\r\n", failed + 20))?;
     program.interrupt()?;
     let _ = program.finish();
-    let last: u64 = stage.sh("redis-cli -c -p 7000 get __last__")?.1.trim().parse()?;
+    let last: u64 = sandbox.sh("redis-cli -c -p 7000 get __last__")?.1.trim().parse()?;
     let gets = format!("for n in $(seq 1 {last}); do echo get foo$n; done | redis-cli -c -p 7000");
-    let said = stage.sh(&gets)?.1;
+    let said = sandbox.sh(&gets)?.1;
     let found: Vec<&str> = said.lines().filter(|line| !line.starts_with("->")).collect();
     let wanted: Vec<String> = (1..=last).map(|n| n.to_string()).collect();
     ensure!(found == wanted, "not all are readable: {found:?}");
-    stage.serve_node(7002, &[])?;
+    sandbox.serve_node(7002, &[])?;
     covered().context("after the old primary is back")
 }

@@ -2,7 +2,7 @@
 //! while nodes hang; and that redis-py reads it.
 
 use super::Tutorial;
-use super::stage::{PORTS, Stage, until};
+use super::sandbox::{PORTS, Sandbox, until};
 use super::view::{self, Node, nodes};
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,26 +19,26 @@ const PARSER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tutorials/fields.
 const FLAGS: [&str; 9] =
     ["myself", "master", "slave", "fail?", "fail", "handshake", "noaddr", "nofailover", "noflags"];
 
-fn run(stage: &mut Stage) -> Result<()> {
-    stage.cluster()?;
-    healthy(stage)?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.cluster()?;
+    healthy(sandbox)?;
     let all: Vec<u16> = PORTS.collect();
-    read_everywhere(stage, &all)?;
-    stage.fact("flags", flags(stage, 7000)?);
-    open(stage, &all).context("a slot is open")?;
-    hanging_replica(stage).context("a replica hangs")?;
-    hanging_primaries(stage).context("two primaries hang")
+    read_everywhere(sandbox, &all)?;
+    sandbox.fact("flags", flags(sandbox, 7000)?);
+    open(sandbox, &all).context("a slot is open")?;
+    hanging_replica(sandbox).context("a replica hangs")?;
+    hanging_primaries(sandbox).context("two primaries hang")
 }
 
 /// Waits until nobody is in doubt about anybody.
-fn healthy(stage: &Stage) -> Result<()> {
+fn healthy(sandbox: &Sandbox) -> Result<()> {
     for port in PORTS {
         until("all is well", || {
             let well = |node: &Node| {
                 let doubt = ["fail?", "fail", "handshake"].iter().any(|flag| node.is(flag));
                 !doubt && node.link == "connected"
             };
-            let nodes = nodes(stage, port)?;
+            let nodes = nodes(sandbox, port)?;
             let replicas = nodes.iter().filter(|node| node.is("slave")).count();
             Ok(nodes.len() == 6 && replicas == 3 && nodes.iter().all(well))
         })?;
@@ -47,18 +47,18 @@ fn healthy(stage: &Stage) -> Result<()> {
 }
 
 /// Flags by port, as a node sees them.
-fn flags(stage: &Stage, port: u16) -> Result<String> {
+fn flags(sandbox: &Sandbox, port: u16) -> Result<String> {
     let mut flags: Vec<String> =
-        nodes(stage, port)?.iter().map(|node| format!("{} {}", node.port, node.flags)).collect();
+        nodes(sandbox, port)?.iter().map(|node| format!("{} {}", node.port, node.flags)).collect();
     flags.sort();
     Ok(flags.join("; "))
 }
 
 /// Looks at every field at these nodes, and whether redis-py reads the same.
-fn read_everywhere(stage: &Stage, ports: &[u16]) -> Result<()> {
+fn read_everywhere(sandbox: &Sandbox, ports: &[u16]) -> Result<()> {
     let end = Instant::now() + Duration::from_secs(10);
     loop {
-        let (before, parsed) = (shown(stage, ports)?, parsed(stage, ports)?);
+        let (before, parsed) = (shown(sandbox, ports)?, parsed(sandbox, ports)?);
         // What changes in between is no difference.
         if before == parsed {
             return Ok(());
@@ -68,10 +68,10 @@ fn read_everywhere(stage: &Stage, ports: &[u16]) -> Result<()> {
 }
 
 /// What nodes say, each field looked at.
-fn shown(stage: &Stage, ports: &[u16]) -> Result<Vec<String>> {
+fn shown(sandbox: &Sandbox, ports: &[u16]) -> Result<Vec<String>> {
     let mut all = Vec::new();
     for port in ports {
-        let text = stage.say(*port, "cluster nodes")?;
+        let text = sandbox.query(*port, "cluster nodes")?;
         for line in text.lines() {
             valid(line).with_context(|| format!("at {port}: {line}"))?;
         }
@@ -83,9 +83,9 @@ fn shown(stage: &Stage, ports: &[u16]) -> Result<Vec<String>> {
     Ok(all)
 }
 
-fn parsed(stage: &Stage, ports: &[u16]) -> Result<Vec<String>> {
+fn parsed(sandbox: &Sandbox, ports: &[u16]) -> Result<Vec<String>> {
     let words: Vec<String> = ports.iter().map(u16::to_string).collect();
-    let (code, said) = stage.sh(&format!("/usr/bin/python3 {PARSER} {}", words.join(" ")))?;
+    let (code, said) = sandbox.sh(&format!("/usr/bin/python3 {PARSER} {}", words.join(" ")))?;
     ensure!(code == 0, "redis-py: rc {code}: {said}");
     let mut all: Vec<String> = said.lines().map(String::from).collect();
     all.sort();
@@ -151,14 +151,14 @@ fn run_of_slots(word: &str, is_id: impl Fn(&str) -> bool) -> Result<()> {
 }
 
 /// Each end tells of an open slot in its own line, and in no other.
-fn open(stage: &mut Stage, all: &[u16]) -> Result<()> {
-    let (from, to) = (stage.say(7000, "cluster myid")?, stage.say(7001, "cluster myid")?);
-    stage.say(7001, &format!("cluster setslot 866 importing {from}"))?;
-    stage.say(7000, &format!("cluster setslot 866 migrating {to}"))?;
-    read_everywhere(stage, all)?;
+fn open(sandbox: &mut Sandbox, all: &[u16]) -> Result<()> {
+    let (from, to) = (sandbox.query(7000, "cluster myid")?, sandbox.query(7001, "cluster myid")?);
+    sandbox.query(7001, &format!("cluster setslot 866 importing {from}"))?;
+    sandbox.query(7000, &format!("cluster setslot 866 migrating {to}"))?;
+    read_everywhere(sandbox, all)?;
     let mut told = Vec::new();
     for port in PORTS {
-        for node in nodes(stage, port)? {
+        for node in nodes(sandbox, port)? {
             let open = node.slots.iter().filter(|word| word.starts_with('['));
             told.extend(open.map(|word| format!("{port} of {}: {word}", node.port)));
         }
@@ -166,36 +166,36 @@ fn open(stage: &mut Stage, all: &[u16]) -> Result<()> {
     let wanted = [format!("7000 of 7000: [866->-{to}]"), format!("7001 of 7001: [866-<-{from}]")];
     ensure!(told == wanted, "{told:?}");
     for port in [7000, 7001] {
-        let said = stage.say(port, "cluster setslot 866 stable")?;
+        let said = sandbox.query(port, "cluster setslot 866 stable")?;
         ensure!(said == "OK", "{said}");
     }
     let words = told.join("; ").replace(&from, "FROM").replace(&to, "TO");
-    stage.fact("open", words);
+    sandbox.fact("open", words);
     Ok(())
 }
 
 /// What a node says of the ping that another has not answered: since when, in milliseconds.
-fn pinged(stage: &Stage, at: u16, port: u16) -> Result<u64> {
-    let text = stage.say(at, "cluster nodes")?;
+fn pinged(sandbox: &Sandbox, at: u16, port: u16) -> Result<u64> {
+    let text = sandbox.query(at, "cluster nodes")?;
     let part = format!(":{port}@");
     let line = text.lines().find(|line| line.contains(&part)).context("it is not known")?;
     Ok(line.split(' ').nth(4).context("no field")?.parse()?)
 }
 
-fn signal(stage: &Stage, ports: &[u16], name: &str) -> Result<()> {
+fn signal(sandbox: &Sandbox, ports: &[u16], name: &str) -> Result<()> {
     for port in ports {
-        let pid = stage.pid(*port)?;
-        let (code, said) = stage.sh(&format!("kill -{name} {pid}"))?;
+        let pid = sandbox.pid(*port)?;
+        let (code, said) = sandbox.sh(&format!("kill -{name} {pid}"))?;
         ensure!(code == 0, "kill -{name} {port}: {said}");
     }
     Ok(())
 }
 
 /// Waits until these see the others so.
-fn seen(stage: &Stage, by: &[u16], ports: &[u16], flags: &str) -> Result<()> {
+fn seen(sandbox: &Sandbox, by: &[u16], ports: &[u16], flags: &str) -> Result<()> {
     for at in by {
         until(&format!("{at} sees {ports:?} as {flags}"), || {
-            let nodes = nodes(stage, *at)?;
+            let nodes = nodes(sandbox, *at)?;
             let is = |port: &u16| nodes.iter().any(|n| n.port == *port && n.flags == flags);
             Ok(ports.iter().all(is))
         })?;
@@ -204,35 +204,35 @@ fn seen(stage: &Stage, by: &[u16], ports: &[u16], flags: &str) -> Result<()> {
 }
 
 /// Who does not answer is asked since a time, then in doubt, then dead by the majority's word.
-fn hanging_replica(stage: &mut Stage) -> Result<()> {
-    let hangs = view::replicas(stage, 7001)?;
+fn hanging_replica(sandbox: &mut Sandbox) -> Result<()> {
+    let hangs = view::replicas(sandbox, 7001)?;
     let others: Vec<u16> = PORTS.filter(|port| !hangs.contains(port)).collect();
-    signal(stage, &hangs, "STOP")?;
-    let seen_so = watch(stage, &others, &hangs);
-    signal(stage, &hangs, "CONT")?;
+    signal(sandbox, &hangs, "STOP")?;
+    let seen_so = watch(sandbox, &others, &hangs);
+    signal(sandbox, &hangs, "CONT")?;
     seen_so?;
-    stage.fact("a hanging replica", "slave,fail");
-    seen(stage, &others, &hangs, "slave")?;
-    healthy(stage)
+    sandbox.fact("a hanging replica", "slave,fail");
+    seen(sandbox, &others, &hangs, "slave")?;
+    healthy(sandbox)
 }
 
-fn watch(stage: &Stage, others: &[u16], hangs: &[u16]) -> Result<()> {
-    until("it is asked in vain", || Ok(pinged(stage, 7000, hangs[0])? > 0))?;
-    let since = pinged(stage, 7000, hangs[0])?;
-    seen(stage, others, hangs, "slave,fail")?;
-    ensure!(pinged(stage, 7000, hangs[0])? >= since, "the time of the ping goes backwards");
-    read_everywhere(stage, others)
+fn watch(sandbox: &Sandbox, others: &[u16], hangs: &[u16]) -> Result<()> {
+    until("it is asked in vain", || Ok(pinged(sandbox, 7000, hangs[0])? > 0))?;
+    let since = pinged(sandbox, 7000, hangs[0])?;
+    seen(sandbox, others, hangs, "slave,fail")?;
+    ensure!(pinged(sandbox, 7000, hangs[0])? >= since, "the time of the ping goes backwards");
+    read_everywhere(sandbox, others)
 }
 
 /// Without a majority nobody can be said to be dead.
-fn hanging_primaries(stage: &mut Stage) -> Result<()> {
+fn hanging_primaries(sandbox: &mut Sandbox) -> Result<()> {
     let hang = [7001, 7002];
     let others: Vec<u16> = PORTS.filter(|port| !hang.contains(port)).collect();
-    signal(stage, &hang, "STOP")?;
-    let doubted =
-        seen(stage, &others, &hang, "master,fail?").and_then(|()| read_everywhere(stage, &others));
-    signal(stage, &hang, "CONT")?;
+    signal(sandbox, &hang, "STOP")?;
+    let doubted = seen(sandbox, &others, &hang, "master,fail?")
+        .and_then(|()| read_everywhere(sandbox, &others));
+    signal(sandbox, &hang, "CONT")?;
     doubted?;
-    stage.fact("two of three hang", "master,fail?");
-    healthy(stage)
+    sandbox.fact("two of three hang", "master,fail?");
+    healthy(sandbox)
 }

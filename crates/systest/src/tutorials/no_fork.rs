@@ -2,7 +2,7 @@
 //! that may have 1.3 times what its data takes.
 
 use super::Tutorial;
-use super::stage::{Side, Stage, until};
+use super::sandbox::{Sandbox, Side, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,68 +26,69 @@ const FILL: &str = "debug populate 1000000 key 300";
 /// Nobody waits longer, in one round at least.
 const LONGEST: Duration = Duration::from_millis(5);
 
-fn run(stage: &mut Stage) -> Result<()> {
+fn run(sandbox: &mut Sandbox) -> Result<()> {
     let debug = ["--enable-debug-command", "yes", "--save", "", "--repl-diskless-sync-delay", "0"];
-    stage.serve(Side::Ours, PORT, &debug)?;
-    let group = Group::new(stage.pid(PORT)?)?;
-    stage.say(PORT, FILL)?;
-    stage.say(PORT, "config set appendonly yes")?;
-    rewritten(stage)?;
-    let used: u64 = stage.field(PORT, "used_memory_rss")?.parse()?;
+    sandbox.serve(Side::Ours, PORT, &debug)?;
+    let group = Group::new(sandbox.pid(PORT)?)?;
+    sandbox.query(PORT, FILL)?;
+    sandbox.query(PORT, "config set appendonly yes")?;
+    rewritten(sandbox)?;
+    let used: u64 = sandbox.field(PORT, "used_memory_rss")?.parse()?;
     group.limit(used * 13 / 10)?;
-    stage.serve(Side::Ours, REPLICA, &["--save", ""])?;
+    sandbox.serve(Side::Ours, REPLICA, &["--save", ""])?;
     let (mut saving, mut syncing) = (Duration::MAX, Duration::MAX);
-    for round in 0..stage.rounds.max(1) {
-        saving = saving.min(under_writes(|| save(stage))?);
-        syncing = syncing.min(under_writes(|| sync(stage, round))?);
+    for round in 0..sandbox.rounds.max(1) {
+        saving = saving.min(under_writes(|| save(sandbox))?);
+        syncing = syncing.min(under_writes(|| sync(sandbox, round))?);
     }
     let millis = |wait: Duration| format!("{:.1} ms", wait.as_secs_f64() * 1e3);
-    stage.fact("longest wait while saving", millis(saving));
+    sandbox.fact("longest wait while saving", millis(saving));
     // On two cores that is also a matter of who gets one: latency/full-sync checks that.
-    stage.fact("longest wait during a sync", millis(syncing));
+    sandbox.fact("longest wait during a sync", millis(syncing));
     ensure!(saving < LONGEST, "a client waited for {saving:?} in every round");
-    ensure!(stage.field(PORT, "total_forks")? == "0", "it forks");
-    let log = stage.log(PORT)?.to_lowercase();
+    ensure!(sandbox.field(PORT, "total_forks")? == "0", "it forks");
+    let log = sandbox.log(PORT)?.to_lowercase();
     ensure!(!log.contains("overcommit") && !log.contains("cannot allocate"), "{log}");
     let most = group.most()?;
-    stage.fact("memory at the most", format!("{:.2} times the data's", most as f64 / used as f64));
+    sandbox
+        .fact("memory at the most", format!("{:.2} times the data's", most as f64 / used as f64));
     Ok(())
 }
 
-fn save(stage: &Stage) -> Result<()> {
-    let said = stage.say(PORT, "bgsave")?;
+fn save(sandbox: &Sandbox) -> Result<()> {
+    let said = sandbox.query(PORT, "bgsave")?;
     ensure!(said == "Background saving started", "{said}");
     let mut client = Connection::open(PORT)?;
     let mut is_over = |field| Ok(client.info_in("persistence", field)?.as_deref() == Some("0"));
     until("it is saved", || is_over("rdb_bgsave_in_progress"))?;
-    ensure!(stage.field(PORT, "rdb_last_bgsave_status")? == "ok");
-    let said = stage.say(PORT, "bgrewriteaof")?;
+    ensure!(sandbox.field(PORT, "rdb_last_bgsave_status")? == "ok");
+    let said = sandbox.query(PORT, "bgrewriteaof")?;
     ensure!(said == "Background append only file rewriting started", "{said}");
-    rewritten(stage)?;
-    let said = stage.say(PORT, "save")?;
+    rewritten(sandbox)?;
+    let said = sandbox.query(PORT, "save")?;
     ensure!(said == "OK", "{said}");
     Ok(())
 }
 
-fn sync(stage: &Stage, round: usize) -> Result<()> {
-    let said = stage.say(REPLICA, &format!("replicaof 127.0.0.1 {PORT}"))?;
+fn sync(sandbox: &Sandbox, round: usize) -> Result<()> {
+    let said = sandbox.query(REPLICA, &format!("replicaof 127.0.0.1 {PORT}"))?;
     ensure!(said == "OK", "{said}");
-    until("the replica is there", || Ok(stage.field(REPLICA, "master_link_status")? == "up"))?;
-    ensure!(stage.field(PORT, "sync_full")? == (round + 1).to_string());
-    stage.say(REPLICA, "replicaof no one")?;
+    until("the replica is there", || Ok(sandbox.field(REPLICA, "master_link_status")? == "up"))?;
+    ensure!(sandbox.field(PORT, "sync_full")? == (round + 1).to_string());
+    sandbox.query(REPLICA, "replicaof no one")?;
     // The next round is a first sync again.
-    stage.say(REPLICA, "flushall")?;
+    sandbox.query(REPLICA, "flushall")?;
     Ok(())
 }
 
-fn rewritten(stage: &Stage) -> Result<()> {
+fn rewritten(sandbox: &Sandbox) -> Result<()> {
     let mut client = Connection::open(PORT)?;
     until("the file is rewritten", || {
         let info = client.query("INFO persistence")?;
         let fields = ["aof_rewrite_in_progress:0", "aof_rewrite_scheduled:0"];
         Ok(fields.iter().all(|field| info.contains(field)))
     })?;
-    ensure!(stage.field(PORT, "aof_last_bgrewrite_status")? == "ok");
+    ensure!(sandbox.field(PORT, "aof_last_bgrewrite_status")? == "ok");
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! nutcracker as an operator runs it. The init scripts need root.
 
 use super::Tutorial;
-use super::stage::{Stage, free, until};
+use super::sandbox::{Sandbox, free, until};
 use crate::twemproxy;
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
@@ -24,18 +24,18 @@ const POOL: u16 = 22121;
 const SERVER: u16 = 6379;
 pub(super) const STATS: u16 = 22222;
 
-fn run(stage: &mut Stage) -> Result<()> {
-    stage.settings()?;
-    let good = fs::read_to_string(stage.path("prefix/share/nutcracker.yml"))?;
-    fs::write(stage.path("bad.yml"), good.replace("6379:1", "6379"))?;
-    fs::write(stage.path("nutcracker.yml"), good)?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.settings()?;
+    let good = fs::read_to_string(sandbox.path("prefix/share/nutcracker.yml"))?;
+    fs::write(sandbox.path("bad.yml"), good.replace("6379:1", "6379"))?;
+    fs::write(sandbox.path("nutcracker.yml"), good)?;
     for (file, status, verdict) in [("nutcracker.yml", 0, "ok"), ("bad.yml", 1, "invalid")] {
-        let (code, said) = stage.sh(&format!("nutcracker -t -c {file}"))?;
+        let (code, said) = sandbox.sh(&format!("nutcracker -t -c {file}"))?;
         let last = format!("nutcracker: configuration file '{file}' syntax is {verdict}\n");
         ensure!(code == status && said.ends_with(&last), "{file}: rc {code}: {said}");
     }
-    background(stage)?;
-    scripts(stage)
+    background(sandbox)?;
+    scripts(sandbox)
 }
 
 /// A process that is no child of ours, and ends with its owner all the same.
@@ -48,23 +48,24 @@ impl Drop for Daemon {
     }
 }
 
-fn background(stage: &mut Stage) -> Result<()> {
+fn background(sandbox: &mut Sandbox) -> Result<()> {
     [POOL, STATS].into_iter().try_for_each(free)?;
-    stage.serve(stage.side, SERVER, &["--save", ""])?;
-    let (code, said) = stage.sh("nutcracker -d -c nutcracker.yml -o log -p pid -s 22222 -i 10")?;
+    sandbox.serve(sandbox.side, SERVER, &["--save", ""])?;
+    let (code, said) =
+        sandbox.sh("nutcracker -d -c nutcracker.yml -o log -p pid -s 22222 -i 10")?;
     ensure!(code == 0 && said.is_empty(), "rc {code}: {said}");
-    let pid = || Pid::from_raw(fs::read_to_string(stage.path("pid")).ok()?.trim().parse().ok()?);
+    let pid = || Pid::from_raw(fs::read_to_string(sandbox.path("pid")).ok()?.trim().parse().ok()?);
     until("there is a pid file", || Ok(pid().is_some()))?;
     let daemon = Daemon(pid().context("the pid file is gone")?);
-    until("the proxy serves", || Ok(stage.say(POOL, "set foo bar")? == "OK"))?;
-    ensure!(stage.say(SERVER, "get foo")? == "bar");
+    until("the proxy serves", || Ok(sandbox.query(POOL, "set foo bar")? == "OK"))?;
+    ensure!(sandbox.query(SERVER, "get foo")? == "bar");
     let told = stats_with("\"client_eof\":1,")?;
     ensure!(told.contains("\"requests\":1, \"request_bytes\":31,"), "{told}");
-    stage.fact("stats", told);
-    fs::rename(stage.path("log"), stage.path("log.1"))?;
+    sandbox.fact("stats", told);
+    fs::rename(sandbox.path("log"), sandbox.path("log.1"))?;
     kill_process(daemon.0, Signal::HUP)?;
-    until("a new log is begun", || Ok(stage.path("log").exists()))?;
-    ensure!(stage.say(POOL, "get foo")? == "bar");
+    until("a new log is begun", || Ok(sandbox.path("log").exists()))?;
+    ensure!(sandbox.query(POOL, "get foo")? == "bar");
     drop(daemon);
     until("the proxy has ended", || Ok(free(POOL).and(free(STATS)).is_ok()))
 }
@@ -84,15 +85,15 @@ pub(super) fn stats_with(wanted: &str) -> Result<String> {
 }
 
 /// twemproxy's, Debian's and ours; who serves after `reload` is the script's own choice.
-fn scripts(stage: &Stage) -> Result<()> {
+fn scripts(sandbox: &Sandbox) -> Result<()> {
     for (script, reloaded) in [
         (twemproxy::obtain()?.join("scripts/nutcracker.init"), "new"),
         (PathBuf::from("/etc/init.d/nutcracker"), "same"),
-        (stage.path("prefix/share/nutcracker.init"), "same"),
+        (sandbox.path("prefix/share/nutcracker.init"), "same"),
     ] {
         let mut command = twemproxy::apart(INIT);
-        command.arg(&script).arg(stage.path("nutcracker.yml"));
-        let output = command.env("PATH", stage.search_path()).output()?;
+        command.arg(&script).arg(sandbox.path("nutcracker.yml"));
+        let output = command.env("PATH", sandbox.search_path()).output()?;
         let expected = format!(
             "status 3 nobody; start 0 new; status 0 same; restart 0 new; reload 0 {reloaded}; \
              status 0 same; stop 0 nobody; status 3 nobody; "

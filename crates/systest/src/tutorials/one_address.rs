@@ -2,7 +2,7 @@
 //! proxy is ours on either side, and the client is Redis's.
 
 use super::Tutorial;
-use super::stage::{Side, Stage, free, until};
+use super::sandbox::{Sandbox, Side, free, until};
 use super::view::node;
 use anyhow::{Result, anyhow, ensure};
 use std::fs::{self, File};
@@ -19,34 +19,34 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
 const PROXY: u16 = 6379;
 const COUNTERS: usize = 1000;
 
-fn run(stage: &mut Stage) -> Result<()> {
-    stage.cluster()?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.cluster()?;
     free(PROXY)?;
-    let mut proxy = stage.program(Side::Ours, "holdfast");
+    let mut proxy = sandbox.program(Side::Ours, "holdfast");
     proxy.args(["proxy", "--cluster", "127.0.0.1:7000"]);
-    stage.launch(PROXY, proxy)?;
-    until("the proxy serves", || Ok(stage.say(PROXY, "dbsize")? == "0"))?;
+    sandbox.launch(PROXY, proxy)?;
+    until("the proxy serves", || Ok(sandbox.query(PROXY, "dbsize")? == "0"))?;
     let typed = |n| format!("incr key:{n}\nmget key:{n} key:{}\n", n / 2);
-    fs::write(stage.path("typed"), (0..COUNTERS).map(typed).collect::<String>())?;
-    let stage = &*stage;
-    raise(stage, 1)?;
-    let id = stage.say(7000, "cluster myid")?;
+    fs::write(sandbox.path("typed"), (0..COUNTERS).map(typed).collect::<String>())?;
+    let sandbox = &*sandbox;
+    raise(sandbox, 1)?;
+    let id = sandbox.query(7000, "cluster myid")?;
     let line = format!("reshard 127.0.0.1:7000 --from all --to {id} --slots 2000 --yes");
     let mut rounds = 1;
     thread::scope(|scope| {
-        let tool = scope.spawn(|| stage.trib_says(&line, "Ready to move 2000 slots."));
+        let tool = scope.spawn(|| sandbox.trib_succeeds(&line, "Ready to move 2000 slots."));
         while !tool.is_finished() {
             rounds += 1;
-            raise(stage, rounds)?;
+            raise(sandbox, rounds)?;
         }
         tool.join().map_err(|_| anyhow!("the tool's thread failed"))?
     })?;
-    until("the slots have moved", || Ok(node(stage, 7000, 7000)?.size() == 7461))?;
-    raise(stage, rounds + 1)?;
+    until("the slots have moved", || Ok(node(sandbox, 7000, 7000)?.size() == 7461))?;
+    raise(sandbox, rounds + 1)?;
     let mut redirected = 0;
     for port in 7000..7003 {
         for field in ["errorstat_MOVED", "errorstat_ASK"] {
-            let count = stage.field(port, field)?;
+            let count = sandbox.field(port, field)?;
             redirected += count.strip_prefix("count=").map_or(Ok(0), str::parse::<u64>)?;
         }
     }
@@ -57,9 +57,9 @@ fn run(stage: &mut Stage) -> Result<()> {
 }
 
 /// Raises every counter, and reads it beside an earlier one: all that is shown is the new value.
-fn raise(stage: &Stage, to: usize) -> Result<()> {
-    let mut cli = stage.program(Side::Real, "redis-cli");
-    let output = cli.stdin(File::open(stage.path("typed"))?).output()?;
+fn raise(sandbox: &Sandbox, to: usize) -> Result<()> {
+    let mut cli = sandbox.program(Side::Real, "redis-cli");
+    let output = cli.stdin(File::open(sandbox.path("typed"))?).output()?;
     let shown = String::from_utf8([output.stdout, output.stderr].concat())?;
     let other = shown.lines().find(|line| line.parse() != Ok(to));
     ensure!(other.is_none(), "redis-cli shows {other:?}, not {to}");

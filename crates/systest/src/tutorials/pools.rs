@@ -2,7 +2,7 @@
 
 use super::Tutorial;
 use super::nutcracker::{STATS, stats_with};
-use super::stage::{Side, Stage, free, until};
+use super::sandbox::{Sandbox, Side, free, until};
 use crate::twemproxy;
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -27,28 +27,28 @@ const KEYS: usize = 10_000;
 const FAILURES: usize = 3;
 const RETRY: Duration = Duration::from_secs(2);
 
-fn run(stage: &mut Stage) -> Result<()> {
+fn run(sandbox: &mut Sandbox) -> Result<()> {
     let sample = fs::read_to_string(twemproxy::obtain()?.join("conf/nutcracker.yml"))?;
-    let sample = sample.replace("/tmp/gamma", &stage.path("gamma").to_string_lossy());
+    let sample = sample.replace("/tmp/gamma", &sandbox.path("gamma").to_string_lossy());
     let eject = format!(
         "auto_eject_hosts: true\n  server_failure_limit: {FAILURES}\n  server_retry_timeout: {}",
         RETRY.as_millis()
     );
     // nutcracker connects to the memcached servers of `gamma`: these must be nobody's.
     [11212, 11213].into_iter().try_for_each(free)?;
-    SERVERS.into_iter().try_for_each(|port| stage.serve(Side::Ours, port, &["--save", ""]))?;
+    SERVERS.into_iter().try_for_each(|port| sandbox.serve(Side::Ours, port, &["--save", ""]))?;
     let mut seen = Vec::new();
     for side in [Side::Real, Side::Ours] {
-        let mut client = start(stage, side, &sample)?;
-        let places = places(stage, &mut client)?;
+        let mut client = start(sandbox, side, &sample)?;
+        let places = places(sandbox, &mut client)?;
         drop(client);
         // Before any request is split: nutcracker counts no parts, and too many bytes for MSET's.
         let counts = counts()?;
         fragments(&mut Client::connect(BETA))?;
         refusals(side)?;
         let mut client =
-            start(stage, side, &sample.replacen("auto_eject_hosts: false", &eject, 1))?;
-        let heir = ejection(stage, &mut client, &places[0][0]).context(side.name())?;
+            start(sandbox, side, &sample.replacen("auto_eject_hosts: false", &eject, 1))?;
+        let heir = ejection(sandbox, &mut client, &places[0][0]).context(side.name())?;
         seen.push((places, counts, heir));
     }
     let (theirs, ours) = (&seen[0], &seen[1]);
@@ -56,7 +56,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     println!("keys on each server: {:?}", ours.0.iter().map(Vec::len).collect::<Vec<_>>());
     ensure!(theirs.1 == ours.1, "nutcracker counts\n{}\nand we\n{}", theirs.1, ours.1);
     ensure!(theirs.2 == ours.2, "a dead server's key goes to {}, not to {}", ours.2, theirs.2);
-    let log = stage.log(BETA)?;
+    let log = sandbox.log(BETA)?;
     for pool in ["gamma", "delta", "omega"] {
         ensure!(log.contains(&format!("Pool \"{pool}\" is for memcached")), "{pool}: {log}");
     }
@@ -64,23 +64,23 @@ fn run(stage: &mut Stage) -> Result<()> {
 }
 
 /// Starts a proxy in place of the last one, with empty servers; its first client.
-fn start(stage: &mut Stage, side: Side, settings: &str) -> Result<Client> {
-    stage.end(BETA);
+fn start(sandbox: &mut Sandbox, side: Side, settings: &str) -> Result<Client> {
+    sandbox.kill(BETA);
     [BETA, STATS].into_iter().try_for_each(free)?;
-    SERVERS.into_iter().try_for_each(|port| stage.say(port, "flushall").map(drop))?;
-    fs::write(stage.path("nutcracker.yml"), settings)?;
-    let mut command = stage.program(side, "nutcracker");
+    SERVERS.into_iter().try_for_each(|port| sandbox.query(port, "flushall").map(drop))?;
+    fs::write(sandbox.path("nutcracker.yml"), settings)?;
+    let mut command = sandbox.program(side, "nutcracker");
     command.args(["-c", "../nutcracker.yml", "-o", "log", "-i", "10"]);
-    stage.launch(BETA, command)?;
+    sandbox.launch(BETA, command)?;
     until("the proxy listens", || {
-        stage.runs(BETA)?;
+        sandbox.runs(BETA)?;
         Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, BETA)).is_ok())
     })?;
     Ok(Client::connect(BETA))
 }
 
 /// Writes keys, a tenth of them with a tag; which of them each server has then.
-fn places(stage: &Stage, client: &mut Client) -> Result<Vec<Vec<String>>> {
+fn places(sandbox: &Sandbox, client: &mut Client) -> Result<Vec<Vec<String>>> {
     for n in 0..KEYS {
         let key = if n % 10 == 0 { format!("mail:{{{n}:user}}") } else { format!("{n}:user") };
         says(client, &format!("SET {key} {n}"), "+OK")?;
@@ -88,7 +88,7 @@ fn places(stage: &Stage, client: &mut Client) -> Result<Vec<Vec<String>>> {
     let mut places = Vec::new();
     for port in SERVERS {
         let mut keys: Vec<String> =
-            stage.say(port, "keys '*'")?.lines().map(String::from).collect();
+            sandbox.query(port, "keys '*'")?.lines().map(String::from).collect();
         ensure!(!keys.is_empty(), "{port} has no keys");
         keys.sort();
         places.push(keys);
@@ -129,10 +129,10 @@ fn refusals(side: Side) -> Result<()> {
 }
 
 /// The first server, which has this key, dies and comes back. Who has the key meanwhile.
-fn ejection(stage: &mut Stage, client: &mut Client, key: &str) -> Result<u16> {
+fn ejection(sandbox: &mut Sandbox, client: &mut Client, key: &str) -> Result<u16> {
     let (set, get) = (format!("SET {key} here"), format!("GET {key}"));
     says(client, &set, "+OK")?;
-    stage.end(SERVERS.start);
+    sandbox.kill(SERVERS.start);
     // That is its first failure.
     stats_with("\"server_eof\":1,")?;
     let began = Instant::now();
@@ -140,8 +140,8 @@ fn ejection(stage: &mut Stage, client: &mut Client, key: &str) -> Result<u16> {
     says(client, &set, "+OK")?;
     stats_with("\"server_ejects\":1,")?;
     let heir = SERVERS.skip(1).find(|port| Client::connect(*port).line(&get) == "here");
-    stage.serve(Side::Ours, SERVERS.start, &["--save", ""])?;
-    stage.say(SERVERS.start, &format!("set {key} back"))?;
+    sandbox.serve(Side::Ours, SERVERS.start, &["--save", ""])?;
+    sandbox.query(SERVERS.start, &format!("set {key} back"))?;
     until("the server is asked again", || Ok(client.line(&get) == "back"))?;
     let took = began.elapsed();
     ensure!((RETRY..2 * RETRY).contains(&took), "it is back after {took:?}");

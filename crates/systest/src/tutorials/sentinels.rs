@@ -2,7 +2,7 @@
 //! other layouts than its own survive.
 
 use super::Tutorial;
-use super::stage::{Stage, until};
+use super::sandbox::{Sandbox, until};
 use crate::soak::layouts;
 use anyhow::{Result, ensure};
 use std::fs;
@@ -19,21 +19,21 @@ pub(crate) const LAYOUTS: Tutorial = Tutorial {
     what: "four layouts under every fault",
     better: &[],
     compares: true,
-    run: |stage| layouts::survive(&stage.ours, ""),
+    run: |sandbox| layouts::survive(&sandbox.ours, ""),
 };
 pub(crate) const ISOLATED: Tutorial = Tutorial {
     name: "partitioned-primary",
     what: "a primary cut off with its client",
     better: &[],
     compares: true,
-    run: |stage| layouts::isolated::run(&stage.ours),
+    run: |sandbox| layouts::isolated::run(&sandbox.ours),
 };
 pub(crate) const ADDRESS: Tutorial = Tutorial {
     name: "virtual-ip",
     what: "an address that moves",
     better: &[],
     compares: true,
-    run: |stage| layouts::address::run(&stage.ours),
+    run: |sandbox| layouts::address::run(&sandbox.ours),
 };
 
 const PRIMARY: u16 = 6379;
@@ -52,57 +52,57 @@ const EVENTS: [&str; 8] = [
     "+switch-master mymaster 127.0.0.1 6379 127.0.0.1 63",
 ];
 
-fn three(stage: &mut Stage) -> Result<()> {
-    group(stage)?;
-    stage.fact("quorum", stage.say(26379, "sentinel ckquorum mymaster")?);
-    stage.fact("get", stage.say(26379, "get a")?);
-    stage.end(PRIMARY);
-    let place = |port| stage.say(port, "sentinel get-master-addr-by-name mymaster");
+fn three(sandbox: &mut Sandbox) -> Result<()> {
+    group(sandbox)?;
+    sandbox.fact("quorum", sandbox.query(26379, "sentinel ckquorum mymaster")?);
+    sandbox.fact("get", sandbox.query(26379, "get a")?);
+    sandbox.kill(PRIMARY);
+    let hosts = |port| sandbox.query(port, "sentinel get-master-addr-by-name mymaster");
     until("all name another primary", || {
-        let new = place(26379)?;
-        Ok(!new.ends_with("\n6379") && place(26380)? == new && place(26381)? == new)
+        let new = hosts(26379)?;
+        Ok(!new.ends_with("\n6379") && hosts(26380)? == new && hosts(26381)? == new)
     })?;
     until("one has led it", || {
-        let logs = SENTINELS.map(|port| stage.log(port).unwrap_or_default());
+        let logs = SENTINELS.map(|port| sandbox.log(port).unwrap_or_default());
         Ok(logs.iter().any(|log| is_told(log)))
     })?;
-    stage.serve(stage.side, PRIMARY, &[])?;
-    until("the old one is a replica", || Ok(stage.field(PRIMARY, "role")? == "slave"))?;
-    copied(stage)
+    sandbox.serve(sandbox.side, PRIMARY, &[])?;
+    until("the old one is a replica", || Ok(sandbox.field(PRIMARY, "role")? == "slave"))?;
+    copied(sandbox)
 }
 
 /// Starts a primary with two replicas, and three Sentinels that know all of them.
-pub(super) fn group(stage: &mut Stage) -> Result<()> {
-    stage.serve(stage.side, PRIMARY, &[])?;
+pub(super) fn group(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.serve(sandbox.side, PRIMARY, &[])?;
     for port in &SERVERS[1..] {
-        stage.serve(stage.side, *port, &["--slaveof", "127.0.0.1", "6379"])?;
+        sandbox.serve(sandbox.side, *port, &["--slaveof", "127.0.0.1", "6379"])?;
     }
-    until("both follow", || Ok(stage.field(PRIMARY, "connected_slaves")? == "2"))?;
+    until("both follow", || Ok(sandbox.field(PRIMARY, "connected_slaves")? == "2"))?;
     let text = "port 26379\nsentinel monitor mymaster 127.0.0.1 6379 2\n\
                 sentinel down-after-milliseconds mymaster 3000\n\
                 sentinel failover-timeout mymaster 10000\n";
-    fs::write(stage.path("sentinel-26379.conf"), text)?;
+    fs::write(sandbox.path("sentinel-26379.conf"), text)?;
     for port in &SENTINELS[1..] {
-        stage.sh(&format!("sed s/26379/{port}/ sentinel-26379.conf > sentinel-{port}.conf"))?;
+        sandbox.sh(&format!("sed s/26379/{port}/ sentinel-26379.conf > sentinel-{port}.conf"))?;
     }
     for port in SENTINELS {
-        watch(stage, port)?;
+        watch(sandbox, port)?;
     }
-    let known = |stage: &Stage, port| -> Result<bool> {
-        let said = stage.say(port, "sentinel master mymaster")?;
+    let known = |sandbox: &Sandbox, port| -> Result<bool> {
+        let said = sandbox.query(port, "sentinel master mymaster")?;
         Ok(said.contains("num-slaves\n2") && said.contains("num-other-sentinels\n2"))
     };
     for port in SENTINELS {
-        until("it knows all others", || known(stage, port))?;
+        until("it knows all others", || known(sandbox, port))?;
     }
     Ok(())
 }
 
-fn watch(stage: &mut Stage, port: u16) -> Result<()> {
-    let mut command = stage.program(stage.side, "redis-sentinel");
-    command.arg(stage.path(&format!("sentinel-{port}.conf")));
-    stage.launch(port, command)?;
-    until("it answers", || Ok(stage.say(port, "ping")? == "PONG"))
+fn watch(sandbox: &mut Sandbox, port: u16) -> Result<()> {
+    let mut command = sandbox.program(sandbox.side, "redis-sentinel");
+    command.arg(sandbox.path(&format!("sentinel-{port}.conf")));
+    sandbox.launch(port, command)?;
+    until("it answers", || Ok(sandbox.query(port, "ping")? == "PONG"))
 }
 
 /// Whether a log has all events of a failover, in their order.
@@ -116,15 +116,15 @@ fn is_told(log: &str) -> bool {
 }
 
 /// A file that is copied after its first start has the id of the first one.
-fn copied(stage: &mut Stage) -> Result<()> {
-    stage.sh("sed s/26379/26382/ sentinel-26379.conf > sentinel-26382.conf")?;
-    watch(stage, 26382)?;
-    let ids = [26379, 26382].map(|port| stage.say(port, "sentinel myid").unwrap_or_default());
+fn copied(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.sh("sed s/26379/26382/ sentinel-26379.conf > sentinel-26382.conf")?;
+    watch(sandbox, 26382)?;
+    let ids = [26379, 26382].map(|port| sandbox.query(port, "sentinel myid").unwrap_or_default());
     ensure!(ids[0] == ids[1], "{ids:?}");
     let told = until("somebody says so", || {
-        Ok(stage.log(26382)?.contains("sentinel myid")
-            || stage.log(26379)?.contains("sentinel myid"))
+        Ok(sandbox.log(26382)?.contains("sentinel myid")
+            || sandbox.log(26379)?.contains("sentinel myid"))
     });
-    stage.fact("copied", if told.is_ok() { "told" } else { "not told" });
+    sandbox.fact("copied", if told.is_ok() { "told" } else { "not told" });
     Ok(())
 }

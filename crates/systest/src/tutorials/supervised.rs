@@ -1,7 +1,7 @@
 //! A supervisor starts whatever is killed again, also a primary that keeps nothing on disk.
 
 use super::Tutorial;
-use super::stage::{Side, Stage, until};
+use super::sandbox::{Sandbox, Side, until};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -21,51 +21,51 @@ const PORTS: [(u16, u16); 3] = [(6379, 26379), (6380, 26380), (6381, 26381)];
 /// Where the supervisor's own log is.
 const SUPERVISOR: u16 = 1;
 
-fn run(stage: &mut Stage) -> Result<()> {
-    prepare(stage)?;
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    prepare(sandbox)?;
     let mut command = Command::new("/usr/bin/python3");
     command.args(["-m", "supervisor.supervisord", "-n", "-c"]);
-    command.arg(stage.path("supervisord.conf")).env("PYTHONPATH", stage.path("supervisor"));
-    if stage.side == Side::Ours {
+    command.arg(sandbox.path("supervisord.conf")).env("PYTHONPATH", sandbox.path("supervisor"));
+    if sandbox.side == Side::Ours {
         let path = std::env::var("PATH").unwrap_or_default();
-        command.env("PATH", format!("{}:{path}", stage.path("bin").display()));
+        command.env("PATH", format!("{}:{path}", sandbox.path("bin").display()));
     }
-    stage.launch(SUPERVISOR, command)?;
-    let played = play(stage);
+    sandbox.launch(SUPERVISOR, command)?;
+    let played = play(sandbox);
     // It ends what it has started, which a killed one does not.
-    signal(stage.pid(SUPERVISOR)?, Signal::TERM)?;
-    until("all have ended", || Ok(PORTS.iter().all(|(port, _)| process(stage, *port).is_err())))?;
+    signal(sandbox.pid(SUPERVISOR)?, Signal::TERM)?;
+    until("all have ended", || Ok(PORTS.iter().all(|(port, _)| process(sandbox, *port).is_err())))?;
     played
 }
 
 /// Fetches the supervisor, and writes the settings of all: three times those of the example.
-fn prepare(stage: &Stage) -> Result<()> {
+fn prepare(sandbox: &Sandbox) -> Result<()> {
     let fetch = "/usr/bin/python3 -m pip install -q --target supervisor supervisor==4.3.0";
-    let (code, said) = stage.sh(fetch)?;
+    let (code, said) = sandbox.sh(fetch)?;
     ensure!(code == 0, "{said}");
     let example = fs::read_to_string(tree::root().join("examples/sentinel/supervisord.conf"))?;
     let (head, programs) = example.split_once("[program:").context("no programs")?;
     let mut text = String::from(head);
     for (server, sentinel) in PORTS {
-        let folder = stage.path(".").display().to_string();
+        let dir = sandbox.path(".").display().to_string();
         text += &format!("[program:{programs}")
             .replace("[program:", &format!("[program:{server}-"))
-            .replace("holdfast server server.conf", &format!("redis-server {folder}/{server}.conf"))
+            .replace("holdfast server server.conf", &format!("redis-server {dir}/{server}.conf"))
             .replace(
                 "holdfast sentinel sentinel.conf",
-                &format!("redis-sentinel {folder}/{sentinel}.conf"),
+                &format!("redis-sentinel {dir}/{sentinel}.conf"),
             );
         let follow = if server == PORTS[0].0 { "" } else { "replicaof 127.0.0.1 6379\n" };
         let settings = format!("port {server}\nsave \"\"\nrepl-diskless-sync-delay 0\n{follow}");
-        fs::write(stage.path(&format!("{server}.conf")), settings)?;
+        fs::write(sandbox.path(&format!("{server}.conf")), settings)?;
         let settings = format!(
             "port {sentinel}\nsentinel monitor mymaster 127.0.0.1 6379 2\n\
              sentinel down-after-milliseconds mymaster 3000\n\
              sentinel failover-timeout mymaster 10000\n"
         );
-        fs::write(stage.path(&format!("{sentinel}.conf")), settings)?;
+        fs::write(sandbox.path(&format!("{sentinel}.conf")), settings)?;
     }
-    fs::write(stage.path("supervisord.conf"), text)?;
+    fs::write(sandbox.path("supervisord.conf"), text)?;
     Ok(())
 }
 
@@ -74,43 +74,43 @@ fn signal(process: u32, signal: Signal) -> Result<()> {
     Ok(kill_process(process, signal)?)
 }
 
-fn process(stage: &Stage, port: u16) -> Result<u32> {
-    Ok(stage.field(port, "process_id")?.parse()?)
+fn process(sandbox: &Sandbox, port: u16) -> Result<u32> {
+    Ok(sandbox.field(port, "process_id")?.parse()?)
 }
 
 /// The primary, if all others follow it and all Sentinels know all of them.
-fn primary(stage: &Stage) -> Result<Option<u16>> {
+fn primary(sandbox: &Sandbox) -> Result<Option<u16>> {
     let mut named = Vec::new();
     for (_, sentinel) in PORTS {
-        let line = stage.field(sentinel, "master0")?;
-        let Some(place) = line.strip_prefix("name=mymaster,status=ok,address=127.0.0.1:") else {
+        let line = sandbox.field(sentinel, "master0")?;
+        let Some(hosts) = line.strip_prefix("name=mymaster,status=ok,address=127.0.0.1:") else {
             return Ok(None);
         };
-        named.push(place.strip_suffix(",slaves=2,sentinels=3").and_then(|at| at.parse().ok()));
+        named.push(hosts.strip_suffix(",slaves=2,sentinels=3").and_then(|at| at.parse().ok()));
     }
     let Some(primary) = named[0].filter(|_| named.iter().all(|port| *port == named[0])) else {
         return Ok(None);
     };
-    Ok((stage.field(primary, "connected_slaves")? == "2").then_some(primary))
+    Ok((sandbox.field(primary, "connected_slaves")? == "2").then_some(primary))
 }
 
-fn play(stage: &mut Stage) -> Result<()> {
-    until("all is well", || Ok(primary(stage)?.is_some()))?;
-    let first = primary(stage)?.context("it was there")?;
-    stage.say(first, "set key value")?;
-    until("the replicas have it", || Ok(stage.say(first, "wait 2 1000")? == "2"))?;
+fn play(sandbox: &mut Sandbox) -> Result<()> {
+    until("all is well", || Ok(primary(sandbox)?.is_some()))?;
+    let first = primary(sandbox)?.context("it was there")?;
+    sandbox.query(first, "set key value")?;
+    until("the replicas have it", || Ok(sandbox.query(first, "wait 2 1000")? == "2"))?;
     for (server, sentinel) in PORTS {
         for port in [server, sentinel] {
-            let old = process(stage, port)?;
+            let old = process(sandbox, port)?;
             signal(old, Signal::KILL)?;
-            until("it is back", || Ok(process(stage, port).is_ok_and(|new| new != old)))?;
-            until("all is well again", || Ok(primary(stage)?.is_some()))?;
+            until("it is back", || Ok(process(sandbox, port).is_ok_and(|new| new != old)))?;
+            until("all is well again", || Ok(primary(sandbox)?.is_some()))?;
         }
     }
-    let last = primary(stage)?.context("it was there")?;
-    let kept = stage.say(last, "get key")?;
+    let last = primary(sandbox)?.context("it was there")?;
+    let kept = sandbox.query(last, "get key")?;
     // Redis's replicas give their keys up for a primary that came back empty.
-    ensure!(stage.side == Side::Real || kept == "value", "the key is gone: {kept}");
-    stage.fact("kept", kept);
+    ensure!(sandbox.side == Side::Real || kept == "value", "the key is gone: {kept}");
+    sandbox.fact("kept", kept);
     Ok(())
 }

@@ -8,7 +8,7 @@
 //! figures of the tutorial must be reached with one of the generators.
 
 use super::Tutorial;
-use super::stage::{Side, Stage};
+use super::sandbox::{Sandbox, Side};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 
@@ -30,32 +30,32 @@ const SHOWN: &[(&str, f64)] = &[("GET", 110_000.0), ("SET", 81_000.0)];
 const CHANCE: f64 = 0.9;
 
 /// Figures by generator, server and test.
-type Figures = BTreeMap<(&'static str, &'static str, &'static str), Vec<f64>>;
+type Metrics = BTreeMap<(&'static str, &'static str, &'static str), Vec<f64>>;
 
-fn run(stage: &mut Stage) -> Result<()> {
-    let mut figures = Figures::new();
-    for round in 0..stage.rounds.max(1) {
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    let mut metrics = Metrics::new();
+    for round in 0..sandbox.rounds.max(1) {
         // Who comes first changes: nobody always has the warmer machine.
         let mut servers = [Side::Real, Side::Ours];
         servers.rotate_left(round % 2);
         for server in servers {
-            stage.serve(server, PORT, &[])?;
+            sandbox.serve(server, PORT, &[])?;
             for generator in [Side::Real, Side::Ours] {
-                let printed = type_line(stage, generator)?;
+                let printed = type_line(sandbox, generator)?;
                 for (test, _) in SHOWN {
                     let key = (generator.name(), server.name(), *test);
-                    figures.entry(key).or_default().push(rate(&printed, test)?);
+                    metrics.entry(key).or_default().push(rate(&printed, test)?);
                 }
             }
-            stage.end(PORT);
+            sandbox.kill(PORT);
         }
     }
-    judge(&figures)
+    judge(&metrics)
 }
 
 /// Runs the line; what it leaves on the screen.
-fn type_line(stage: &Stage, generator: Side) -> Result<String> {
-    let mut command = stage.program(generator, "redis-benchmark");
+fn type_line(sandbox: &Sandbox, generator: Side) -> Result<String> {
+    let mut command = sandbox.program(generator, "redis-benchmark");
     let output = command.args(LINE).output()?;
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(output.status.success(), "{command:?} failed: {printed}");
@@ -68,25 +68,25 @@ fn type_line(stage: &Stage, generator: Side) -> Result<String> {
 fn rate(printed: &str, test: &str) -> Result<f64> {
     let start = format!("{test}: ");
     let mut lines = printed.split(['\r', '\n']).filter_map(|line| line.strip_prefix(&start));
-    let figure = lines.find_map(|line| line.split_once(" requests per second")?.0.parse().ok());
-    figure.with_context(|| format!("no figure for {test} in {printed:?}"))
+    let metric = lines.find_map(|line| line.split_once(" requests per second")?.0.parse().ok());
+    metric.with_context(|| format!("no figure for {test} in {printed:?}"))
 }
 
-fn median(figures: &[f64]) -> f64 {
-    let mut sorted = figures.to_vec();
+fn median(metrics: &[f64]) -> f64 {
+    let mut sorted = metrics.to_vec();
     sorted.sort_by(f64::total_cmp);
     sorted[sorted.len() / 2]
 }
 
-fn judge(figures: &Figures) -> Result<()> {
+fn judge(metrics: &Metrics) -> Result<()> {
     println!("{:<12} {:<5} {:>12} {:>12}  (medians)", "generator", "test", "holdfast", "redis");
     let mut short = Vec::new();
     for (test, shown) in SHOWN {
         let mut best = 0.0_f64;
         for (generator, least) in [(Side::Real.name(), CHANCE), (Side::Ours.name(), 1.0)] {
             let of = |server: Side| {
-                let found = figures.get(&(generator, server.name(), *test));
-                found.map(|figures| median(figures)).context("a server was not measured")
+                let found = metrics.get(&(generator, server.name(), *test));
+                found.map(|metrics| median(metrics)).context("a server was not measured")
             };
             let (ours, theirs) = (of(Side::Ours)?, of(Side::Real)?);
             println!("{generator:<12} {test:<5} {ours:>12.0} {theirs:>12.0}");
@@ -119,14 +119,14 @@ mod tests {
     #[test]
     fn a_server_that_is_slower_fails() {
         let with = |ours: f64, theirs: f64, by_redis: f64| {
-            let mut figures = Figures::new();
+            let mut metrics = Metrics::new();
             for test in ["GET", "SET"] {
-                figures.insert(("holdfast", "holdfast", test), vec![ours]);
-                figures.insert(("holdfast", "redis", test), vec![theirs]);
-                figures.insert(("redis", "holdfast", test), vec![by_redis]);
-                figures.insert(("redis", "redis", test), vec![80_000.0]);
+                metrics.insert(("holdfast", "holdfast", test), vec![ours]);
+                metrics.insert(("holdfast", "redis", test), vec![theirs]);
+                metrics.insert(("redis", "holdfast", test), vec![by_redis]);
+                metrics.insert(("redis", "redis", test), vec![80_000.0]);
             }
-            judge(&figures)
+            judge(&metrics)
         };
         assert!(with(120_000.0, 119_000.0, 80_000.0).is_ok());
         assert!(with(120_000.0, 119_000.0, 75_000.0).is_ok());

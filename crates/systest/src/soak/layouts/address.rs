@@ -1,7 +1,7 @@
 //! The address that `holdfast-vip` moves: a loop of requests to it, each with a second's patience,
 //! goes on when its host is cut off, its server is killed, or the role is handed over.
 
-use super::site::{Kind, NAME, SENTINEL, SERVER, Site, connect};
+use super::deployment::{Deployment, NAME, Role, SENTINEL, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -25,49 +25,49 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Plays the three, and prints a row for each.
 pub(crate) fn run(ours: &Path) -> Result<()> {
     println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
-    let mut site = Site::start(ours, &LAYOUTS[3], |folder| prepare(folder, ours))?;
-    site.settle()?;
+    let mut deployment = Deployment::start(ours, &LAYOUTS[3], |dir| prepare(dir, ours))?;
+    deployment.settle()?;
     let mut slow = 0;
     for what in ["its host is cut off", "its server is killed", "SENTINEL FAILOVER"] {
-        let old = try_until("one host has the address", || Ok(holder(&site)))?;
-        let gap = during(&site.lan.clone(), || {
+        let old = try_until("one host has the address", || Ok(holder(&deployment)))?;
+        let gap = during(&deployment.lan.clone(), || {
             let fault = match what {
                 "its host is cut off" => Fault::CutOff(old),
-                "its server is killed" => Fault::Killed(old, Kind::Server),
+                "its server is killed" => Fault::Killed(old, Role::Server),
                 _ => {
-                    site.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
-                    return moved(&site, old);
+                    deployment.connect(old, SENTINEL)?.ask(&format!("SENTINEL FAILOVER {NAME}"))?;
+                    return moved(&deployment, old);
                 }
             };
-            site.strike(fault)?;
-            moved(&site, old)?;
-            site.heal(fault)?;
-            site.settle().map(drop)
+            deployment.inject(fault)?;
+            moved(&deployment, old)?;
+            deployment.repair(fault)?;
+            deployment.settle().map(drop)
         })?;
         let late = if gap > TARGET { "  <- too long" } else { "" };
         slow += usize::from(gap > TARGET);
         println!("{what:<46} {:>9.1} s{late}", gap.as_secs_f64());
-        site.settle()?;
+        deployment.settle()?;
     }
     ensure!(slow == 0, "{slow} times the address was away for more than {TARGET:?}");
     Ok(())
 }
 
 /// The script and its settings for all hosts.
-fn prepare(folder: &Path, ours: &Path) -> Result<()> {
-    let script = folder.join("holdfast-vip");
+fn prepare(dir: &Path, ours: &Path) -> Result<()> {
+    let script = dir.join("holdfast-vip");
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
-    symlink(ours, folder.join("holdfast"))?;
+    symlink(ours, dir.join("holdfast"))?;
     // Sentinels give scripts their own surroundings: the settings are named in a line of its own.
-    let settings = folder.join("vip.conf");
+    let settings = dir.join("vip.conf");
     fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
     let named = format!("settings={}", settings.display());
     let text = SCRIPT.replace("settings=${HOLDFAST_VIP_CONF:-/etc/holdfast/vip.conf}", &named);
     ensure!(text != SCRIPT, "the script reads its settings elsewhere");
     fs::write(&script, text)?;
     for host in 1..=3 {
-        let file = folder.join(format!("host{host}/sentinel.conf"));
+        let file = dir.join(format!("host{host}/sentinel.conf"));
         let mut file = OpenOptions::new().append(true).open(file)?;
         for kind in ["notification-script", "client-reconfig-script"] {
             writeln!(file, "sentinel {kind} {NAME} {}", script.display())?;
@@ -77,27 +77,27 @@ fn prepare(folder: &Path, ours: &Path) -> Result<()> {
 }
 
 /// The host that has the address, if only one has.
-fn holder(site: &Site) -> Option<Host> {
+fn holder(deployment: &Deployment) -> Option<Host> {
     let has = |host: &&Host| {
         let mut show = Command::new("ip");
         show.args(["-o", "addr", "show", "to", ADDRESS]);
-        let shown = site.lan.command(**host, &show).output();
+        let shown = deployment.lan.command(**host, &show).output();
         shown.is_ok_and(|shown| !shown.stdout.is_empty())
     };
-    match site.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
+    match deployment.layout.servers.iter().filter(has).collect::<Vec<_>>()[..] {
         [host] => Some(*host),
         _ => None,
     }
 }
 
 /// Waits until a request to the address reaches another server than this one's.
-fn moved(site: &Site, old: Host) -> Result<()> {
+fn moved(deployment: &Deployment, old: Host) -> Result<()> {
     try_until("another host answers at the address", || {
-        let answers = site.lan.inside(Host::D, || {
-            let mut talk = connect(&format!("{ADDRESS}:{SERVER}"))?;
-            Ok(talk.info("role")? == "master" && talk.ask("SET moved 1")? == "OK")
+        let answers = deployment.lan.inside(Host::D, || {
+            let mut connection = connect(&format!("{ADDRESS}:{SERVER}"))?;
+            Ok(connection.info("role")? == "master" && connection.ask("SET moved 1")? == "OK")
         });
-        let is_old = holder(site) == Some(old);
+        let is_old = holder(deployment) == Some(old);
         Ok((answers.unwrap_or(false) && !is_old).then_some(()))
     })
 }
@@ -112,7 +112,7 @@ fn during(lan: &Lan, work: impl FnOnce() -> Result<()>) -> Result<Duration> {
                 let mut last = Instant::now();
                 while !ended.load(Relaxed) {
                     let said = connect(&format!("{ADDRESS}:{SERVER}"))
-                        .and_then(|mut talk| talk.ask("SET asked 1"));
+                        .and_then(|mut connection| connection.ask("SET asked 1"));
                     if said.is_ok_and(|said| said == "OK") {
                         let gap = last.elapsed();
                         last = Instant::now();

@@ -1,7 +1,7 @@
 //! A client that writes to whoever the Sentinels name, as long as it can. It connects anew every
 //! second, as programs do that come and go.
 
-use super::site::{NAME, SENTINEL, SERVER, Site, connect};
+use super::deployment::{Deployment, NAME, SENTINEL, SERVER, connect};
 use crate::lan::Host;
 use anyhow::{Context, Result, anyhow, bail};
 use std::sync::Arc;
@@ -30,13 +30,14 @@ pub(super) struct Seen(Vec<(Instant, usize)>);
 
 impl Client {
     /// Begins to write from the fourth host.
-    pub(super) fn begin(site: &Site) -> Result<Self> {
+    pub(super) fn begin(deployment: &Deployment) -> Result<Self> {
         let (ended, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-        let place = |host: &Host, port| format!("{}:{port}", site.lan.address(*host));
+        let place = |host: &Host, port| format!("{}:{port}", deployment.lan.address(*host));
         let sentinels: Vec<String> =
-            site.layout.sentinels.iter().map(|host| place(host, SENTINEL)).collect();
-        let only = place(&site.layout.servers[0], SERVER);
-        let (lan, end, count) = (Arc::clone(&site.lan), Arc::clone(&ended), Arc::clone(&written));
+            deployment.layout.sentinels.iter().map(|host| place(host, SENTINEL)).collect();
+        let only = place(&deployment.layout.servers[0], SERVER);
+        let (lan, end, count) =
+            (Arc::clone(&deployment.lan), Arc::clone(&ended), Arc::clone(&written));
         let thread = thread::spawn(move || {
             lan.inside(Host::D, || {
                 let mut seen = Seen(Vec::new());
@@ -76,12 +77,12 @@ fn write(
     (sentinels, only): (&[String], &str),
     number: usize,
 ) -> Result<()> {
-    let talk = match open {
-        Some(talk) => talk,
+    let connection = match open {
+        Some(connection) => connection,
         None if sentinels.is_empty() => open.insert(connect(only)?),
         None => open.insert(find(sentinels)?),
     };
-    let said = talk.ask(&format!("SET {number} {number}"))?;
+    let said = connection.ask(&format!("SET {number} {number}"))?;
     if said != "OK" {
         bail!("{said}");
     }
@@ -91,16 +92,17 @@ fn write(
 /// The primary that the first Sentinel names which names one.
 fn find(sentinels: &[String]) -> Result<Connection> {
     for sentinel in sentinels {
-        let named = connect(sentinel).and_then(|mut talk| {
-            talk.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?
+        let named = connect(sentinel).and_then(|mut connection| {
+            connection
+                .pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?
                 .pop()
                 .context("none")
         });
         let Ok(Value::Array(place)) = named else { continue };
         let address = place.iter().map(text).collect::<Vec<_>>().join(":");
-        let Ok(mut talk) = connect(&address) else { continue };
-        if talk.info("role")? == "master" {
-            return Ok(talk);
+        let Ok(mut connection) = connect(&address) else { continue };
+        if connection.info("role")? == "master" {
+            return Ok(connection);
         }
     }
     bail!("no Sentinel knows a primary")

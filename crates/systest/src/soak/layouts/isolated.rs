@@ -1,6 +1,6 @@
 //! A primary that is cut off together with a client: `min-replicas-max-lag` ends its writes.
 
-use super::site::{SERVER, Site, connect};
+use super::deployment::{Deployment, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use anyhow::{Result, ensure};
 use std::path::Path;
@@ -14,15 +14,15 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Plays it, and says for how long there were writes, and how many are lost.
 pub(crate) fn run(ours: &Path) -> Result<()> {
-    let mut site = Site::start(ours, &LAYOUTS[3], |_| Ok(()))?;
-    let old = site.settle()?;
-    let address = format!("{}:{SERVER}", site.lan.address(old));
-    site.strike(Fault::CutOff(old))?;
+    let mut deployment = Deployment::start(ours, &LAYOUTS[3], |_| Ok(()))?;
+    let old = deployment.settle()?;
+    let address = format!("{}:{SERVER}", deployment.lan.address(old));
+    deployment.inject(Fault::CutOff(old))?;
     let began = Instant::now();
-    let (written, refusal) = site.lan.inside(old, || {
-        let mut talk = connect(&address)?;
+    let (written, refusal) = deployment.lan.inside(old, || {
+        let mut connection = connect(&address)?;
         for written in 0.. {
-            let said = talk.ask(&format!("SET isolated:{written} 1"))?;
+            let said = connection.ask(&format!("SET isolated:{written} 1"))?;
             if said != "OK" || began.elapsed() > LAG * 2 {
                 return Ok((written, said));
             }
@@ -33,14 +33,14 @@ pub(crate) fn run(ours: &Path) -> Result<()> {
     let took = began.elapsed();
     ensure!(refusal.starts_with("-NOREPLICAS") && took <= LAG, "{refusal} after {took:?}");
     try_until("another is the primary", || {
-        let role = |host| site.connect(host, SERVER)?.info("role");
-        let others = site.layout.servers.iter().filter(|host| **host != old);
+        let role = |host| deployment.connect(host, SERVER)?.info("role");
+        let others = deployment.layout.servers.iter().filter(|host| **host != old);
         Ok(others.into_iter().any(|host| role(*host).is_ok_and(|is| is == "master")).then_some(()))
     })?;
-    site.heal(Fault::CutOff(old))?;
-    let primary = site.settle()?;
+    deployment.repair(Fault::CutOff(old))?;
+    let primary = deployment.settle()?;
     ensure!(primary != old, "the old primary is the new one");
-    let left = site.connect(primary, SERVER)?.ask("KEYS isolated:*")?;
+    let left = deployment.connect(primary, SERVER)?.ask("KEYS isolated:*")?;
     let seconds = took.as_secs_f64();
     println!("a primary that was cut off took {written} writes in {seconds:.1} s, then refused");
     ensure!(left == "Array([])", "writes of the old primary are there: {left}");

@@ -1,6 +1,6 @@
 //! A cluster of several makes on this host.
 
-use super::super::alike;
+use super::super::compare;
 use super::super::member::{Kind, Member, Programs};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, bail, ensure};
@@ -246,13 +246,13 @@ impl Cluster {
     /// was loaded.
     pub(super) fn streaming(&self) -> Result<()> {
         for node in 0..self.nodes.len() {
-            let mut talk = self.nodes[node].member.connect()?;
-            if talk.info("role")? == "master" {
+            let mut connection = self.nodes[node].member.connect()?;
+            if connection.info("role")? == "master" {
                 continue;
             }
             let field = "slave_repl_offset";
-            let before = talk.info(field)?;
-            try_until("it is fed", || Ok((talk.info(field)? != before).then_some(())))?;
+            let before = connection.info(field)?;
+            try_until("it is fed", || Ok((connection.info(field)? != before).then_some(())))?;
         }
         Ok(())
     }
@@ -272,7 +272,7 @@ impl Cluster {
             }
         }
         for (primary, replicas) in shards {
-            let keys = alike::settled(primary, &replicas)?;
+            let keys = compare::settled(primary, &replicas)?;
             ensure!(keys > 0, "the primary at {primary:?} has no keys");
         }
         Ok(())

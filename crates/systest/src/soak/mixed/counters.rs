@@ -92,7 +92,7 @@ impl Client {
         let mut at = self.owners.get(&slot).copied().unwrap_or(self.nodes[0]);
         for _ in 0..8 {
             let lines = [String::from("ASKING"), format!("INCR {key}")];
-            let said = self.say(at, &lines[usize::from(!asking)..]);
+            let said = self.query(at, &lines[usize::from(!asking)..]);
             let Some(said) = said else {
                 self.owners.remove(&slot);
                 // The first may be the one that is gone.
@@ -114,7 +114,7 @@ impl Client {
         None
     }
 
-    fn say(&mut self, at: Address, lines: &[String]) -> Option<String> {
+    fn query(&mut self, at: Address, lines: &[String]) -> Option<String> {
         let link = match self.links.entry(at) {
             Entry::Occupied(link) => link.into_mut(),
             Entry::Vacant(place) => place.insert(Connection::open(at).ok()?),

@@ -13,7 +13,7 @@ pub(super) struct Load {
 }
 
 /// What a check counted.
-pub(super) struct Figures {
+pub(super) struct Metrics {
     /// The longest time for which a group of slots was not served, in seconds.
     pub(super) gap: f64,
     /// The longest that an acknowledged write took, in seconds.
@@ -43,27 +43,27 @@ impl Load {
     }
 
     /// Ends it; what it counted.
-    pub(super) fn end(mut self) -> Result<Figures> {
+    pub(super) fn end(mut self) -> Result<Metrics> {
         kill_process(Pid::from_child(&self.child), Signal::TERM)?;
         let mut text = String::new();
         self.child.stdout.take().context("it is piped")?.read_to_string(&mut text)?;
         self.child.wait()?;
         let report: serde_json::Value = serde_json::from_str(&text).context(text)?;
-        let figure = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
-        let count = |name: &str| figure(name).map(|n| n as u64);
-        let figures = Figures {
+        let metric = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
+        let count = |name: &str| metric(name).map(|n| n as u64);
+        let metrics = Metrics {
             causes: report["errors"].to_string().trim_matches(['{', '}']).to_string(),
-            gap: figure("longest_unavailability_s")?,
-            slowest: figure("slowest_write_s")?,
+            gap: metric("longest_unavailability_s")?,
+            slowest: metric("slowest_write_s")?,
             lost: count("lost")?,
             unacknowledged: count("unacknowledged")?,
             errors: count("read_errors")? + count("write_errors")?,
             writes: count("writes")?,
         };
-        if figures.writes < 1000 {
-            bail!("only {} writes: that proves nothing", figures.writes);
+        if metrics.writes < 1000 {
+            bail!("only {} writes: that proves nothing", metrics.writes);
         }
-        Ok(figures)
+        Ok(metrics)
     }
 }
 

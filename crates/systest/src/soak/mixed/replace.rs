@@ -3,13 +3,13 @@
 
 use super::super::member::{Kind, Programs};
 use super::cluster::Cluster;
-use super::load::Figures;
+use super::load::Metrics;
 use super::rows::load;
 use anyhow::{Result, ensure};
 use testkit::server::try_until;
 
 /// Three primaries, a replica each.
-pub(super) fn play(programs: &Programs, old: Kind, new: Kind) -> Result<Figures> {
+pub(super) fn play(programs: &Programs, old: Kind, new: Kind) -> Result<Metrics> {
     let replicas = [(old, 0), (old, 1), (old, 2)];
     let mut cluster = Cluster::start(programs, &[old; 3], &replicas)?;
     let leaving: Vec<[String; 2]> =
@@ -25,7 +25,7 @@ pub(super) fn play(programs: &Programs, old: Kind, new: Kind) -> Result<Figures>
             leave(&mut cluster, &heir, gone)?;
         }
     }
-    let figures = load.end()?;
+    let metrics = load.end()?;
     cluster.compare()?;
     cluster.check()?;
     for node in 0..cluster.nodes.len() {
@@ -34,7 +34,7 @@ pub(super) fn play(programs: &Programs, old: Kind, new: Kind) -> Result<Figures>
         let stranger = leaving.iter().flatten().find(|id| text.contains(id.as_str()));
         ensure!(known == 6 && stranger.is_none(), "not only new nodes are left: {text}");
     }
-    Ok(figures)
+    Ok(metrics)
 }
 
 fn index(cluster: &Cluster, id: &str) -> usize {

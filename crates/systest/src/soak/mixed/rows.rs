@@ -2,7 +2,7 @@
 
 use super::super::member::{Kind, Programs};
 use super::cluster::{Cluster, NODE_TIMEOUT};
-use super::load::{Figures, Load};
+use super::load::{Load, Metrics};
 use super::replace;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
@@ -18,7 +18,7 @@ pub(super) struct Row {
     pub(super) within: f64,
     /// So many acknowledged writes may be lost.
     may_lose: u64,
-    run: fn(&Programs, Kind) -> Result<Figures>,
+    run: fn(&Programs, Kind) -> Result<Metrics>,
 }
 
 /// What a process that is gone may take, with another of our nodes to confirm it.
@@ -91,7 +91,7 @@ impl Row {
     pub(super) fn of_ours(
         title: &'static str,
         within: f64,
-        run: fn(&Programs, Kind) -> Result<Figures>,
+        run: fn(&Programs, Kind) -> Result<Metrics>,
     ) -> Self {
         Row { title, theirs: Kind::Holdfast, within, may_lose: 0, run }
     }
@@ -102,15 +102,15 @@ impl Row {
     }
 
     /// Plays it.
-    pub(super) fn play(&self, programs: &Programs) -> Result<Figures> {
+    pub(super) fn play(&self, programs: &Programs) -> Result<Metrics> {
         (self.run)(programs, self.theirs)
     }
 
     /// Whether the figures are what they must be.
-    pub(super) fn judge(&self, figures: &Figures) -> Result<()> {
-        let lost = figures.lost;
+    pub(super) fn judge(&self, metrics: &Metrics) -> Result<()> {
+        let lost = metrics.lost;
         ensure!(lost <= self.may_lose, "{lost} acknowledged writes are lost");
-        ensure!(figures.gap <= self.within, "slots went unserved for {} s", figures.gap);
+        ensure!(metrics.gap <= self.within, "slots went unserved for {} s", metrics.gap);
         Ok(())
     }
 }
@@ -145,7 +145,7 @@ fn replaced(
     primaries: [Kind; 3],
     replica: Kind,
     signal: Signal,
-) -> Result<Figures> {
+) -> Result<Metrics> {
     let mut cluster = start(programs, primaries, replica)?;
     let load = load(&cluster)?;
     cluster.nodes[PRIMARY].member.signal(signal)?;
@@ -157,29 +157,29 @@ fn replaced(
         cluster.nodes[PRIMARY].member.signal(Signal::CONT)?;
     }
     cluster.settle()?;
-    let figures = load.end()?;
+    let metrics = load.end()?;
     let role = cluster.role(PRIMARY)?;
     ensure!(role == "slave", "the old primary is not a replica: {role}");
     cluster.compare()?;
     cluster.check()?;
-    Ok(figures)
+    Ok(metrics)
 }
 
 /// The replica asks its primary for its place.
-fn handed_over(programs: &Programs, primaries: [Kind; 3], replica: Kind) -> Result<Figures> {
+fn handed_over(programs: &Programs, primaries: [Kind; 3], replica: Kind) -> Result<Metrics> {
     let cluster = start(programs, primaries, replica)?;
     let load = load(&cluster)?;
     cluster.must(REPLICA, "CLUSTER FAILOVER")?;
     cluster.promoted(REPLICA)?;
     cluster.settle()?;
-    let figures = load.end()?;
+    let metrics = load.end()?;
     cluster.compare()?;
     cluster.check()?;
-    Ok(figures)
+    Ok(metrics)
 }
 
 /// Some slots of the first primary go to the second one.
-fn moved(programs: &Programs, primaries: [Kind; 3]) -> Result<Figures> {
+fn moved(programs: &Programs, primaries: [Kind; 3]) -> Result<Metrics> {
     let cluster = Cluster::start(programs, &primaries, &[(primaries[1], 0), (primaries[0], 1)])?;
     let load = load(&cluster)?;
     let (from, to) = (&cluster.nodes[0].id, &cluster.nodes[1].id);
@@ -187,8 +187,8 @@ fn moved(programs: &Programs, primaries: [Kind; 3]) -> Result<Figures> {
         ["--cluster-from", from, "--cluster-to", to, "--cluster-slots", "400", "--cluster-yes"];
     cluster.tool(0, "reshard", &words)?;
     cluster.settle()?;
-    let figures = load.end()?;
+    let metrics = load.end()?;
     cluster.compare()?;
     cluster.check()?;
-    Ok(figures)
+    Ok(metrics)
 }

@@ -21,7 +21,7 @@ const PINGS: [&str; 2] = ["--repl-ping-replica-period", "10"];
 pub(super) struct Group<'a> {
     programs: &'a Programs,
     servers: Vec<Server>,
-    watchers: Vec<Watcher>,
+    sentinels: Vec<Sentinel>,
 }
 
 /// A server, and the settings that it always starts with.
@@ -31,9 +31,9 @@ struct Server {
 }
 
 /// A Sentinel; ended when dropped.
-struct Watcher {
+struct Sentinel {
     port: u16,
-    folder: PathBuf,
+    dir: PathBuf,
     child: Child,
 }
 
@@ -52,16 +52,16 @@ impl<'a> Group<'a> {
             servers.push(Server { member, settings });
         }
         let port = servers[0].member.port;
-        let group = Group { programs, servers, watchers: Vec::new() };
+        let group = Group { programs, servers, sentinels: Vec::new() };
         // A Sentinel asks for a primary's replicas every ten seconds.
         try_until("the replicas follow", || Ok(group.follow(port).then_some(())))?;
-        let watchers = (0..COUNT).map(|_| Watcher::start(programs, kind, port));
-        Ok(Group { watchers: watchers.collect::<Result<_>>()?, ..group })
+        let sentinels = (0..COUNT).map(|_| Sentinel::start(programs, kind, port));
+        Ok(Group { sentinels: sentinels.collect::<Result<_>>()?, ..group })
     }
 
     /// The ports of the Sentinels.
-    pub(super) fn watchers(&self) -> Vec<u16> {
-        self.watchers.iter().map(|watcher| watcher.port).collect()
+    pub(super) fn sentinels(&self) -> Vec<u16> {
+        self.sentinels.iter().map(|sentinel| sentinel.port).collect()
     }
 
     /// The server at this port.
@@ -80,9 +80,9 @@ impl<'a> Group<'a> {
 
     /// An operator asks for another primary, until a Sentinel agrees to it.
     pub(super) fn hand_over(&self) -> Result<()> {
-        let mut talk = Connection::open(self.watchers[0].port)?;
+        let mut connection = Connection::open(self.sentinels[0].port)?;
         try_until("a failover by hand begins", || {
-            Ok((talk.ask(&format!("SENTINEL FAILOVER {NAME}"))? == "OK").then_some(()))
+            Ok((connection.ask(&format!("SENTINEL FAILOVER {NAME}"))? == "OK").then_some(()))
         })
     }
 
@@ -97,8 +97,8 @@ impl<'a> Group<'a> {
     pub(super) fn settle(&self) -> Result<u16> {
         try_until("all follow the same primary", || {
             let Some(port) = self.named()? else { return Ok(None) };
-            let content = |watcher: &Watcher| watcher.is_content().unwrap_or(false);
-            let well = self.watchers.iter().all(content) && self.follow(port);
+            let content = |sentinel: &Sentinel| sentinel.is_content().unwrap_or(false);
+            let well = self.sentinels.iter().all(content) && self.follow(port);
             Ok(well.then_some(port))
         })
     }
@@ -106,7 +106,7 @@ impl<'a> Group<'a> {
     /// The primary that all Sentinels name, if it is the same.
     fn named(&self) -> Result<Option<u16>> {
         let ports: Vec<Option<u16>> =
-            self.watchers().into_iter().map(primary).collect::<Result<_>>()?;
+            self.sentinels().into_iter().map(primary).collect::<Result<_>>()?;
         Ok(ports[0].filter(|_| ports.iter().all(|port| *port == ports[0])))
     }
 
@@ -115,9 +115,9 @@ impl<'a> Group<'a> {
         let primary = port.to_string();
         self.servers.iter().map(|server| &server.member).all(|member| {
             // Sentinels end the connections of all clients when a server gets another role.
-            let follows = member.connect().and_then(|mut talk| {
-                let here = talk.info("master_port")? == primary;
-                Ok(here && talk.info("master_link_status")? == "up")
+            let follows = member.connect().and_then(|mut connection| {
+                let here = connection.info("master_port")? == primary;
+                Ok(here && connection.info("master_link_status")? == "up")
             });
             follows.is_ok_and(|follows| follows != (member.port == port))
         })
@@ -125,48 +125,48 @@ impl<'a> Group<'a> {
 }
 
 /// Whom a Sentinel names as the primary.
-pub(super) fn primary(watcher: u16) -> Result<Option<u16>> {
-    ask_for_primary(&mut Connection::open(watcher)?)
+pub(super) fn primary(sentinel: u16) -> Result<Option<u16>> {
+    ask_for_primary(&mut Connection::open(sentinel)?)
 }
 
 /// The same over a connection.
-pub(super) fn ask_for_primary(talk: &mut Connection) -> Result<Option<u16>> {
-    let answer = talk.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?.pop();
+pub(super) fn ask_for_primary(connection: &mut Connection) -> Result<Option<u16>> {
+    let answer = connection.pipeline(&[format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}")])?.pop();
     let Some(Value::Array(words)) = answer else { return Ok(None) };
     Ok(words.get(1).and_then(|port| text(port).parse().ok()))
 }
 
-impl Watcher {
+impl Sentinel {
     fn start(programs: &Programs, kind: Kind, primary: u16) -> Result<Self> {
         let port = ports::reserve();
         let name = format!("holdfast-sentinel-{}-{port}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        fs::create_dir_all(&folder)?;
-        let file = folder.join("sentinel.conf");
+        let dir = std::env::temp_dir().join(name);
+        fs::create_dir_all(&dir)?;
+        let file = dir.join("sentinel.conf");
         let settings = format!(
             "port {port}\nbind 127.0.0.1\ndir {}\n\
              sentinel monitor {NAME} 127.0.0.1 {primary} 2\n\
              sentinel down-after-milliseconds {NAME} 3000\n\
              sentinel failover-timeout {NAME} 10000\n",
-            folder.display()
+            dir.display()
         );
         fs::write(&file, settings)?;
-        let log = File::create(folder.join("log"))?;
+        let log = File::create(dir.join("log"))?;
         let mut command = programs.command(kind);
         command.arg(file).arg("--sentinel");
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let child = command.spawn().context("starting a Sentinel")?;
-        let watcher = Watcher { port, folder, child };
+        let sentinel = Sentinel { port, dir, child };
         try_until("a Sentinel answers", || Ok(Connection::open(port).ok().map(|_| ())))?;
-        Ok(watcher)
+        Ok(sentinel)
     }
 
     /// Whether it knows everybody, and nobody counts as dead.
     fn is_content(&self) -> Result<bool> {
-        let mut talk = Connection::open(self.port)?;
+        let mut connection = Connection::open(self.port)?;
         let lines = ["MASTERS".into(), format!("REPLICAS {NAME}"), format!("SENTINELS {NAME}")]
             .map(|what: String| format!("SENTINEL {what}"));
-        let answers = talk.pipeline(&lines)?;
+        let answers = connection.pipeline(&lines)?;
         let counts = [(1, "master"), (COUNT - 1, "slave"), (COUNT - 1, "sentinel")];
         Ok(answers.iter().zip(counts).all(|(answer, (count, flags))| {
             let Value::Array(all) = answer else { return false };
@@ -175,12 +175,12 @@ impl Watcher {
     }
 }
 
-impl Drop for Watcher {
+impl Drop for Sentinel {
     fn drop(&mut self) {
         // Nothing can be done here about a child that is already gone.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 

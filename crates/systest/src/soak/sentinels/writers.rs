@@ -37,14 +37,14 @@ pub(super) struct Seen {
 
 /// Writes while `action` runs; what was seen, and its result.
 pub(super) fn during<T>(
-    watchers: &[u16],
+    sentinels: &[u16],
     action: impl FnOnce(&Writers) -> Result<T>,
 ) -> Result<(Seen, T)> {
     let writers = Writers { written: Default::default(), ended: AtomicBool::new(false) };
     let writers = &writers;
     thread::scope(|scope| {
         let threads: Vec<_> = (0..WRITERS)
-            .map(|number| scope.spawn(move || writers.write(number, watchers)))
+            .map(|number| scope.spawn(move || writers.write(number, sentinels)))
             .collect();
         let result = action(writers);
         writers.ended.store(true, Relaxed);
@@ -69,7 +69,7 @@ impl Writers {
         })
     }
 
-    fn write(&self, number: usize, watchers: &[u16]) -> Seen {
+    fn write(&self, number: usize, sentinels: &[u16]) -> Seen {
         let mut seen = Seen { gap: Duration::ZERO, keys: Vec::new() };
         let (mut open, mut last) = (None, None);
         for count in 0_u64.. {
@@ -78,10 +78,10 @@ impl Writers {
             }
             let key = format!("{number}:{count}");
             let reply = match &mut open {
-                None => find(watchers).map(|talk| open.insert(talk)),
-                Some(talk) => Ok(talk),
+                None => find(sentinels).map(|connection| open.insert(connection)),
+                Some(connection) => Ok(connection),
             }
-            .and_then(|talk| talk.ask(&format!("SET {key} {count}")));
+            .and_then(|connection| connection.ask(&format!("SET {key} {count}")));
             if reply.is_ok_and(|reply| reply == "OK") {
                 let now = Instant::now();
                 seen.gap = seen.gap.max(now - last.replace(now).unwrap_or(now));
@@ -99,15 +99,16 @@ impl Writers {
 }
 
 /// A connection to the primary that a Sentinel names, if it takes itself for one.
-fn find(watchers: &[u16]) -> Result<Connection> {
-    let port = watchers.iter().find_map(|watcher| {
-        group::ask_for_primary(&mut Connection::with_timeout(LATE, *watcher).ok()?).ok().flatten()
+fn find(sentinels: &[u16]) -> Result<Connection> {
+    let port = sentinels.iter().find_map(|sentinel| {
+        group::ask_for_primary(&mut Connection::with_timeout(LATE, *sentinel).ok()?).ok().flatten()
     });
-    let mut talk = Connection::with_timeout(LATE, port.context("no Sentinel knows the primary")?)?;
-    let role = talk.pipeline(&["ROLE"])?.pop().context("no reply")?;
+    let mut connection =
+        Connection::with_timeout(LATE, port.context("no Sentinel knows the primary")?)?;
+    let role = connection.pipeline(&["ROLE"])?.pop().context("no reply")?;
     match role {
         wire::value::Value::Array(words) if words.first().map(text) == Some("master".into()) => {
-            Ok(talk)
+            Ok(connection)
         }
         _ => bail!("it is no primary"),
     }
@@ -116,10 +117,10 @@ fn find(watchers: &[u16]) -> Result<Connection> {
 impl Seen {
     /// How many keys are missing at this server.
     pub(super) fn lost(&mut self, primary: u16) -> Result<usize> {
-        let mut talk = Connection::open(primary)?;
+        let mut connection = Connection::open(primary)?;
         let mut lost = 0;
         for keys in self.keys.chunks(PORTION) {
-            let there = talk.ask(&format!("EXISTS {}", keys.join(" ")))?;
+            let there = connection.ask(&format!("EXISTS {}", keys.join(" ")))?;
             lost += keys.len() - there.parse::<usize>().context(there)?;
         }
         Ok(lost)

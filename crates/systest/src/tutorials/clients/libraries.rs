@@ -1,6 +1,6 @@
 //! Which libraries play, what they need, and how their programs are run.
 
-use crate::tutorials::stage::Stage;
+use crate::tutorials::sandbox::Sandbox;
 use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -115,31 +115,31 @@ pub(super) fn modules() -> PathBuf {
 
 impl Library {
     /// Its version, if it is installed.
-    pub(super) fn version(&self, stage: &Stage, modules: &Path) -> Result<Option<String>> {
-        let output = self.command(stage, modules, self.version).output()?;
+    pub(super) fn version(&self, sandbox: &Sandbox, modules: &Path) -> Result<Option<String>> {
+        let output = self.command(sandbox, modules, self.version).output()?;
         let version = String::from_utf8_lossy(&output.stdout).trim().to_string();
         if !output.status.success() || version.is_empty() {
             println!("not tried: {}, which needs {}", self.name, self.packages);
             return Ok(None);
         }
-        let output = self.command(stage, modules, self.build).output()?;
+        let output = self.command(sandbox, modules, self.build).output()?;
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "the program of {}: {said}", self.name);
         Ok(Some(version))
     }
 
     /// Its program, which wants to be told its part.
-    pub(super) fn program(&self, stage: &Stage, modules: &Path) -> Command {
+    pub(super) fn program(&self, sandbox: &Sandbox, modules: &Path) -> Command {
         // The shell gives way to it, so that it ends when it is killed.
-        let mut command = self.command(stage, modules, &format!("exec {} \"$@\"", self.program));
+        let mut command = self.command(sandbox, modules, &format!("exec {} \"$@\"", self.program));
         command.arg("sh");
         command
     }
 
-    fn command(&self, stage: &Stage, modules: &Path, line: &str) -> Command {
+    fn command(&self, sandbox: &Sandbox, modules: &Path, line: &str) -> Command {
         let files = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tutorials/clients");
         let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(stage.path("."));
+        command.args(["-c", line]).current_dir(sandbox.path("."));
         command.env("FILES", files).env("NODE_PATH", modules);
         command
     }

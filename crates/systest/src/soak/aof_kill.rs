@@ -1,0 +1,136 @@
+//! A server with an append-only file is killed at drawn moments while clients write in many ways,
+//! and started again on its folder. Every acknowledged write must be there then, nothing that was
+//! never sent, and transactions whole.
+//!
+//! Half of the kills come in the middle of a rewrite or a save, which the log tells; some come
+//! while the server starts. What is drawn follows from the seed; what the processes make of it does
+//! not.
+
+use super::Options;
+use super::ledger::{self, Ledger};
+use super::member::{Kind, Member, Programs};
+use super::rng::Rng;
+use anyhow::{Context, Result, ensure};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use testkit::ports;
+
+/// How many write at the same time.
+const WRITERS: usize = 4;
+/// A server is written to for less than this before anything else happens, in microseconds.
+const LIFE: usize = 60_000;
+/// For how long each key holds up a rewrite or a save, in microseconds.
+const SLOW: [&str; 3] = ["0", "20", "100"];
+/// About as many keys as there are.
+const KEYS: usize = 2000;
+/// A rewrite takes about this long besides, in microseconds.
+const REWRITE: usize = 6000;
+/// A start does, too.
+const START: usize = 15_000;
+
+/// What a rewrite and a save say when they begin and when they have ended.
+const REWRITES: [&str; 2] = ["Creating AOF incr file", "AOF rewrite finished successfully"];
+const SAVES: [&str; 2] = ["Background saving started", "Background saving terminated"];
+
+/// What the kills have met.
+#[derive(Default)]
+struct Totals {
+    rewrites: u32,
+    saves: u32,
+    starts: u32,
+    /// Rewrites that began by themselves.
+    automatic: usize,
+    slowest: Duration,
+}
+
+/// Plays as many rounds as the options want.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = Programs::only_ours(&options.ours)?;
+    let mut rng = Rng::new(options.seed);
+    let ledger = |writer| Ledger::new(format!("w{writer}"), rng.fork());
+    let mut ledgers: Vec<Ledger> = (0..WRITERS).map(ledger).collect();
+    let (mut slow, mut totals) = (SLOW[0], Totals::default());
+    let mut server =
+        Member::start_at(&programs, Kind::Holdfast, ports::reserve(), &directives(0, slow))?;
+    for round in 1..=options.rounds {
+        let seen = server.log().len();
+        let busy = ((totals.rewrites + totals.saves) * 2 < round).then(|| (totals.rarer(), slow));
+        live(&mut server, &mut ledgers, &mut rng, busy)?;
+        totals.note(&server.log()[seen..]);
+        slow = SLOW[rng.below(SLOW.len())];
+        let directives = directives(round, slow);
+        if rng.below(8) == 0 {
+            server.begin_again(&programs, &directives)?;
+            sleep(Duration::from_micros(rng.below(START) as u64));
+            server.kill()?;
+            totals.starts += 1;
+        }
+        let began = Instant::now();
+        server.again_here(&programs, &directives)?;
+        totals.slowest = totals.slowest.max(began.elapsed());
+        let settled = ledger::settle_all(&mut ledgers, server.at());
+        settled.with_context(|| format!("round {round}; the server says:\n{}", server.tail()))?;
+        if round % 100 == 0 {
+            totals.print(round, &ledgers);
+        }
+    }
+    println!("the whole:");
+    totals.print(options.rounds, &ledgers);
+    Ok(())
+}
+
+fn directives(round: u32, slow: &str) -> Vec<&str> {
+    let fsync = ["everysec", "always", "no"][round as usize % 3];
+    let [log, sync] = [["--appendonly", "yes"], ["--appendfsync", fsync]];
+    let [size, slow] = [["--auto-aof-rewrite-min-size", "300kb"], ["--rdb-key-save-delay", slow]];
+    [log, sync, size, slow].concat()
+}
+
+/// Clients write to the server until it is killed; `busy`: in the middle of what this command
+/// begins, to which each key adds so much.
+fn live(
+    server: &mut Member,
+    ledgers: &mut [Ledger],
+    rng: &mut Rng,
+    busy: Option<(&str, &str)>,
+) -> Result<()> {
+    let at = server.at();
+    let refused = ledger::write_all(ledgers, at, || {
+        sleep(Duration::from_micros(rng.below(LIFE) as u64));
+        if let Some((command, slow)) = busy {
+            server.connect()?.ask(command)?;
+            let time = REWRITE + slow.parse::<usize>()? * KEYS;
+            sleep(Duration::from_micros(rng.below(time) as u64));
+        }
+        server.kill()
+    })?;
+    ensure!(refused.is_none(), "a write was refused: {refused:?}");
+    Ok(())
+}
+
+impl Totals {
+    /// Takes what a server logged in its life.
+    fn note(&mut self, log: &str) {
+        let in_the_middle = |[begins, ends]: [&str; 2]| log.rfind(begins) > log.rfind(ends);
+        self.rewrites += u32::from(in_the_middle(REWRITES));
+        self.saves += u32::from(in_the_middle(SAVES));
+        self.automatic += log.matches("Starting automatic rewriting").count();
+    }
+
+    /// The command for what was met less often.
+    fn rarer(&self) -> &'static str {
+        if self.saves < self.rewrites { "BGSAVE" } else { "BGREWRITEAOF" }
+    }
+
+    fn print(&self, rounds: u32, ledgers: &[Ledger]) {
+        let sum = |count: fn(&Ledger) -> u64| ledgers.iter().map(count).sum::<u64>();
+        let (writes, more) = (sum(|ledger| ledger.acknowledged), sum(|ledger| ledger.unanswered));
+        let Totals { rewrites, saves, starts, automatic, slowest } = self;
+        println!(
+            "{rounds} kills, {rewrites} of them in a rewrite and {saves} in a save; {starts} more \
+             in a start; {automatic} automatic rewrites; {writes} acknowledged writes, 0 lost, and \
+             {more} that were not answered; served again after at most {:.2} s",
+            slowest.as_secs_f64()
+        );
+    }
+}

@@ -1,0 +1,132 @@
+//! How long a start takes with an append-only file of `--keys` mixed keys, beside Valkey if that is
+//! built: from commands, and from the base that a rewrite makes of them.
+
+use super::{Options, TIMEOUT, ours};
+use anyhow::{Result, bail, ensure};
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::measured::{Program, Server};
+use testkit::peers::cached_valkey;
+
+/// Each of them loads the same files, in turn.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let dir = std::env::temp_dir().join(format!("holdfast-loads-{}", std::process::id()));
+    let log = Folder(dir);
+    log.write(options.keys)?;
+    let ours = ours(options)?;
+    let valkey = cached_valkey(false)?.map(|path| Program::like_redis("valkey", path, None));
+    println!("{} mixed keys, seconds until they are served:", options.keys);
+    println!("{:>10} {:>10} {:>10} {:>8}", "", "holdfast", "valkey", "ratio");
+    for what in ["commands", "a base"] {
+        if what == "a base" {
+            log.rewrite(&ours, options.keys)?;
+        }
+        let mut ratios = Vec::new();
+        for _ in 0..options.rounds {
+            let took = log.load(&ours, options.keys)?.1;
+            let Some(valkey) = &valkey else {
+                println!("{what:>10} {took:>10.2}");
+                continue;
+            };
+            let theirs = log.load(valkey, options.keys)?.1;
+            ratios.push(theirs / took);
+            println!("{what:>10} {took:>10.2} {theirs:>10.2} {:>8.2}", theirs / took);
+        }
+        ratios.sort_by(f64::total_cmp);
+        if let Some(median) = ratios.get(ratios.len() / 2) {
+            println!("from {what}: {median:.2} times as fast");
+        }
+    }
+    Ok(())
+}
+
+/// Where the file is; removed in the end.
+struct Folder(PathBuf);
+
+impl Folder {
+    fn write(&self, keys: u64) -> Result<()> {
+        let parts = self.0.join("appendonlydir");
+        fs::create_dir_all(&parts)?;
+        let manifest = "file appendonly.aof.1.incr.aof seq 1 type i\n";
+        fs::write(parts.join("appendonly.aof.manifest"), manifest)?;
+        let mut file = BufWriter::new(File::create(parts.join("appendonly.aof.1.incr.aof"))?);
+        for n in 0..keys {
+            let words = command(n);
+            write!(file, "*{}\r\n", words.len())?;
+            words.iter().try_for_each(|word| write!(file, "${}\r\n{word}\r\n", word.len()))?;
+        }
+        Ok(file.flush()?)
+    }
+
+    /// Starts a server on it, and waits until it serves.
+    fn load(&self, program: &Program, keys: u64) -> Result<(Server, f64)> {
+        let began = Instant::now();
+        let server = start(program, &self.0)?;
+        let mut client = Connection::open(server.port)?;
+        while client.query("PING").is_err() {
+            ensure!(began.elapsed() < TIMEOUT, "it does not come to an end");
+            thread::sleep(Duration::from_millis(5));
+        }
+        let took = began.elapsed().as_secs_f64();
+        let loaded = client.query("DBSIZE")?;
+        ensure!(loaded == keys.to_string(), "{loaded} of {keys} keys");
+        Ok((server, took))
+    }
+
+    fn rewrite(&self, program: &Program, keys: u64) -> Result<()> {
+        let (server, _) = self.load(program, keys)?;
+        let mut client = Connection::open(server.port)?;
+        client.query("BGREWRITEAOF")?;
+        let began = Instant::now();
+        while client.info_in("persistence", "aof_rewrite_in_progress")?.as_deref() != Some("0") {
+            if began.elapsed() > TIMEOUT {
+                bail!("the rewrite does not end");
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn start(program: &Program, dir: &Path) -> Result<Server> {
+    let mut program = program.clone();
+    let dir = dir.to_string_lossy();
+    let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0", "--dir", &dir];
+    program.command.extend(more.map(str::to_string));
+    Server::start(&program)
+}
+
+/// Half of them strings, and as many small hashes as lists, sets and sorted sets.
+fn command(n: u64) -> Vec<String> {
+    let (name, kind) = match n % 8 {
+        4 => ("HSET", "hash"),
+        5 => ("RPUSH", "list"),
+        6 => ("SADD", "set"),
+        7 => ("ZADD", "zset"),
+        _ => ("SET", "string"),
+    };
+    let mut words = vec![name.to_string(), format!("{kind}:{n:08}")];
+    match name {
+        // Digits that do not repeat: as little as usual can be compressed.
+        "SET" => words.push((0..2 + n % 12).map(|i| format!("{:016x}", mixed(n + i))).collect()),
+        "HSET" => (0..5).for_each(|i| words.extend([format!("field{i}"), format!("value{n}")])),
+        "ZADD" => (0..5).for_each(|i| words.extend([(n + i).to_string(), format!("member{i}")])),
+        _ => words.extend((0..5).map(|i| format!("element{}", mixed(n + i) % 1_000_000))),
+    }
+    words
+}
+
+fn mixed(n: u64) -> u64 {
+    let n = (n ^ (n >> 31)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    n ^ (n >> 29)
+}

@@ -1,0 +1,133 @@
+//! Real programs do their work on one server, and on a cluster of three primaries and three
+//! replicas if they know clusters, through the death of a primary. `--programs redis` plays the
+//! same on Debian's redis-server: what fails there, too, is no fault of ours.
+//!
+//! The programs are those of `testkit`, as [`rows`] lists them: each checks its own work, and ends
+//! with figures. Those in [`FAULTS`] must be nought. Around the kill messages may be missed:
+//! pub/sub promises no more. In the end the scripts that the packages bring run beside Redis's
+//! server.
+
+mod deployment;
+mod rows;
+mod scripts;
+
+use super::Options;
+use super::member::Programs;
+use anyhow::{Context, Result, bail, ensure};
+use deployment::Deployment;
+use rows::{ALL, Application, FAULTS, NODE_PACKAGES, PYTHON_PACKAGES};
+use std::path::PathBuf;
+use std::process::Command;
+use testkit::{Script, npm, pip};
+
+/// Where packages are.
+struct Packages {
+    node: PathBuf,
+    python: PathBuf,
+}
+
+/// Plays all programs that the options want on servers of this kind, and prints a row for each.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let kind = options.server;
+    let servers = Programs::only(kind, &options.ours)?;
+    let cache = testkit::tree::target_dir().join("tmp");
+    let node = npm::modules(&cache, &NODE_PACKAGES)?;
+    let packages = Packages { node, python: pip::packages(&cache, &PYTHON_PACKAGES)? };
+    let rows: Vec<_> = everywhere().filter(|(name, ..)| name.contains(&options.only)).collect();
+    let compares = scripts::NAME.contains(&options.only);
+    let Some(width) = rows.iter().map(|(name, ..)| name.len()).chain(compares.then_some(0)).max()
+    else {
+        bail!("there is no such program");
+    };
+    let (mut faults, mut head) = (Vec::new(), None);
+    for (name, program, in_cluster) in &rows {
+        if head.replace(program.metrics) != Some(program.metrics) {
+            println!("{:<width$}{}", kind.name(), cells(program.metrics, str::to_string));
+        }
+        let played = Deployment::start(&servers, kind, *in_cluster)
+            .and_then(|deployment| play(program, &packages, &servers, deployment));
+        match played {
+            Ok(said) => {
+                let show = |metric: &str| self::metric(&said, metric).unwrap_or_else(|| "-".into());
+                println!("{name:<width$}{}", cells(program.metrics, show));
+                let wrong = FAULTS.iter().filter(|fault| !["-", "0"].contains(&&*show(fault)));
+                faults.extend(wrong.map(|fault| format!("{name}: {fault}")));
+            }
+            Err(error) => {
+                println!("{name:<width$}  failed");
+                faults.push(format!("{name}: {error:#}"));
+            }
+        }
+    }
+    if compares {
+        match scripts::compare(&servers, kind, &packages) {
+            Ok(said) => println!("{}: {said}", scripts::NAME),
+            Err(error) => faults.push(format!("{}: {error:#}", scripts::NAME)),
+        }
+    }
+    faults.iter().for_each(|fault| println!("{fault}"));
+    let count = rows.len() + usize::from(compares);
+    ensure!(faults.is_empty(), "{} faults in {count} rows", faults.len());
+    println!("{count} rows, all as they must be");
+    Ok(())
+}
+
+/// Each program with a name, in each place that it knows; whether that is a cluster.
+fn everywhere() -> impl Iterator<Item = (String, &'static Application, bool)> {
+    let places = [("one server", false), ("cluster", true)];
+    ALL.iter().flat_map(move |program| {
+        let known = places.into_iter().filter(move |(_, cluster)| program.clusters || !cluster);
+        known.map(move |(deployment, in_cluster)| {
+            (format!("{}, {deployment}", program.name), program, in_cluster)
+        })
+    })
+}
+
+/// Runs a program while a primary dies; its line of figures.
+fn play(
+    program: &Application,
+    packages: &Packages,
+    servers: &Programs,
+    mut deployment: Deployment,
+) -> Result<String> {
+    let (file, more) = program.command.split_first().context("it has a file")?;
+    let mut command = interpreter(file);
+    command.env("NODE_PATH", &packages.node).env("PYTHONPATH", &packages.python);
+    command.arg(testkit::tree::root().join("crates/holdfast/tests/programs").join(file));
+    command.args([&deployment.port().to_string(), deployment.name()]).args(more);
+    let mut script = Script::start(&mut command)?;
+    script.line("working")?;
+    deployment.kill()?;
+    script.send_line("killed")?;
+    deployment.restart(servers)?;
+    script.line("back")?;
+    script.send_line("well")?;
+    script.line("figures")
+}
+
+/// What runs a program.
+fn interpreter(file: &str) -> Command {
+    match file.rsplit_once('.') {
+        Some((_, "py")) => python(),
+        Some((_, "rb")) => Command::new("ruby"),
+        _ => Command::new("node"),
+    }
+}
+
+/// Debian's Python, which leaves nothing beside the scripts.
+fn python() -> Command {
+    let mut python = Command::new("/usr/bin/python3");
+    python.arg("-B");
+    python
+}
+
+/// A field of a line of JSON.
+fn metric(said: &str, name: &str) -> Option<String> {
+    let json = said.trim_start_matches("figures");
+    Some(serde_json::from_str::<serde_json::Value>(json).ok()?.get(name)?.to_string())
+}
+
+/// Figures below one another.
+fn cells(names: &[&str], show: impl Fn(&str) -> String) -> String {
+    names.iter().map(|name| format!("  {:>1$}", show(name), name.len().max(7))).collect()
+}

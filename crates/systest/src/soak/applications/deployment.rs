@@ -1,0 +1,73 @@
+//! Where a program does its work: on one server or on a cluster, whose first primary dies.
+
+use super::super::member::{Kind, Member, Programs};
+use super::super::mixed::cluster::Cluster;
+use anyhow::{Context, Result};
+use testkit::ports;
+
+/// What a single server keeps its data by: most programs rely on them after a kill.
+const KEPT: [&str; 2] = ["--appendonly", "yes"];
+
+/// See the module's documentation.
+pub(super) enum Deployment {
+    Single(Member),
+    /// With the replica of its first primary: it may have taken over before anybody asks who it is.
+    Cluster(Cluster, usize),
+}
+
+impl Deployment {
+    /// Starts servers without data.
+    pub(super) fn start(servers: &Programs, kind: Kind, in_cluster: bool) -> Result<Self> {
+        if in_cluster {
+            let cluster = Cluster::create(servers, kind)?;
+            let heir = heir(&cluster)?;
+            return Ok(Deployment::Cluster(cluster, heir));
+        }
+        Ok(Deployment::Single(Member::start_at(servers, kind, ports::reserve(), &KEPT)?))
+    }
+
+    /// What programs are told that it is.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Deployment::Single(_) => "single",
+            Deployment::Cluster(..) => "cluster",
+        }
+    }
+
+    /// The port of the server that will die.
+    pub(super) fn port(&self) -> u16 {
+        match self {
+            Deployment::Single(server) => server.port,
+            Deployment::Cluster(cluster, _) => cluster.port(0),
+        }
+    }
+
+    /// The first primary dies.
+    pub(super) fn kill(&mut self) -> Result<()> {
+        match self {
+            Deployment::Single(server) => server.kill(),
+            Deployment::Cluster(cluster, _) => cluster.nodes[0].member.kill(),
+        }
+    }
+
+    /// Starts it again: a single server at once, one of a cluster when it has been replaced, since
+    /// Redis's would come back as an empty primary before. Returns when all is well.
+    pub(super) fn restart(&mut self, servers: &Programs) -> Result<()> {
+        match self {
+            Deployment::Single(server) => server.again_here(servers, &KEPT),
+            Deployment::Cluster(cluster, heir) => {
+                cluster.promoted(*heir)?;
+                cluster.again(0)?;
+                cluster.settle()
+            }
+        }
+    }
+}
+
+/// The replica of the first primary.
+fn heir(cluster: &Cluster) -> Result<usize> {
+    let (first, text) = (&cluster.nodes[0].id, cluster.ask(1, "CLUSTER NODES")?);
+    let line = text.lines().find(|line| line.split(' ').nth(3) == Some(first));
+    let id = line.and_then(|line| line.split(' ').next()).context("it has no replica")?;
+    cluster.nodes.iter().position(|node| node.id == id).context("an unknown node")
+}

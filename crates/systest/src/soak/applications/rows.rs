@@ -1,0 +1,126 @@
+//! The programs, what they need, and what they tell.
+
+/// What those in JavaScript take from npm.
+pub(super) const NODE_PACKAGES: [&str; 14] = [
+    "ioredis@6.2.0",
+    "redis@6.4.0",
+    "socket.io@4.8.4",
+    "socket.io-client@4.8.4",
+    "@socket.io/redis-adapter@8.3.0",
+    "@socket.io/redis-streams-adapter@0.3.1",
+    "redlock@4.2.0",
+    "rate-limiter-flexible@11.6.2",
+    "rate-limit-redis@6.0.1",
+    "express-rate-limit@8.7.6",
+    "express@5.3.0",
+    "bull@4.16.5",
+    "bullmq@6.9.0",
+    "bee-queue@2.0.0",
+];
+
+/// What those in Python take from PyPI.
+pub(super) const PYTHON_PACKAGES: [&str; 12] = [
+    "redis==7.4.1",
+    "redlock-py==1.0.8",
+    "pottery==3.0.1",
+    "python-redis-lock==4.0.1",
+    "flask-limiter==4.1.1",
+    "celery==5.7.0",
+    "huey==3.5.4",
+    "dramatiq==2.2.1",
+    "rq==3.1.0",
+    "django==5.2.20",
+    "django-redis==7.0.0",
+    "channels-redis==4.3.0",
+];
+
+/// What programs tell of messages, of a cache, of locks, limits and jobs, and of counters.
+const MESSAGES: &[&str] =
+    &["back_ms", "got", "missed", "again", "lost", "twice", "disordered", "strange"];
+const CACHE: &[&str] = &["back_ms", "reads", "gets", "stale", "unused"];
+const LOCKS: &[&str] = &["back_ms", "taken", "expired", "shared"];
+const LIMITS: &[&str] = &["back_ms", "asked", "passed", "failed", "excess", "short", "late"];
+const JOBS: &[&str] = &[
+    "back_ms",
+    "done",
+    "retried",
+    "again",
+    "missed",
+    "lost",
+    "twice",
+    "wrong",
+    "early",
+    "disordered",
+];
+const COUNTS: &[&str] = &["back_ms", "counted", "unanswered", "wrong", "lost", "twice"];
+/// Figures that must be nought.
+pub(super) const FAULTS: [&str; 12] = [
+    "lost",
+    "twice",
+    "disordered",
+    "strange",
+    "stale",
+    "unused",
+    "shared",
+    "excess",
+    "short",
+    "late",
+    "wrong",
+    "early",
+];
+
+/// A program.
+pub(super) struct Application {
+    pub(super) name: &'static str,
+    /// Its file, and what it is told besides where the servers are.
+    pub(super) command: &'static [&'static str],
+    pub(super) metrics: &'static [&'static str],
+    /// Whether its library knows clusters.
+    pub(super) clusters: bool,
+}
+
+/// One that also works on a cluster.
+const fn anywhere(
+    name: &'static str,
+    command: &'static [&'static str],
+    metrics: &'static [&'static str],
+) -> Application {
+    Application { name, command, metrics, clusters: true }
+}
+
+/// One that works on a single server only.
+const fn single(
+    name: &'static str,
+    command: &'static [&'static str],
+    metrics: &'static [&'static str],
+) -> Application {
+    Application { name, command, metrics, clusters: false }
+}
+
+pub(super) static ALL: [Application; 25] = [
+    anywhere("socket.io", &["rooms.js", "plain"], MESSAGES),
+    anywhere("socket.io, sharded", &["rooms.js", "sharded"], MESSAGES),
+    anywhere("socket.io, streams", &["rooms.js", "streams"], MESSAGES),
+    anywhere("ioredis subscribers", &["subscribers.js"], MESSAGES),
+    anywhere("redis-py subscribers", &["subscribers.py"], MESSAGES),
+    single("Django Channels", &["chat.py"], MESSAGES),
+    anywhere("node-redis cache", &["cached_reads.js"], CACHE),
+    anywhere("redlock", &["locks.js"], LOCKS),
+    anywhere("redis-py locks", &["locks.py", "redis-py"], LOCKS),
+    anywhere("redlock-py", &["locks.py", "redlock-py"], LOCKS),
+    anywhere("pottery locks", &["locks.py", "pottery"], LOCKS),
+    anywhere("python-redis-lock", &["locks.py", "python-redis-lock"], LOCKS),
+    anywhere("rate-limiter-flexible", &["limits.js", "flexible"], LIMITS),
+    anywhere("rate-limit-redis", &["limits.js", "express"], LIMITS),
+    anywhere("Flask-Limiter", &["visitors.py"], LIMITS),
+    anywhere("Bull", &["jobs.js", "bull"], JOBS),
+    anywhere("BullMQ", &["jobs.js", "bullmq"], JOBS),
+    single("Bee-Queue", &["jobs.js", "bee"], JOBS),
+    single("Celery", &["tasks.py", "celery"], JOBS),
+    single("Huey", &["tasks.py", "huey"], JOBS),
+    single("Dramatiq", &["tasks.py", "dramatiq"], JOBS),
+    single("RQ", &["tasks.py", "rq"], JOBS),
+    single("Sidekiq", &["jobs.rb"], JOBS),
+    single("django-redis", &["site_cache.py"], COUNTS),
+    single("PHP sessions", &["php_sessions.py"], COUNTS),
+];

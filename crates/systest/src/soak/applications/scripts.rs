@@ -1,0 +1,27 @@
+//! The scripts that packages bring run beside Redis's server: scripts.py finds them, calls them on
+//! both servers, and tells where these differ.
+
+use super::super::member::{Kind, Member, Programs};
+use super::{Packages, python};
+use anyhow::{Context, Result, ensure};
+use std::path::Path;
+
+/// What the row is called.
+pub(super) const NAME: &str = "scripts of packages";
+/// Where Debian puts Sidekiq and php-redis.
+const INSTALLED: [&str; 2] = ["/usr/share/rubygems-integration/all/gems", "/usr/lib/php"];
+
+/// Compares a server of this kind with Redis's; the line of figures.
+pub(super) fn compare(servers: &Programs, kind: Kind, packages: &Packages) -> Result<String> {
+    let redis = Member::start(&Programs::only(Kind::Redis, Path::new(""))?, Kind::Redis)?;
+    let other = Member::start(servers, kind)?;
+    let mut command = python();
+    command.arg(testkit::tree::root().join("crates/systest/src/soak/applications/scripts.py"));
+    command.args([&redis, &other].map(|server| server.port.to_string()));
+    command.args([&packages.node, &packages.python]).args(INSTALLED);
+    let output = command.output().context("Debian's Python")?;
+    let said = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{said}{errors}");
+    Ok(said.lines().last().unwrap_or_default().to_string())
+}

@@ -1,0 +1,283 @@
+//! Servers whose disk fills up, stalls or cannot be written to. Who writes hears of it, who reads
+//! does not; nothing acknowledged is missing after a kill; and with room again writes go on by
+//! themselves. What is refused is refused in Redis's words, if there is a redis-server to compare
+//! with.
+//!
+//! Each server has a small disk of its own, in a mount namespace, for which one has to be root.
+//! `--only full`, `read-only`, `stalled`, `saves` and `words` play one of the cases.
+
+use super::Options;
+use super::disk::Disk;
+use super::ledger::{Ledger, settle_all, write_all};
+use super::member::{Kind, Member, Programs};
+use super::rng::Rng;
+use anyhow::{Context, Result, ensure};
+use std::thread::sleep;
+use std::time::Duration;
+use testkit::connection::Connection;
+use testkit::ports;
+use testkit::server::try_until;
+
+const FULL: &str = "-MISCONF Errors writing to the AOF file: No space left on device";
+/// What was being written when the disk failed, or came after that.
+const READ_ONLY: [&str; 2] = [
+    "-MISCONF Errors writing to the AOF file: Input/output error",
+    "-MISCONF Errors writing to the AOF file: Read-only file system",
+];
+/// Writes nothing, and is refused where writes are.
+const PROBE: &str = "DEL probe";
+
+type Case = fn(&Options, &mut Rng) -> Result<()>;
+
+const CASES: [(&str, Case); 5] = [
+    ("full", fill_up),
+    ("read-only", turn_read_only),
+    ("stalled", stall),
+    ("saves", save_on_a_full_disk),
+    ("words", compare_words),
+];
+
+/// Plays each case as often as the options want, or those that they name.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let mut rng = Rng::new(options.seed);
+    let cases = CASES.iter().filter(|(name, _)| name.contains(&options.only));
+    for (name, case) in cases {
+        for round in 1..=options.rounds {
+            case(options, &mut rng).with_context(|| format!("{name}, round {round}"))?;
+        }
+        println!("{name}: {} rounds, nothing lost", options.rounds);
+    }
+    Ok(())
+}
+
+/// A server with a disk of its own, and what it was started with.
+struct Fixture {
+    server: Member,
+    programs: Programs,
+    directives: Vec<&'static str>,
+    disk: Disk,
+}
+
+impl Fixture {
+    /// None: there is no program of this kind.
+    fn new(
+        options: &Options,
+        kind: Kind,
+        directives: &[&'static str],
+        disk: impl FnOnce(u16) -> Result<Disk>,
+    ) -> Result<Option<Self>> {
+        let port = ports::reserve();
+        let disk = disk(port)?;
+        let programs = Programs::on_disks_of(&options.ours, disk.holder())?;
+        if !programs.has(kind) {
+            return Ok(None);
+        }
+        let server = Member::start_at(&programs, kind, port, directives)?;
+        Ok(Some(Fixture { server, programs, directives: directives.to_vec(), disk }))
+    }
+
+    fn ours(
+        options: &Options,
+        directives: &[&'static str],
+        disk: impl FnOnce(u16) -> Result<Disk>,
+    ) -> Result<Self> {
+        Self::new(options, Kind::Holdfast, directives, disk)?.context("ours is there")
+    }
+
+    fn ask(&self, line: &str) -> Result<String> {
+        self.server.connect()?.ask(line)
+    }
+
+    /// Waits until a field of INFO is as said.
+    fn wait(&self, field: &str, value: &str) -> Result<()> {
+        try_until(&format!("{field} is {value}"), || {
+            Ok((self.server.connect()?.info(field)? == value).then_some(()))
+        })
+    }
+
+    /// Waits until writes are taken, or until they are refused in such words.
+    fn wait_for(&self, replies: &[&str]) -> Result<()> {
+        let mut said = String::new();
+        let answered = try_until(&format!("the answer to a write is {replies:?}"), || {
+            // Who cannot know what became of a write is hung up on.
+            said = self.ask(PROBE).unwrap_or_default();
+            Ok(replies.contains(&said.as_str()).then_some(()))
+        });
+        answered.with_context(|| format!("it is {said}; the log:\n{}", self.server.tail()))
+    }
+
+    fn kill_and_start(&mut self) -> Result<()> {
+        self.server.kill()?;
+        self.server.again_here(&self.programs, &self.directives)
+    }
+
+    /// Clients write for a moment, and the server is killed.
+    fn live(&mut self, ledgers: &mut [Ledger]) -> Result<()> {
+        let at = self.server.at();
+        let refused = write_all(ledgers, at, || {
+            sleep(Duration::from_millis(50));
+            self.server.kill()
+        })?;
+        ensure!(refused.is_none(), "a write was refused: {refused:?}");
+        self.server.again_here(&self.programs, &self.directives)?;
+        settle_all(ledgers, at)
+    }
+}
+
+fn ledgers(rng: &mut Rng) -> Vec<Ledger> {
+    (0..3).map(|writer| Ledger::new(format!("w{writer}"), rng.fork())).collect()
+}
+
+fn fill_up(options: &Options, rng: &mut Rng) -> Result<()> {
+    let all = ["everysec", "always", "no"];
+    all.iter().try_for_each(|fsync| fill_up_with(options, fsync, rng).context(*fsync))
+}
+
+fn fill_up_with(options: &Options, fsync: &'static str, rng: &mut Rng) -> Result<()> {
+    let directives = ["--appendonly", "yes", "--appendfsync", fsync];
+    let mut fixture = Fixture::ours(options, &directives, Disk::small)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+    fixture.live(&mut ledgers)?;
+    // Until all are refused, or hung up on.
+    write_all(&mut ledgers, at, || Ok(()))?;
+    fixture.wait_for(&[FULL])?;
+    fixture.wait("aof_last_write_status", "err")?;
+    let size = fixture.ask("DBSIZE")?;
+    // What was written last may not be shown.
+    let reads = size.parse::<u64>().is_ok() || fsync == "always" && size == FULL;
+    ensure!(reads, "DBSIZE: {size}");
+    if rng.below(2) == 0 {
+        fixture.kill_and_start()?;
+        settle_all(&mut ledgers, at).context("started on the full disk")?;
+    }
+    fixture.disk.remount("size=64m")?;
+    fixture.wait_for(&["0"])?;
+    settle_all(&mut ledgers, at).context("with room")?;
+    fixture.live(&mut ledgers).context("with room, and killed")
+}
+
+fn turn_read_only(options: &Options, rng: &mut Rng) -> Result<()> {
+    let directives = ["--appendonly", "yes", "--appendfsync", "always"];
+    let mut fixture = Fixture::ours(options, &directives, Disk::with_journal)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+    write_all(&mut ledgers, at, || {
+        sleep(Duration::from_millis(100));
+        fixture.ask("CLIENT KILL TYPE normal")?;
+        Ok(())
+    })?;
+    // Nothing is being synced meanwhile: Linux confirms what comes to nothing because of this.
+    fixture.wait("aof_pending_bio_fsync", "0")?;
+    fixture.disk.remount("abort")?;
+    let said = fixture.ask("SET probe 1");
+    ensure!(said.is_err(), "nobody knows what became of it, but: {said:?}");
+    fixture.wait_for(&READ_ONLY)?;
+    fixture.server.kill()?;
+    fixture.disk.repair()?;
+    fixture.disk.remount("ro")?;
+    fixture.server.begin_again(&fixture.programs, &fixture.directives)?;
+    ensure!(!fixture.server.wait()?.success(), "it must not start where it may not write");
+    ensure!(fixture.server.tail().contains("Read-only file system"), "{}", fixture.server.tail());
+    fixture.disk.remount("rw")?;
+    fixture.server.again_here(&fixture.programs, &fixture.directives)?;
+    settle_all(&mut ledgers, at)?;
+    fixture.live(&mut ledgers)
+}
+
+/// While the disk does not answer, reads do.
+fn stall(options: &Options, rng: &mut Rng) -> Result<()> {
+    let mut fixture = Fixture::ours(options, &["--appendonly", "yes"], Disk::with_journal)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+    let refused = write_all(&mut ledgers, at, || {
+        sleep(Duration::from_millis(50));
+        fixture.disk.stall(|| {
+            // By now all who write wait for it.
+            sleep(Duration::from_millis(50));
+            let said = fixture.ask("EXISTS nothing")?;
+            ensure!(said == "0", "{said}");
+            Ok(())
+        })?;
+        sleep(Duration::from_millis(50));
+        fixture.server.kill()
+    })?;
+    ensure!(refused.is_none(), "a write was refused: {refused:?}");
+    fixture.server.again_here(&fixture.programs, &fixture.directives)?;
+    settle_all(&mut ledgers, at)
+}
+
+/// What fails leaves nothing that keeps the disk full.
+fn save_on_a_full_disk(options: &Options, _: &mut Rng) -> Result<()> {
+    let mut fixture = Fixture::ours(options, &["--appendonly", "yes"], Disk::small)?;
+    write(&mut fixture.server.connect()?, 10)?;
+    for (begin, failed) in [
+        (&["BGREWRITEAOF"][..], "aof_last_bgrewrite_status"),
+        (&["BGSAVE"], "rdb_last_bgsave_status"),
+        (&["CONFIG SET appendonly no", "CONFIG SET appendonly yes"], "aof_last_bgrewrite_status"),
+    ] {
+        fixture.disk.fill()?;
+        for line in begin {
+            let said = fixture.ask(line)?;
+            ensure!(!said.starts_with('-'), "{line}: {said}");
+        }
+        fixture.wait(failed, "err").with_context(|| format!("{begin:?}"))?;
+        try_until("nothing half-written is left", || {
+            let names = fixture.disk.names()?;
+            let left = |name: &String| name.starts_with("temp-") || name.ends_with(".tmp");
+            Ok((!names.iter().any(left)).then_some(()))
+        })?;
+        fixture.disk.empty()?;
+    }
+    fixture.wait("aof_rewrite_scheduled", "0")?;
+    fixture.wait("aof_rewrite_in_progress", "0")?;
+    fixture.kill_and_start()?;
+    let size = fixture.ask("DBSIZE")?;
+    ensure!(size == "10", "{size} keys of 10 are there");
+    Ok(())
+}
+
+fn compare_words(options: &Options, _: &mut Rng) -> Result<()> {
+    let (ours, redis) = (refusals(options, Kind::Holdfast)?, refusals(options, Kind::Redis)?);
+    if redis.is_none() {
+        println!("there is no redis-server to compare with");
+    }
+    ensure!(redis.is_none() || ours == redis, "{ours:#?} is not what Redis says: {redis:#?}");
+    Ok(())
+}
+
+/// What a server answers to writes when it cannot save, or write its append-only file; none if
+/// there is no such server.
+fn refusals(options: &Options, kind: Kind) -> Result<Option<[String; 4]>> {
+    let directives = ["--appendonly", "no", "--save", "3600 1"];
+    let Some(fixture) = Fixture::new(options, kind, &directives, Disk::small)? else {
+        return Ok(None);
+    };
+    write(&mut fixture.server.connect()?, 10)?;
+    fixture.disk.fill()?;
+    fixture.ask("BGSAVE")?;
+    fixture.wait("rdb_last_bgsave_status", "err")?;
+    let unsaved = fixture.ask(PROBE)?;
+    fixture.disk.empty()?;
+    fixture.ask("BGSAVE")?;
+    fixture.wait("rdb_last_bgsave_status", "ok")?;
+    let saved = fixture.ask(PROBE)?;
+    fixture.ask("CONFIG SET appendonly yes")?;
+    fixture.wait("aof_rewrite_scheduled", "0")?;
+    fixture.wait("aof_rewrite_in_progress", "0")?;
+    fixture.disk.fill()?;
+    let unwritten = try_until("a write is refused", || {
+        let said = fixture.server.connect().and_then(|mut connection| write(&mut connection, 1));
+        Ok(said.ok().filter(|said| said.starts_with('-')))
+    })?;
+    fixture.disk.empty()?;
+    fixture.wait_for(&["0"])?;
+    Ok(Some([unsaved, saved, unwritten, fixture.ask("DBSIZE")?]))
+}
+
+/// Sets so many keys to large values; the last answer.
+fn write(connection: &mut Connection, keys: usize) -> Result<String> {
+    let value = "x".repeat(30_000);
+    let mut said = String::new();
+    for key in 0..keys {
+        said = connection.ask(&format!("SET {key} {value}"))?;
+    }
+    Ok(said)
+}

@@ -1,0 +1,178 @@
+//! A layout on its hosts.
+
+use super::{Fault, Layout};
+use crate::lan::{Host, Lan};
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::sync::Arc;
+use std::time::Duration;
+use testkit::connection::{Address, Connection, text};
+use testkit::server::try_until;
+use testkit::tree;
+
+/// The ports of servers and Sentinels.
+pub(super) const SERVER: u16 = 6379;
+pub(super) const SENTINEL: u16 = 26379;
+/// What the examples call the group, and their password.
+pub(super) const NAME: &str = "mymaster";
+const PASSWORD: &str = "SECRET";
+/// Whoever does not answer by then is asked again, or not counted.
+const LATE: Duration = Duration::from_secs(1);
+
+/// What runs on a host.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    Server,
+    Sentinel,
+}
+
+impl Role {
+    /// The command that starts it, and its settings file.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Role::Server => "server",
+            Role::Sentinel => "sentinel",
+        }
+    }
+}
+
+/// See the module's documentation. What runs ends when it is dropped.
+pub(super) struct Deployment {
+    pub(super) lan: Arc<Lan>,
+    pub(super) layout: &'static Layout,
+    ours: PathBuf,
+    dir: PathBuf,
+    running: BTreeMap<(Host, Role), Child>,
+}
+
+impl Deployment {
+    /// Starts all that a layout has; `prepare` may change the copy of its files before.
+    pub(super) fn start(
+        ours: &Path,
+        layout: &'static Layout,
+        prepare: impl FnOnce(&Path) -> Result<()>,
+    ) -> Result<Self> {
+        let lan = Arc::new(Lan::of(&[Host::A, Host::B, Host::C, Host::D])?);
+        let dir = std::env::temp_dir().join(format!("holdfast-layout-{}", lan.name()));
+        let running = BTreeMap::new();
+        let mut deployment = Deployment { lan, layout, ours: ours.into(), dir, running };
+        let hosts = layout.servers.iter().chain(layout.sentinels);
+        let examples = tree::root().join("examples/sentinel").join(layout.name);
+        for host in hosts.copied() {
+            let (from, to) = (examples.join(dir_of(host)), deployment.dir.join(dir_of(host)));
+            fs::create_dir_all(&to)?;
+            for file in fs::read_dir(&from).with_context(|| from.display().to_string())? {
+                let file = file?;
+                fs::copy(file.path(), to.join(file.file_name()))?;
+            }
+        }
+        prepare(&deployment.dir)?;
+        for (hosts, kind) in [(layout.servers, Role::Server), (layout.sentinels, Role::Sentinel)] {
+            for host in hosts {
+                deployment.run(*host, kind)?;
+            }
+        }
+        Ok(deployment)
+    }
+
+    fn run(&mut self, host: Host, kind: Role) -> Result<()> {
+        let dir = self.dir.join(dir_of(host));
+        let mut program = Command::new(&self.ours);
+        program.args([kind.name(), &format!("{}.conf", kind.name())]);
+        let log = File::options().create(true).append(true).open(dir.join("log"))?;
+        let mut command = self.lan.command(host, &program);
+        command.current_dir(&dir).stdout(log.try_clone()?).stderr(log);
+        self.running.insert((host, kind), command.spawn()?);
+        Ok(())
+    }
+
+    /// Something goes wrong.
+    pub(super) fn inject(&mut self, fault: Fault) -> Result<()> {
+        match fault {
+            Fault::Killed(host, kind) => {
+                let mut child = self.running.remove(&(host, kind)).context("it does not run")?;
+                child.kill()?;
+                child.wait()?;
+                Ok(())
+            }
+            Fault::CutOff(host) => self.lan.unplug(host),
+            Fault::Apart(hosts) => self.lan.part(hosts),
+        }
+    }
+
+    /// It is put right.
+    pub(super) fn repair(&mut self, fault: Fault) -> Result<()> {
+        match fault {
+            Fault::Killed(host, kind) => self.run(host, kind),
+            Fault::CutOff(host) => self.lan.plug(host),
+            Fault::Apart(hosts) => self.lan.join(hosts),
+        }
+    }
+
+    /// A connection from the client's host.
+    pub(super) fn connect(&self, host: Host, port: u16) -> Result<Connection> {
+        let address = format!("{}:{port}", self.lan.address(host));
+        self.lan.inside(Host::D, || connect(&address))
+    }
+
+    /// Waits until one server is the primary, the others follow it, and all Sentinels say so.
+    pub(super) fn settle(&self) -> Result<Host> {
+        let Layout { servers, sentinels, .. } = self.layout;
+        try_until("one primary, which all follow and name", || {
+            let is = |host: &&Host| self.says(**host, "role").is_ok_and(|role| role == "master");
+            let [primary] = servers.iter().filter(is).collect::<Vec<_>>()[..] else {
+                return Ok(None);
+            };
+            let address = self.lan.address(*primary);
+            let follows = |host: &Host| {
+                let says = |field: &str| self.says(*host, field).unwrap_or_default();
+                host == primary
+                    || says("master_host") == address && says("master_link_status") == "up"
+            };
+            let named = |host: &Host| self.names(*host, address).unwrap_or(false);
+            let all = servers.iter().all(follows) && sentinels.iter().all(named);
+            Ok(all.then_some(*primary))
+        })
+    }
+
+    fn says(&self, host: Host, field: &str) -> Result<String> {
+        self.connect(host, SERVER)?.info(field)
+    }
+
+    /// Whether a Sentinel names this primary, and knows all replicas and Sentinels.
+    fn names(&self, host: Host, address: &str) -> Result<bool> {
+        let line = self.connect(host, SENTINEL)?.info("master0")?;
+        let (replicas, sentinels) = (self.layout.servers.len() - 1, self.layout.sentinels.len());
+        let known = format!("address={address}:{SERVER},slaves={replicas},sentinels={sentinels}");
+        Ok(line == format!("name={NAME},status=ok,{known}"))
+    }
+}
+
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        for child in self.running.values_mut() {
+            // It may have ended by itself.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+        let _ = fs::remove_dir_all(&self.dir);
+    }
+}
+
+fn dir_of(host: Host) -> String {
+    format!("host{}", host as usize + 1)
+}
+
+/// Connects within the host that this thread is on, and logs in at a server.
+pub(super) fn connect(address: &str) -> Result<Connection> {
+    let mut connection = Connection::with_timeout(LATE, Address(address.parse::<SocketAddr>()?))?;
+    if address.ends_with(&format!(":{SERVER}")) {
+        let said = text(&connection.pipeline(&[format!("AUTH {PASSWORD}")])?[0]);
+        ensure!(said == "OK", "{said}");
+    }
+    Ok(connection)
+}

@@ -1,0 +1,216 @@
+//! Slots are moved, the move is interrupted at a drawn moment, and `holdfast cluster fix` mends
+//! what is left of it, while clients write to these slots all the time. No acknowledged write may
+//! be lost.
+//!
+//! What interrupts is the death of the tool, of the source or of the target, the target forgetting
+//! the move, or all connections to both being cut; `--only links` plays one of them. The mending is
+//! killed now and then, too, and run again. Faults and moments follow from the seed; what the
+//! processes make of them does not.
+
+use super::super::Options;
+use super::super::member::{Kind, Programs};
+use super::super::rng::Rng;
+use super::cluster::Cluster;
+use super::counters::{Counts, KEYS, SLOTS};
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use testkit::server::try_until;
+
+/// `cluster-node-timeout`, in milliseconds.
+const NODE_TIMEOUT: u16 = 2000;
+/// A move that nobody interrupts takes about this long, in milliseconds.
+const MOVE: u64 = 100;
+
+/// How long a killed node stays away: long enough to be replaced.
+const AWAY: Duration = Duration::from_secs(2);
+
+/// What interrupts a move.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Fault {
+    Tool,
+    Links,
+    /// The tool dies, and the target forgets that it imports: as one does that crashes before it
+    /// has saved it.
+    Forgotten,
+    Source,
+    Target,
+}
+
+/// What became of the rounds with one fault.
+#[derive(Default)]
+struct Totals {
+    rounds: u32,
+    /// In so many a slot was left open.
+    open: u32,
+    lost: u64,
+    slowest: Duration,
+}
+
+/// Plays as many rounds as the options want.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = Programs::only_ours(&options.ours)?;
+    let mut rng = Rng::new(options.seed);
+    let replicas = [(Kind::Holdfast, 0), (Kind::Holdfast, 1), (Kind::Holdfast, 2)];
+    let mut cluster =
+        Cluster::start_with(&programs, NODE_TIMEOUT, &[Kind::Holdfast; 3], &replicas)?;
+    let counts = Counts::default();
+    let nodes = cluster.addresses();
+    let all_totals =
+        counts.meanwhile(&nodes, || rounds(options, &mut cluster, &mut rng, &counts))?;
+    println!("fault      rounds  left open  lost  slowest fix");
+    for (fault, Totals { rounds, open, lost, slowest }) in &all_totals {
+        let (fault, slowest) = (format!("{fault:?}"), slowest.as_secs_f64());
+        println!("{fault:<9}  {rounds:>6}  {open:>9}  {lost:>4}  {slowest:>9.1} s");
+    }
+    let (writes, lost) = (counts.writes.load(Relaxed), counts.lost.load(Relaxed));
+    println!("{writes} acknowledged writes, {lost} of them lost");
+    ensure!(lost == 0, "acknowledged writes are lost");
+    Ok(())
+}
+
+fn rounds(
+    options: &Options,
+    cluster: &mut Cluster,
+    rng: &mut Rng,
+    counts: &Counts,
+) -> Result<BTreeMap<Fault, Totals>> {
+    let mut all_totals: BTreeMap<Fault, Totals> = BTreeMap::new();
+    let mut faults =
+        vec![Fault::Tool, Fault::Links, Fault::Forgotten, Fault::Source, Fault::Target];
+    faults.retain(|fault| format!("{fault:?}").to_lowercase().contains(&options.only));
+    ensure!(!faults.is_empty(), "there is no such fault");
+    for round in 1..=options.rounds {
+        let fault = faults[rng.below(faults.len())];
+        let after = Duration::from_millis(rng.below(MOVE as usize) as u64);
+        let before = counts.writes.load(Relaxed);
+        try_until("clients write", || {
+            Ok((counts.writes.load(Relaxed) > before + 2000).then_some(()))
+        })?;
+        let lost = counts.lost.load(Relaxed);
+        let (open, took) = play(cluster, rng, fault, after)
+            .with_context(|| format!("round {round}: {fault:?} after {after:?}"))?;
+        // Every counter is looked at before the next round.
+        let before = counts.writes.load(Relaxed);
+        let all = (usize::from(SLOTS) * KEYS * 2) as u64;
+        try_until("clients write", || {
+            Ok((counts.writes.load(Relaxed) > before + all).then_some(()))
+        })?;
+        let lost = counts.lost.load(Relaxed) - lost;
+        if lost > 0 {
+            println!("round {round}: {fault:?} after {after:?}: {lost} lost");
+        }
+        let totals = all_totals.entry(fault).or_default();
+        totals.rounds += 1;
+        totals.open += u32::from(open);
+        totals.lost += lost;
+        totals.slowest = totals.slowest.max(took);
+    }
+    Ok(all_totals)
+}
+
+/// One move, its interruption and its mending; whether a slot was left open, and how long the
+/// mending took.
+fn play(
+    cluster: &mut Cluster,
+    rng: &mut Rng,
+    fault: Fault,
+    after: Duration,
+) -> Result<(bool, Duration)> {
+    let (source, slots, others) = ends(cluster)?;
+    let target = others[rng.below(others.len())];
+    let (from, to) = (cluster.nodes[source].id.clone(), cluster.nodes[target].id.clone());
+    let slots = slots.to_string();
+    let words = ["reshard", "--from", &from, "--to", &to, "--slots", &slots, "--yes"];
+    let mut tool = tool(cluster, target, &words)?;
+    sleep(after);
+    match fault {
+        Fault::Tool | Fault::Forgotten => tool.kill()?,
+        Fault::Links => {
+            for node in [source, target] {
+                cluster.ask(node, "CLIENT KILL TYPE normal SKIPME yes")?;
+            }
+        }
+        Fault::Source => cluster.nodes[source].member.kill()?,
+        Fault::Target => cluster.nodes[target].member.kill()?,
+    }
+    tool.wait()?;
+    if fault == Fault::Forgotten {
+        for slot in imports(&cluster.ask(target, "CLUSTER NODES")?) {
+            cluster.ask(target, &format!("CLUSTER SETSLOT {slot} STABLE"))?;
+        }
+    }
+    let survivor = others.iter().copied().find(|node| *node != target).context("a third")?;
+    let open = cluster.ask(survivor, "PING").is_ok() && is_open(cluster, source, target);
+    if rng.below(3) == 0 {
+        let mut first = self::tool(cluster, survivor, &["fix", "--yes"])?;
+        sleep(Duration::from_millis(rng.below(MOVE as usize) as u64));
+        first.kill()?;
+        first.wait()?;
+    }
+    let began = Instant::now();
+    let (mut said, mut back) = (String::new(), false);
+    let mended = try_until("fix mends it", || {
+        // It refuses to begin while a primary does not answer that may be replaced any moment.
+        let output = self::tool(cluster, survivor, &["fix", "--yes"])?.wait_with_output()?;
+        said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let killed = [(source, Fault::Source), (target, Fault::Target)];
+        let killed = killed.into_iter().find(|(_, killed)| fault == *killed);
+        if let Some((node, _)) = killed.filter(|_| !back && began.elapsed() > AWAY) {
+            cluster.again(node)?;
+            back = true;
+        }
+        Ok((output.status.success() && (back || killed.is_none())).then_some(()))
+    });
+    mended.with_context(|| said)?;
+    let took = began.elapsed();
+    cluster.settle()?;
+    Ok((open, took))
+}
+
+/// The slots that a node is importing, by its own CLUSTER NODES.
+fn imports(nodes: &str) -> Vec<&str> {
+    let words = nodes.split_whitespace().filter_map(|word| word.strip_prefix('['));
+    words.filter_map(|word| Some(word.split_once("-<-")?.0)).collect()
+}
+
+/// Whether one of the ends says that a slot is open.
+fn is_open(cluster: &Cluster, source: usize, target: usize) -> bool {
+    let says = |node| cluster.ask(node, "CLUSTER NODES").is_ok_and(|text| text.contains('['));
+    says(source) || says(target)
+}
+
+/// The primary that has the most of the slots that clients write to, how many, and the other
+/// primaries.
+fn ends(cluster: &Cluster) -> Result<(usize, usize, Vec<usize>)> {
+    let nodes = cluster.ask(0, "CLUSTER NODES")?;
+    let mut owners: Vec<(usize, usize)> = Vec::new();
+    for line in nodes.lines().filter(|line| line.contains("master")) {
+        let mut words = line.split(' ');
+        let id = words.next().unwrap_or_default();
+        let index = cluster.nodes.iter().position(|node| node.id == id);
+        let runs = words.skip(7).filter_map(|run| {
+            let (first, last) = run.split_once('-').unwrap_or((run, run));
+            Some(
+                usize::from(SLOTS)
+                    .min(last.parse::<usize>().ok()? + 1)
+                    .saturating_sub(first.parse().ok()?),
+            )
+        });
+        owners.push((runs.sum(), index.context("an unknown node")?));
+    }
+    owners.sort();
+    let (slots, source) = owners.pop().context("there is no primary")?;
+    Ok((source, slots, owners.into_iter().map(|(_, index)| index).collect()))
+}
+
+/// `holdfast cluster` with a node.
+fn tool(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Child> {
+    let mut command = Command::new(&cluster.programs.holdfast);
+    command.args(["cluster", words[0], &format!("127.0.0.1:{}", cluster.port(node))]);
+    command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.spawn().context("holdfast cluster")
+}

@@ -1,0 +1,175 @@
+//! Clusters of our nodes alone, and how soon they are whole again.
+
+use super::super::member::{Kind, Programs};
+use super::cluster::{Cluster, Hosts};
+use super::load::Metrics;
+use super::rows::{Row, load};
+use crate::lan::{Host, Lan};
+use anyhow::{Context, Result, anyhow, ensure};
+use rustix::process::Signal;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+use testkit::connection::{Address, Connection};
+
+/// `cluster-node-timeout` as it is by default, and a short one, in milliseconds.
+const USUAL: u16 = 15_000;
+const SHORT: u16 = 2000;
+/// So many times in a row the roles of a primary and its replica are exchanged.
+const HANDOVERS: usize = 50;
+/// How soon a supervisor starts a process again.
+const AT_ONCE: Duration = Duration::from_millis(100);
+
+/// All rows.
+pub(super) fn rows() -> Vec<Row> {
+    vec![
+        Row::of_ours("kill -9 (15 s)", 1.0, |programs, _| died(programs, Life::Over)),
+        Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, |programs, _| {
+            died(programs, Life::Again)
+        }),
+        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, |programs, _| hung(programs)),
+        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, |programs, _| {
+            cut_off(programs)
+        }),
+        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, |programs, _| four(programs)),
+        Row::of_ours("50 handovers, slowest write (15 s)", 0.05, |programs, _| {
+            handed_over(programs)
+        }),
+    ]
+}
+
+/// What becomes of a killed process before it has been replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Life {
+    Over,
+    Again,
+}
+
+/// So many primaries, each with a replica.
+fn start(programs: &Programs, timeout: u16, shards: usize) -> Result<Cluster> {
+    let replicas: Vec<_> = (0..shards).map(|primary| (Kind::Holdfast, primary)).collect();
+    Cluster::start_with(programs, timeout, &vec![Kind::Holdfast; shards], &replicas)
+}
+
+/// Nothing is lost where a replica was left, whatever the load counted.
+fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result<Metrics> {
+    cluster.settle()?;
+    let metrics = load.end()?;
+    for node in former {
+        let role = cluster.role(*node)?;
+        ensure!(role == "slave", "the old primary {node} is not a replica: {role}");
+    }
+    cluster.compare()?;
+    Ok(metrics)
+}
+
+fn died(programs: &Programs, life: Life) -> Result<Metrics> {
+    let mut cluster = start(programs, USUAL, 3)?;
+    let load = load(&cluster)?;
+    cluster.nodes[0].member.kill()?;
+    if life == Life::Again {
+        sleep(AT_ONCE);
+        cluster.again(0)?;
+    }
+    cluster.promoted(3)?;
+    if life == Life::Over {
+        cluster.again(0)?;
+    }
+    ended(&cluster, load, &[0])
+}
+
+fn hung(programs: &Programs) -> Result<Metrics> {
+    let cluster = start(programs, SHORT, 3)?;
+    let load = load(&cluster)?;
+    cluster.nodes[0].member.signal(Signal::STOP)?;
+    cluster.promoted(3)?;
+    cluster.nodes[0].member.signal(Signal::CONT)?;
+    ended(&cluster, load, &[0])
+}
+
+fn four(programs: &Programs) -> Result<Metrics> {
+    let mut cluster = start(programs, USUAL, 10)?;
+    let load = load(&cluster)?;
+    for node in 0..4 {
+        cluster.nodes[node].member.signal(Signal::KILL)?;
+    }
+    for node in 0..4 {
+        cluster.promoted(10 + node)?;
+        cluster.nodes[node].member.kill()?;
+        cluster.again(node)?;
+    }
+    ended(&cluster, load, &[0, 1, 2, 3])
+}
+
+/// Nobody is refused meanwhile: writers wait. So what counts is how long.
+fn handed_over(programs: &Programs) -> Result<Metrics> {
+    let cluster = start(programs, USUAL, 3)?;
+    let load = load(&cluster)?;
+    for successor in [3, 0].into_iter().cycle().take(HANDOVERS) {
+        cluster.must(successor, "CLUSTER FAILOVER")?;
+        cluster.promoted(successor)?;
+        cluster.settle()?;
+    }
+    let metrics = ended(&cluster, load, &[3])?;
+    ensure!(metrics.errors == 0, "{} requests failed: {}", metrics.errors, metrics.causes);
+    Ok(Metrics { gap: metrics.slowest.max(metrics.gap), ..metrics })
+}
+
+/// How long after a cut the last write may be acknowledged on the side of the minority.
+const LEASE: Duration = Duration::from_millis(SHORT as u64);
+/// For how long the hosts are cut off at the least.
+const CUT: Duration = Duration::from_secs(6);
+
+/// A cable is pulled: one side has two of three primaries, and all replicas that count.
+fn cut_off(programs: &Programs) -> Result<Metrics> {
+    let lan = Arc::new(Lan::new());
+    ensure!(lan.is_wired(), "this takes network namespaces");
+    // Whoever asks and checks is on the side of the majority.
+    lan.inside(Host::A, || {
+        let hosts = [Host::B, Host::A, Host::A, Host::A, Host::B, Host::A];
+        let replicas = [0, 1, 2].map(|primary| (Kind::Holdfast, primary));
+        let hosts = Hosts::Lan(lan.clone(), hosts.to_vec());
+        let cluster = Cluster::start_on(programs, SHORT, &[Kind::Holdfast; 3], &replicas, hosts)?;
+        let load = load(&cluster)?;
+        let last = pull(&cluster, &lan)?;
+        println!("  the host that was cut off acknowledged its last write after {last:.2?}");
+        ensure!(last > Duration::ZERO, "nobody wrote there after the cut: that proves nothing");
+        ensure!(last <= LEASE, "a write was acknowledged {last:.2?} after the cut");
+        ended(&cluster, load, &[0])
+    })
+}
+
+/// Pulls the cable of the first primary's host, and plugs it in when that has been replaced; how
+/// long after the cut it acknowledged its last write.
+fn pull(cluster: &Cluster, lan: &Lan) -> Result<Duration> {
+    let (at, stop) = (cluster.nodes[0].member.at(), AtomicBool::new(false));
+    let (cut, writes) = thread::scope(|scope| {
+        let writer = scope.spawn(|| lan.inside(Host::B, || last_write(at, &stop)));
+        let cut = Instant::now();
+        let replaced = lan.unplug(Host::B).and_then(|()| cluster.promoted(3));
+        sleep(CUT.saturating_sub(cut.elapsed()));
+        stop.store(true, SeqCst);
+        let writes = writer.join().map_err(|_| anyhow!("the writer panicked"))?;
+        let plugged = lan.plug(Host::B);
+        replaced.and(plugged).map(|()| (cut, writes))
+    })?;
+    Ok(writes?.saturating_duration_since(cut))
+}
+
+/// Writes to a node, one key after the other, until it is told to stop; when the last write was
+/// acknowledged.
+fn last_write(at: Address, stop: &AtomicBool) -> Result<Instant> {
+    let own = |n: &u64| wire::slot::slot(format!("cut:{n}").as_bytes()) < 5461;
+    let key = (0..).find(own).context("a key of its slots")?;
+    let mut connection = Connection::open(at)?;
+    let mut last = Instant::now();
+    while !stop.load(SeqCst) {
+        if connection.ask(&format!("SET cut:{key} 1"))? == "OK" {
+            last = Instant::now();
+        } else {
+            sleep(Duration::from_millis(1));
+        }
+    }
+    Ok(last)
+}

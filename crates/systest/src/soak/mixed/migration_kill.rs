@@ -1,0 +1,211 @@
+//! A slot is moved by hand, step by step as old tools do it, and an end of the move is killed at a
+//! drawn moment, while clients write to that slot all the time. Its replica takes over; the move is
+//! then finished. No acknowledged write may be lost.
+//!
+//! `--only source` and `--only target` play one of the ends. Who is killed starts again at once, or
+//! when it has been replaced.
+
+use super::super::Options;
+use super::super::member::{Kind, Programs};
+use super::super::rng::Rng;
+use super::cluster::Cluster;
+use super::counters::{Counts, KEYS, SLOTS};
+use anyhow::{Context, Result, bail, ensure};
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+use testkit::server::try_until;
+
+/// `cluster-node-timeout`, in milliseconds.
+const NODE_TIMEOUT: u16 = 2000;
+/// A move takes about this long, in microseconds.
+const MOVE: usize = 60_000;
+/// How long who was killed stays away, if it does not start again at once.
+const AWAY: Duration = Duration::from_secs(2);
+
+/// What became of the rounds in which one end was killed.
+#[derive(Default)]
+struct Totals {
+    rounds: u32,
+    /// In so many the move was cut short.
+    cut: u32,
+    lost: u64,
+}
+
+/// Plays as many rounds with each end as the options want.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = Programs::only_ours(&options.ours)?;
+    let mut rng = Rng::new(options.seed);
+    let replicas = [(Kind::Holdfast, 0), (Kind::Holdfast, 1), (Kind::Holdfast, 2)];
+    let mut cluster =
+        Cluster::start_with(&programs, NODE_TIMEOUT, &[Kind::Holdfast; 3], &replicas)?;
+    let (counts, nodes) = (Counts::default(), cluster.addresses());
+    println!("killed   rounds  cut short  lost");
+    let ends = ["source", "target"].into_iter().filter(|end| end.contains(&options.only));
+    counts.meanwhile(&nodes, || {
+        for end in ends {
+            let mut totals = Totals::default();
+            for round in 1..=options.rounds {
+                play(&mut cluster, &mut rng, &counts, end == "source", &mut totals)
+                    .with_context(|| format!("round {round}, {end} killed"))?;
+            }
+            let Totals { rounds, cut, lost } = totals;
+            println!("{end:<7}  {rounds:>6}  {cut:>9}  {lost:>4}");
+        }
+        anyhow::Ok(())
+    })?;
+    let (writes, lost) = (counts.writes.load(Relaxed), counts.lost.load(Relaxed));
+    println!("{writes} acknowledged writes, {lost} of them lost");
+    ensure!(lost == 0, "acknowledged writes are lost");
+    Ok(())
+}
+
+fn play(
+    cluster: &mut Cluster,
+    rng: &mut Rng,
+    counts: &Counts,
+    source_dies: bool,
+    totals: &mut Totals,
+) -> Result<()> {
+    let before = counts.lost.load(Relaxed);
+    let slot = rng.below(usize::from(SLOTS)) as u16;
+    let source = holder(cluster, slot)?.context("nobody has the slot")?;
+    let others: Vec<usize> = primaries(cluster)?.into_iter().filter(|n| *n != source).collect();
+    let target = others[rng.below(others.len())];
+    let after = Duration::from_micros(rng.below(MOVE) as u64);
+    let victim = if source_dies { source } else { target };
+    let pid = cluster.nodes[victim].member.pid();
+    let moved = scope(|scope| {
+        let killer = scope.spawn(move || {
+            sleep(after);
+            rustix::process::kill_process(pid, rustix::process::Signal::KILL)
+        });
+        let moved = carry(cluster, slot, source, target);
+        killer.join().map(|_| moved)
+    });
+    let moved = moved.map_err(|_| anyhow::anyhow!("nobody was killed"))?;
+    cluster.nodes[victim].member.kill()?;
+    if rng.below(2) == 0 {
+        sleep(AWAY);
+    }
+    cluster.again(victim)?;
+    totals.rounds += 1;
+    totals.cut += u32::from(moved.is_err());
+    // Whoever moves the slot tries again, with those that have taken over.
+    let mut last = String::new();
+    try_until("the move is finished", || {
+        let heir = shard_of(cluster, target);
+        last = match heir.and_then(|heir| finish(cluster, slot, heir)) {
+            Ok(()) => return Ok(Some(())),
+            Err(error) => format!("{error:#}"),
+        };
+        Ok(None)
+    })
+    .with_context(|| format!("{last}; {}", views(cluster)))?;
+    cluster.settle().with_context(|| views(cluster))?;
+    // Every counter is looked at before the next round.
+    let all = counts.writes.load(Relaxed) + (usize::from(SLOTS) * KEYS * 2) as u64;
+    let end = Instant::now() + Duration::from_secs(60);
+    while counts.writes.load(Relaxed) < all {
+        ensure!(Instant::now() < end, "clients do not write");
+        sleep(Duration::from_millis(5));
+    }
+    totals.lost += counts.lost.load(Relaxed) - before;
+    Ok(())
+}
+
+/// Moves a slot as old tools do: they tell the source first whose it is.
+fn carry(cluster: &Cluster, slot: u16, source: usize, target: usize) -> Result<()> {
+    let (from, to) = (&cluster.nodes[source].id, &cluster.nodes[target].id);
+    cluster.must(target, &format!("CLUSTER SETSLOT {slot} IMPORTING {from}"))?;
+    cluster.must(source, &format!("CLUSTER SETSLOT {slot} MIGRATING {to}"))?;
+    loop {
+        let keys = keys(cluster, source, slot)?;
+        if keys.is_empty() {
+            break;
+        }
+        let (port, keys) = (cluster.port(target), keys.join(" "));
+        let line = format!("MIGRATE 127.0.0.1 {port}  0 5000 REPLACE KEYS {keys}");
+        let reply = cluster.ask(source, &line)?;
+        ensure!(["OK", "NOKEY"].contains(&reply.as_str()), "MIGRATE: {reply}");
+    }
+    cluster.must(source, &format!("CLUSTER SETSLOT {slot} NODE {to}"))?;
+    cluster.must(target, &format!("CLUSTER SETSLOT {slot} NODE {to}"))
+}
+
+/// Ends a move that was cut short.
+fn finish(cluster: &Cluster, slot: u16, target: usize) -> Result<()> {
+    let to = &cluster.nodes[target].id;
+    match holder(cluster, slot)? {
+        Some(owner) if owner == target => {
+            cluster.must(target, &format!("CLUSTER SETSLOT {slot} STABLE"))
+        }
+        Some(owner) => carry(cluster, slot, owner, target),
+        // The source has given it away, and nobody has told the target.
+        None => cluster.must(target, &format!("CLUSTER SETSLOT {slot} NODE {to}")),
+    }
+}
+
+/// What each node says of itself, for who has to find out why they do not agree.
+fn views(cluster: &Cluster) -> String {
+    let mut text = String::from("each says of itself:");
+    for node in 0..cluster.nodes.len() {
+        let nodes = cluster.ask(node, "CLUSTER NODES").unwrap_or_default();
+        let mine = nodes.lines().find(|line| line.contains("myself")).unwrap_or("nothing");
+        let info = cluster.ask(node, "CLUSTER INFO").unwrap_or_default();
+        let state = info.lines().next().unwrap_or_default();
+        let log = cluster.nodes[node].member.log();
+        let lines: Vec<&str> = log.lines().collect();
+        let end = lines[lines.len().saturating_sub(30)..].join("\n  ");
+        text.push_str(&format!("\n{mine} {state}\n  {end}"));
+    }
+    text
+}
+
+/// Ten keys of a slot.
+fn keys(cluster: &Cluster, node: usize, slot: u16) -> Result<Vec<String>> {
+    let line = format!("CLUSTER GETKEYSINSLOT {slot} 10");
+    let reply = cluster.nodes[node].member.connect()?.pipeline(&[line])?.pop();
+    match reply {
+        Some(wire::value::Value::Array(keys)) => {
+            Ok(keys.iter().map(testkit::connection::text).collect())
+        }
+        other => bail!("GETKEYSINSLOT: {other:?}"),
+    }
+}
+
+/// The nodes that say of themselves that they are primaries.
+fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
+    let mut found = Vec::new();
+    for node in 0..cluster.nodes.len() {
+        if cluster.role(node)? == "master" {
+            found.push(node);
+        }
+    }
+    Ok(found)
+}
+
+/// Who says of itself that it has a slot.
+fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
+    for node in 0..cluster.nodes.len() {
+        let text = cluster.ask(node, "CLUSTER NODES")?;
+        let mine = text.lines().find(|line| line.contains("myself,master")).unwrap_or_default();
+        let has = |run: &str| {
+            let (first, last) = run.split_once('-').unwrap_or((run, run));
+            let range = first.parse::<u16>().ok().zip(last.parse::<u16>().ok());
+            range.is_some_and(|(first, last)| (first..=last).contains(&slot))
+        };
+        if mine.split(' ').skip(8).any(has) {
+            return Ok(Some(node));
+        }
+    }
+    Ok(None)
+}
+
+/// The primary of the shard that a node is of.
+fn shard_of(cluster: &Cluster, node: usize) -> Result<usize> {
+    let text = cluster.ask(node, "CLUSTER NODES")?;
+    let mine = text.lines().find(|line| line.contains("myself")).context("not itself")?;
+    let primary = mine.split(' ').nth(3).unwrap_or_default();
+    Ok(cluster.nodes.iter().position(|other| other.id == primary).unwrap_or(node))
+}

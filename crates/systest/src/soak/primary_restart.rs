@@ -1,0 +1,129 @@
+//! A single primary with a replica is killed under writes, and started again at once, as a
+//! supervisor does; its file is older than its data, or there is none. In every second round the
+//! replica stands still meanwhile, so that the primary serves what its file has: then the replica
+//! may not give up what it has, however much is written.
+
+use super::Options;
+use super::member::{Kind, Member, Programs};
+use anyhow::{Context, Result, ensure};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+use testkit::connection::Connection;
+use testkit::server::try_until;
+
+/// A round kills within this time, in milliseconds.
+const LIFE: u64 = 900;
+/// How long a refused primary is written to.
+const STEADFAST: Duration = Duration::from_secs(4);
+
+/// Plays as many rounds as the options want.
+pub(crate) fn run(options: &Options) -> Result<()> {
+    let programs = Programs::only_ours(&options.ours)?;
+    let (mut primary, replica) =
+        (Member::start(&programs, Kind::Holdfast)?, Member::start(&programs, Kind::Holdfast)?);
+    let (mut told, mut back) = (0, Duration::ZERO);
+    follow(&replica, &primary)?;
+    for round in 1..=options.rounds {
+        // Moments follow from the round: they come to lie everywhere in a life.
+        let life = Duration::from_millis(u64::from(round) * 619 % LIFE);
+        told = told.max(count_for(&mut primary, life, round % 3 == 0)?);
+        let killed = Instant::now();
+        primary.again_here(&programs, &[])?;
+        let count = try_until("it serves", || Ok(count(&primary)))?;
+        back = back.max(killed.elapsed());
+        ensure!(
+            count >= told,
+            "round {round}: {count} of {told} acknowledged writes are left; the primary says:\n{}\n\
+             and its replica:\n{}",
+            primary.tail(),
+            replica.tail()
+        );
+        if round % 2 == 0 {
+            keeps_what_it_has(&programs, &mut primary, &replica, count)
+                .with_context(|| format!("round {round}"))?;
+        }
+    }
+    println!("{} rounds, {told} acknowledged writes, 0 lost", options.rounds);
+    println!("served again at most {:.1} s after each kill", back.as_secs_f64());
+    Ok(())
+}
+
+/// The primary comes back with nothing while its replica does not answer, and is written to: the
+/// replica keeps its data, and gives it back when it is asked to.
+fn keeps_what_it_has(
+    programs: &Programs,
+    primary: &mut Member,
+    replica: &Member,
+    count: u64,
+) -> Result<()> {
+    try_until(
+        "the replica has all",
+        || Ok(self::count(replica).filter(|theirs| *theirs >= count)),
+    )?;
+    replica.signal(rustix::process::Signal::STOP)?;
+    primary.kill()?;
+    primary.again_here(programs, &[])?;
+    try_until("it serves", || Ok(self::count(primary)))?;
+    replica.signal(rustix::process::Signal::CONT)?;
+    let end = Instant::now() + STEADFAST;
+    let mut connection = primary.connect()?;
+    let lines: Vec<String> =
+        (0..100).map(|n| format!("SET other:{n} {}", "x".repeat(400))).collect();
+    while Instant::now() < end {
+        connection.pipeline(&lines)?;
+    }
+    let kept = self::count(replica).unwrap_or(0);
+    ensure!(kept >= count, "the replica has {kept} of {count} left");
+    // An operator has the replica take over, and the other follow it for a moment.
+    follow_back(primary, replica)
+}
+
+fn follow_back(primary: &Member, replica: &Member) -> Result<()> {
+    replica.connect()?.ask("REPLICAOF NO ONE")?;
+    follow(primary, replica)?;
+    primary.connect()?.ask("REPLICAOF NO ONE")?;
+    follow(replica, primary)
+}
+
+fn follow(replica: &Member, primary: &Member) -> Result<()> {
+    replica.connect()?.ask(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
+    try_until("the link is up", || {
+        Ok((replica.connect()?.info("master_link_status")? == "up").then_some(()))
+    })?;
+    // A moment later the primary has noted that it has a replica.
+    let id = primary.connect()?.info("master_replid")?;
+    let mark = format!("replicas-{}.conf", primary.port);
+    try_until("it is noted", || Ok(primary.file(&mark).contains(&id).then_some(())))
+}
+
+/// What the counter says, if it can be read.
+fn count(server: &Member) -> Option<u64> {
+    let reply = server.connect().and_then(|mut connection| connection.ask("GET count")).ok()?;
+    if reply.starts_with('-') { None } else { Some(reply.parse().unwrap_or(0)) }
+}
+
+/// Counts up until the server is killed; the last answer.
+fn count_for(primary: &mut Member, life: Duration, saves: bool) -> Result<u64> {
+    let (at, stop) = (primary.at(), AtomicBool::new(false));
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut last = 0;
+            while !stop.load(Relaxed) {
+                let Ok(mut connection) = Connection::open(at) else { continue };
+                while let Ok(reply) = connection.ask("INCR count") {
+                    last = reply.parse().unwrap_or(last);
+                }
+            }
+            last
+        });
+        sleep(life / 2);
+        if saves {
+            primary.connect()?.ask("BGSAVE")?;
+        }
+        sleep(life / 2);
+        primary.kill()?;
+        stop.store(true, Relaxed);
+        writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))
+    })
+}

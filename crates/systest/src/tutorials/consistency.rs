@@ -1,0 +1,43 @@
+//! The consistency check, and what it says when somebody meddles with its counters.
+
+use super::Tutorial;
+use super::checker::Check;
+use super::sandbox::Sandbox;
+use anyhow::{Result, ensure};
+
+pub(crate) const TUTORIAL: Tutorial = Tutorial {
+    name: "check-detects-changes",
+    what: "holdfast check, a counter changed behind it",
+    better: &[],
+    compares: false,
+    run,
+};
+
+/// As the other tab types it.
+fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
+    let (code, said) = sandbox.sh(&format!("redis-cli -c -p 7000 {line}"))?;
+    ensure!(code == 0, "{line}: rc {code}: {said}");
+    let value = said.lines().find(|line| !line.is_empty() && !line.starts_with("->"));
+    Ok(value.unwrap_or_default().trim().to_string())
+}
+
+fn run(sandbox: &mut Sandbox) -> Result<()> {
+    sandbox.cluster()?;
+    let mut check = Check::patient(sandbox)?;
+    // As `set key_217 0`, but it tells what is lost by it.
+    let before: u64 = other_tab(sandbox, "getset key_217 0")?.parse()?;
+    let seen = check.until(|seen| seen.lost > 0)?;
+    ensure!(before > 0 && seen.lost == before, "it was {before} before: {seen:?}");
+    let (seen, _, code) = check.end()?;
+    ensure!(code == 1, "rc {code}, {seen:?}");
+    sandbox.fact("lost", "| K lost |, rc 1");
+
+    let mut check = Check::patient(sandbox)?;
+    other_tab(sandbox, "incrby key_217 1000")?;
+    let seen = check.until(|seen| seen.noack > 0)?;
+    ensure!(seen.noack == 1000, "{seen:?}");
+    let (seen, _, code) = check.end()?;
+    ensure!(code == 0 && seen.lost == 0, "rc {code}, {seen:?}");
+    sandbox.fact("noack", "| K noack |, rc 0");
+    Ok(())
+}
