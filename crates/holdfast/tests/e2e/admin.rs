@@ -15,12 +15,12 @@ fn our_nodes_give_and_take_slots_as_well() {
     nodes.expect(0, &format!("add-node {} {seed}", nodes.at(3)), "[OK] New node added correctly.");
     // The new primary's first slots hold keys.
     for index in 0..3 {
-        let first = nodes.say(index, "CLUSTER NODES");
+        let first = nodes.query(index, "CLUSTER NODES");
         let mine = first.lines().find(|line| line.contains("myself")).expect("its own line");
         let slot = mine.split(' ').nth(8).and_then(|run| run.split('-').next()?.parse().ok());
         let mut keys = (0..).map(|n| format!("first:{n}"));
         let key = keys.find(|key| Some(wire::slot::slot(key.as_bytes())) == slot).expect("a key");
-        assert_eq!(nodes.say(index, &format!("SET {key} 1")), "+OK");
+        assert_eq!(nodes.query(index, &format!("SET {key} 1")), "+OK");
     }
     let all = all + 3;
     nodes.expect(0, &reshard(&new), "Ready to move 20 slots.");

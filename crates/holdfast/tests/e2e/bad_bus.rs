@@ -56,8 +56,8 @@ fn says(up: &Up, bytes: &[u8], why: &str) -> Client {
 fn what_is_no_packet_is_named_and_harms_nobody() {
     let up = Up::start();
     let pid = up.pid(0);
-    assert_eq!(up.say(0, &["set", "hello", "unharmed"]).trim(), "OK");
-    let nodes = up.say(0, &["cluster", "nodes"]).lines().count();
+    assert_eq!(up.query(0, &["set", "hello", "unharmed"]).trim(), "OK");
+    let nodes = up.query(0, &["cluster", "nodes"]).lines().count();
     let header = HEADER as u32;
 
     const FRAMING: &str = "Bad message length or signature received: ";
@@ -95,13 +95,13 @@ fn what_is_no_packet_is_named_and_harms_nobody() {
 
     let silent = half_sent(&up, &packet(header, 1, PING, 0, HEADER));
 
-    assert_eq!(up.say(0, &["get", "hello"]).trim(), "unharmed");
-    assert_eq!(up.say(0, &["set", "hello", "still"]).trim(), "OK");
+    assert_eq!(up.query(0, &["get", "hello"]).trim(), "unharmed");
+    assert_eq!(up.query(0, &["set", "hello", "still"]).trim(), "OK");
     assert_eq!(up.pid(0), pid, "it was started again");
-    let view = up.say(0, &["cluster", "nodes"]);
+    let view = up.query(0, &["cluster", "nodes"]);
     assert_eq!(view.lines().count(), nodes, "a stranger was taken in: {view}");
     assert!(!view.contains("fail"), "{view}");
-    up.wait("all slots", |up| up.say(5, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait("all slots", |up| up.query(5, &["cluster", "info"]).contains("cluster_state:ok"));
     drop(silent);
 }
 

@@ -1,6 +1,6 @@
 //! A local cluster under `holdfast up`, and what becomes of it when a primary dies.
 
-use crate::support::cluster::{Up, figure};
+use crate::support::cluster::{Up, metric};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::process::{Child, Command, Output};
@@ -21,16 +21,16 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
     // No test waits this long, so the failover cannot be due to the timeout.
     let up = Up::start_at(ports::reserve_range(10), &["--node-timeout", "600000"], |_| false, ());
     let (check, replica) = (up.check(120), up.replica_of(0));
-    up.wait("writes", |up| up.say(0, &["dbsize"]).trim() != "0");
+    up.wait("writes", |up| up.query(0, &["dbsize"]).trim() != "0");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
+    up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
     up.wait_for_increments(replica);
-    assert_eq!(figure(&interrupt(check), "lost"), 0.0);
+    assert_eq!(metric(&interrupt(check), "lost"), 0.0);
     // The old primary was started again without data, and follows the new one.
     up.wait("the old primary back as a replica", |up| {
-        up.say(0, &["info", "replication"]).contains("master_link_status:up")
+        up.query(0, &["info", "replication"]).contains("master_link_status:up")
     });
-    up.wait("all slots", |up| up.say(0, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait("all slots", |up| up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
 }
 
 /// A server of a cluster listens when it knows who it is.
@@ -148,8 +148,8 @@ fn the_check_asks_on_when_a_node_knows_nobody() {
         .output()
         .expect("it runs");
     assert!(output.status.success(), "{output:?}");
-    assert!(figure(&output, "writes") > 100.0);
-    assert_eq!(figure(&output, "write_errors"), 0.0);
+    assert!(metric(&output, "writes") > 100.0);
+    assert_eq!(metric(&output, "write_errors"), 0.0);
 }
 
 /// There and back, three times in every shard: no client sees an error.
@@ -158,25 +158,25 @@ fn shards_are_handed_over_and_nobody_notices() {
     let up = Up::patient();
     // Each role is saved four times on its way; a busy disk must not look like an error.
     let check = up.check_with(12, &["--timeout-ms", "10000"]);
-    up.wait("writes", |up| up.say(0, &["dbsize"]).trim() != "0");
+    up.wait("writes", |up| up.query(0, &["dbsize"]).trim() != "0");
     let replicas: Vec<u16> = (0..3).map(|shard| up.replica_of(shard)).collect();
     for round in 0..3 {
         for shard in 0..3 {
             let pair = [shard, replicas[usize::from(shard)]];
             let (other, replica) = (pair[round % 2], pair[1 - round % 2]);
-            assert_eq!(up.say(replica, &["cluster", "failover"]).trim(), "OK");
-            up.wait("the new role", |up| up.say(replica, &["role"]).contains("master"));
+            assert_eq!(up.query(replica, &["cluster", "failover"]).trim(), "OK");
+            up.wait("the new role", |up| up.query(replica, &["role"]).contains("master"));
             up.wait("the old one's", |up| {
-                up.say(other, &["info", "replication"]).contains("master_link_status:up")
+                up.query(other, &["info", "replication"]).contains("master_link_status:up")
             });
         }
     }
-    let refused = up.say(replicas[0], &["cluster", "failover"]);
+    let refused = up.query(replicas[0], &["cluster", "failover"]);
     assert_eq!(refused.trim(), "ERR You should send CLUSTER FAILOVER to a replica");
     let output = check.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{output:?}");
     for name in ["lost", "unacknowledged", "read_errors", "write_errors"] {
-        assert_eq!(figure(&output, name), 0.0, "{output:?}");
+        assert_eq!(metric(&output, name), 0.0, "{output:?}");
     }
 }
 
@@ -186,12 +186,12 @@ fn a_replica_that_leaves_forgets_its_keys() {
     let up = Up::start();
     let replica = up.replica_of(0);
     // In the slots of the first primary.
-    assert_eq!(up.say(0, &["set", "hello", "1"]).trim(), "OK");
-    up.wait("its copy", |up| up.say(replica, &["dbsize"]).contains('1'));
-    assert_eq!(up.say(replica, &["cluster", "reset"]).trim(), "OK");
-    assert_eq!(up.say(replica, &["dbsize"]).trim(), "0");
-    assert!(up.say(replica, &["role"]).starts_with("master"));
-    assert_eq!(up.say(0, &["get", "hello"]).trim(), "1");
+    assert_eq!(up.query(0, &["set", "hello", "1"]).trim(), "OK");
+    up.wait("its copy", |up| up.query(replica, &["dbsize"]).contains('1'));
+    assert_eq!(up.query(replica, &["cluster", "reset"]).trim(), "OK");
+    assert_eq!(up.query(replica, &["dbsize"]).trim(), "0");
+    assert!(up.query(replica, &["role"]).starts_with("master"));
+    assert_eq!(up.query(0, &["get", "hello"]).trim(), "1");
 }
 
 /// Whoever has its first snapshot to load answers clients with an error.
@@ -203,17 +203,17 @@ fn clients_are_not_sent_to_a_replica_that_loads() {
     let (mut client, port) = (replica.client(), replica.port.to_string());
     let id = client.line("CLUSTER MYID");
     assert_eq!(id.len(), 40, "{id}");
-    up.say(0, &["debug", "populate", "1000"]);
+    up.query(0, &["debug", "populate", "1000"]);
     let bus = replica.port.wrapping_add(10_000).to_string();
-    assert_eq!(up.say(0, &["cluster", "meet", "127.0.0.1", &port, &bus]).trim(), "OK");
-    let primary = up.say(0, &["cluster", "myid"]);
+    assert_eq!(up.query(0, &["cluster", "meet", "127.0.0.1", &port, &bus]).trim(), "OK");
+    let primary = up.query(0, &["cluster", "myid"]);
     let follow = format!("CLUSTER REPLICATE {}", primary.trim());
     until("it follows", || (client.line(&follow) == "+OK").then_some(()));
-    up.wait("it loads", |up| up.say(0, &["cluster", "shards"]).contains("loading"));
-    assert!(!up.say(0, &["cluster", "slots"]).contains(&id));
+    up.wait("it loads", |up| up.query(0, &["cluster", "shards"]).contains("loading"));
+    assert!(!up.query(0, &["cluster", "slots"]).contains(&id));
     assert_eq!(client.line("CONFIG SET key-load-delay 0"), "+OK");
-    up.wait("it serves", |up| up.say(0, &["cluster", "slots"]).contains(&id));
-    assert!(!up.say(0, &["cluster", "shards"]).contains("loading"));
+    up.wait("it serves", |up| up.query(0, &["cluster", "slots"]).contains(&id));
+    assert!(!up.query(0, &["cluster", "shards"]).contains("loading"));
 }
 
 #[test]
@@ -223,17 +223,17 @@ fn a_replica_says_where_to_write() {
         let moved = format!("MOVED 12182 127.0.0.1:{}", up.port + 2);
         // The replica of that very slot, another replica, another primary.
         for index in [5, 3, 0] {
-            assert_eq!(up.say(index, command).trim(), moved, "{command:?} at {index}");
+            assert_eq!(up.query(index, command).trim(), moved, "{command:?} at {index}");
         }
     }
     assert_eq!(
-        up.say(5, &["flushall"]).trim(),
+        up.query(5, &["flushall"]).trim(),
         "READONLY You can't write against a read only replica."
     );
     let set = ["config", "set", "cluster-replica-no-failover", "yes"];
-    assert_eq!(up.say(5, &set).trim(), "OK");
+    assert_eq!(up.query(5, &set).trim(), "OK");
     for (index, shown) in [(5, "myself,slave,nofailover "), (0, " slave,nofailover ")] {
-        up.wait(shown, |up| up.say(index, &["cluster", "nodes"]).contains(shown));
+        up.wait(shown, |up| up.query(index, &["cluster", "nodes"]).contains(shown));
     }
 }
 
@@ -241,16 +241,16 @@ fn a_replica_says_where_to_write() {
 fn a_stopped_primary_acknowledges_nothing_when_it_goes_on() {
     let up = Up::start();
     let check = up.check(120);
-    up.wait("writes", |up| up.say(1, &["dbsize"]).trim() != "0");
+    up.wait("writes", |up| up.query(1, &["dbsize"]).trim() != "0");
     let (pid, replica) = (up.pid(1), up.replica_of(1));
     kill_process(pid, Signal::STOP).expect("it runs");
-    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
+    up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
     up.wait_for_increments(replica);
     kill_process(pid, Signal::CONT).expect("it is there");
     up.wait("the old primary back as a replica", |up| {
-        up.say(1, &["info", "replication"]).contains("master_link_status:up")
+        up.query(1, &["info", "replication"]).contains("master_link_status:up")
     });
-    assert_eq!(figure(&interrupt(check), "lost"), 0.0);
+    assert_eq!(metric(&interrupt(check), "lost"), 0.0);
 }
 
 #[test]

@@ -110,8 +110,8 @@ fn percentiles_follow_the_settings() {
         client.line("CONFIG GET latency-tracking-info-percentiles"),
         "[latency-tracking-info-percentiles 0 25.5]"
     );
-    let figures = client.info("latency_percentiles_usec_get");
-    assert!(figures.starts_with("p0=") && figures.contains(",p25.5="), "{figures}");
+    let metrics = client.info("latency_percentiles_usec_get");
+    assert!(metrics.starts_with("p0=") && metrics.contains(",p25.5="), "{metrics}");
     client.line("CONFIG SET latency-tracking no");
     assert!(!client.line("INFO latencystats").contains("latency_percentiles"));
 }

@@ -10,7 +10,7 @@ use testkit::server::holdfast;
 fn our_bench_goes_on() {
     let up = Up::start();
     // The run cannot end before the kill, since the requests to this node are not answered.
-    assert_eq!(up.say(0, &["client", "pause", "600000", "write"]).trim(), "OK");
+    assert_eq!(up.query(0, &["client", "pause", "600000", "write"]).trim(), "OK");
     let mut command = benchmark(holdfast(), &up);
     command.args(["3000", "--json"]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = command.spawn().expect("it starts");

@@ -75,14 +75,14 @@ fn what_is_not_level_is_never_confirmed() {
     assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
     let mut primary: TcpStream = incoming.recv_timeout(TIMEOUT).expect("it comes");
     await_line(&hears, "ack 0");
-    let say = |primary: &mut TcpStream, lines: &[&str]| {
+    let query = |primary: &mut TcpStream, lines: &[&str]| {
         let bytes: Vec<u8> =
             lines.iter().flat_map(|line| request(&line.split(' ').collect::<Vec<_>>())).collect();
         primary.write_all(&bytes).expect("it listens");
         bytes.len()
     };
     // All of this is understood, whatever it is about.
-    let sure = say(
+    let sure = query(
         &mut primary,
         &[
             "SELECT 0",
@@ -94,7 +94,7 @@ fn what_is_not_level_is_never_confirmed() {
         ],
     );
     await_line(&hears, &format!("ack {sure}"));
-    say(&mut primary, &["MULTI", "SET a 2", "NOSUCH a", "EXEC"]);
+    query(&mut primary, &["MULTI", "SET a 2", "NOSUCH a", "EXEC"]);
     // It confirms nothing more, and asks for a full resync by itself.
     let said = await_line(&hears, "psync ? -1");
     assert!(said.iter().all(|line| *line == format!("ack {sure}") || line.starts_with("psync")));

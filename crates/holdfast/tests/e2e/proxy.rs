@@ -3,7 +3,7 @@
 
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
-use crate::support::sentinel::Watched;
+use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
 use std::process::Command;
 use std::thread;
@@ -104,7 +104,7 @@ fn a_pool_is_one_server_to_its_clients() {
 
 #[test]
 fn the_primary_of_sentinels_has_one_address() {
-    let watched = Watched::start([Program::Holdfast; 3], 60_000);
+    let watched = SentinelGroup::start([Program::Holdfast; 3], 60_000);
     // The first of them is nobody.
     let sentinels = [ports::reserve(), watched.sentinels[1].port];
     let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
@@ -123,7 +123,7 @@ fn the_primary_of_sentinels_has_one_address() {
 
 #[test]
 fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
-    let watched = Watched::start([Program::Holdfast; 3], 60_000);
+    let watched = SentinelGroup::start([Program::Holdfast; 3], 60_000);
     for wrong in [watched.servers[1].port, ports::reserve()] {
         let stale = Server::run(TestDir::new(), |dir, port| {
             let text = format!("port {port}\nsentinel monitor db 127.0.0.1 {wrong} 9\n");

@@ -8,24 +8,24 @@ use testkit::server::{Program, Server, until};
 fn readers_that_wait_follow_their_stream_to_another_node() {
     let pair = Pair::start([Program::Holdfast; 2]);
     let ([from, to], port) = (&pair.names, pair.ports[1]);
-    pair.say(0, "XGROUP CREATE bar g $ MKSTREAM");
+    pair.query(0, "XGROUP CREATE bar g $ MKSTREAM");
     let [mut member, mut plain, mut watcher] = [(); 3].map(|()| Client::connect(pair.ports[0]));
     let read = "XREADGROUP GROUP g c BLOCK 0 STREAMS bar >";
     member.send(&requests([read]));
     plain.send(&requests(["XREAD BLOCK 0 STREAMS bar $"]));
     until("both wait", || (watcher.info("blocked_clients") == "2").then_some(()));
-    pair.say(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
-    pair.say(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
-    assert_eq!(pair.say(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 60000")), "+OK");
+    pair.query(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
+    pair.query(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
+    assert_eq!(pair.query(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 60000")), "+OK");
     assert_eq!(show(&member.read()), format!("-ASK 5061 127.0.0.1:{port}"));
     let mut member = Client::connect(port);
     member.line("ASKING");
     member.send(&requests([read]));
     for node in [1, 0] {
-        pair.say(node, &format!("CLUSTER SETSLOT 5061 NODE {to}"));
+        pair.query(node, &format!("CLUSTER SETSLOT 5061 NODE {to}"));
     }
     assert_eq!(show(&plain.read()), format!("-MOVED 5061 127.0.0.1:{port}"));
-    until("it may write", || (pair.say(1, "XADD bar 1 a b") == "1-0").then_some(()));
+    until("it may write", || (pair.query(1, "XADD bar 1 a b") == "1-0").then_some(()));
     assert_eq!(show(&member.read()), "[[bar [[1-0 [a b]]]]]");
 }
 

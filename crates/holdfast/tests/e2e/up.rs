@@ -80,7 +80,7 @@ fn a_taken_bus_port_is_tried_again() {
         },
         taken,
     );
-    assert!(up.say(0, &["cluster", "info"]).contains("cluster_state:ok"));
+    assert!(up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
 }
 
 #[test]
@@ -106,17 +106,17 @@ fn all_nodes_may_be_killed_at_once() {
     let up = Up::start();
     let keys: Vec<String> = (0..20).map(|n| format!("key:{n}")).collect();
     // The first three are the primaries; each takes its own keys.
-    let found = |words: &[&str]| (0..3).any(|node| up.say(node, words).trim() == "OK");
+    let found = |words: &[&str]| (0..3).any(|node| up.query(node, words).trim() == "OK");
     keys.iter().for_each(|key| assert!(found(&["set", key, "kept"]), "{key}"));
     let pids: Vec<Pid> = (0..6).map(|node| up.pid(node)).collect();
     pids.iter().for_each(|pid| kill_process(*pid, Signal::KILL).expect("it runs"));
     until("new processes serve all slots", || {
-        let serves = |node| up.say(node, &["cluster", "info"]).contains("cluster_state:ok");
+        let serves = |node| up.query(node, &["cluster", "info"]).contains("cluster_state:ok");
         let others = (0..6).all(|node| !pids.contains(&up.pid(node)));
         (others && (0..6).all(serves)).then_some(())
     });
     for key in &keys {
-        let kept = (0..6).any(|node| up.say(node, &["get", key]).trim() == "kept");
+        let kept = (0..6).any(|node| up.query(node, &["get", key]).trim() == "kept");
         assert!(kept, "{key} is gone");
     }
 }

@@ -1,6 +1,6 @@
 //! `holdfast up --sentinel`, and `holdfast check --sentinel` through the death of a primary.
 
-use crate::support::cluster::figure;
+use crate::support::cluster::metric;
 use rustix::net;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -81,7 +81,7 @@ impl Group {
             if new != old {
                 return Some(new);
             }
-            let info = say(old, &["info", "server"]);
+            let info = query(old, &["info", "server"]);
             let pid = info.lines().find_map(|line| line.strip_prefix("process_id:"))?;
             let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("not zero");
             // It may be ending already.
@@ -92,7 +92,7 @@ impl Group {
 }
 
 /// What a server answers that may be dead just now, or end the connection.
-fn say(port: u16, words: &[&str]) -> String {
+fn query(port: u16, words: &[&str]) -> String {
     let mut command = Command::new(holdfast());
     let output = command.args(["cli", "-p", &port.to_string()]).args(words).output();
     String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
@@ -136,11 +136,11 @@ fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again(
     kill_process(Pid::from_child(&process), Signal::INT).expect("it runs");
     let output = process.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(figure(&output, "lost"), 0.0);
-    assert!(figure(&output, "longest_unavailability_s") > 0.0, "{output:?}");
+    assert_eq!(metric(&output, "lost"), 0.0);
+    assert!(metric(&output, "longest_unavailability_s") > 0.0, "{output:?}");
 
     // The old one comes back as a replica. Then all of it stops, and goes on as it was.
-    until("it follows", || say(old, &["role"]).starts_with("slave").then_some(()));
+    until("it follows", || query(old, &["role"]).starts_with("slave").then_some(()));
     assert_eq!(Client::connect(new).line("SET kept yes"), "+OK");
     group.stop();
     let group = Group::start(dir.path(), old);

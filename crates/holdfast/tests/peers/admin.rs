@@ -34,9 +34,9 @@ fn slots_move_and_nodes_come_and_go() {
     nodes.expect(0, &remove, ">>> Sending CLUSTER RESET SOFT to the deleted node.");
     nodes.expect(1, &remove, &format!("[ERR] No such node ID {new}"));
     for index in 0..3 {
-        assert!(!nodes.say(index, "CLUSTER NODES").contains(&new));
+        assert!(!nodes.query(index, "CLUSTER NODES").contains(&new));
     }
-    assert_eq!(nodes.say(3, "GET a"), "-CLUSTERDOWN Hash slot not served");
+    assert_eq!(nodes.query(3, "GET a"), "-CLUSTERDOWN Hash slot not served");
     assert_eq!(nodes.keys(&[0, 1, 2]), 300);
 
     // At once, although everybody was told to forget it.
@@ -45,10 +45,10 @@ fn slots_move_and_nodes_come_and_go() {
     // What it had as a replica is its own until then.
     if code != 0 {
         assert!(said.contains("is not empty."), "{said}");
-        nodes.say(3, "FLUSHALL");
+        nodes.query(3, "FLUSHALL");
         nodes.expect(0, &add, "Automatically selected master");
     }
-    let role = nodes.say(3, "ROLE");
+    let role = nodes.query(3, "ROLE");
     assert!(role.starts_with("[slave"), "{role}");
 }
 
@@ -62,7 +62,7 @@ fn a_cluster_that_cannot_be_made_leaves_the_nodes_as_they_were() {
     let nodes = Nodes::start(Program::Redis, 3);
     let all: Vec<String> = (0..3).map(|index| nodes.at(index)).collect();
     let create = format!("create {}", all.join(" "));
-    let views = || (0..3).map(|index| nodes.say(index, "CLUSTER NODES")).collect::<Vec<_>>();
+    let views = || (0..3).map(|index| nodes.query(index, "CLUSTER NODES")).collect::<Vec<_>>();
     let before = views();
     let (code, said) = nodes.answered(&create, "no\n");
     assert!(code == 1 && said.contains("(type 'yes' to accept): "), "{said}");
@@ -145,5 +145,5 @@ fn everywhere(nodes: &Nodes) {
     assert_eq!(single.client().integer("DBSIZE"), 0);
     let timeout = nodes.expect(0, &format!("set-timeout {seed} 3000"), ">>> New node timeout set.");
     assert!(timeout.contains("0 OK, 3 ERR"), "there is no file to write it to: {timeout}");
-    assert!(nodes.say(0, "CONFIG GET cluster-node-timeout").contains("3000"));
+    assert!(nodes.query(0, "CONFIG GET cluster-node-timeout").contains("3000"));
 }

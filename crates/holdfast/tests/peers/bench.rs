@@ -40,9 +40,9 @@ fn every_test_does_what_it_says() {
             let lines: Vec<&str> = printed.lines().collect();
             assert_eq!(lines.len(), TITLES.len(), "{printed}");
             for (line, test) in lines.iter().zip(TITLES) {
-                let figures = line.strip_prefix(&format!("{test}: ")).expect(test);
+                let metrics = line.strip_prefix(&format!("{test}: ")).expect(test);
                 let (rate, p50) =
-                    figures.split_once(" requests per second, p50=").expect("the classic form");
+                    metrics.split_once(" requests per second, p50=").expect("the classic form");
                 assert!(rate.parse::<f64>().expect("a rate") > 100.0, "{line}");
                 let p50 = p50.strip_suffix(" msec").expect("a unit");
                 assert!(p50.parse::<f64>().expect("a latency") > 0.0, "{line}");

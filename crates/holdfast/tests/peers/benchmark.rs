@@ -56,12 +56,12 @@ fn lines(text: &[u8]) -> Vec<String> {
 
 /// Puts `#` for numbers with a point, and for the blanks before them. A run may take no time.
 fn without_figures(line: &str) -> String {
-    let figure = |word: &str| {
+    let metric = |word: &str| {
         let word = word.trim_matches('"').trim_start_matches("p50=");
         word == "inf" || word.contains('.') && word.parse::<f64>().is_ok()
     };
     let words = line.split([' ', ',']).filter(|word| !word.is_empty());
-    words.map(|word| if figure(word) { "#" } else { word }).collect::<Vec<_>>().join(" ")
+    words.map(|word| if metric(word) { "#" } else { word }).collect::<Vec<_>>().join(" ")
 }
 
 /// A client, once the server has noticed that others have gone.

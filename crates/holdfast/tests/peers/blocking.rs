@@ -56,7 +56,7 @@ impl Stage {
     }
 
     /// Commands, each with its reply.
-    fn say(&mut self, lines: &[&str]) {
+    fn query(&mut self, lines: &[&str]) {
         for line in lines {
             let reply = self.teller.line(line);
             self.heard.push(format!("{line}: {reply}"));
@@ -79,20 +79,20 @@ fn who_came_first_is_served_first() {
         let mut second = stage.wait("BRPOP two one 0");
         let mut third = stage.wait("BLMOVE one three LEFT RIGHT 0");
         let mut fourth = stage.wait("BLMPOP 0 2 one three RIGHT COUNT 5");
-        stage.say(&["RPUSH two a"]);
+        stage.query(&["RPUSH two a"]);
         assert_eq!(stage.hear(&mut first), "[two a]");
-        stage.say(&["RPUSH one b c"]);
+        stage.query(&["RPUSH one b c"]);
         assert_eq!(stage.hear(&mut second), "[one c]");
         // What is moved serves the next one at once.
         assert_eq!(stage.hear(&mut third), "b");
         assert_eq!(stage.hear(&mut fourth), "[three [b]]");
-        stage.say(&["EXISTS one two three"]);
+        stage.query(&["EXISTS one two three"]);
 
         // A transaction is over before anybody is served.
         let mut other = stage.wait("BLPOP two one 0");
         let mut one = stage.wait("BLPOP one two 0");
-        stage.say(&["MULTI", "RPUSH two d", "DEL two", "SET one x", "EXEC"]);
-        stage.say(&["DEL one", "MULTI", "LPUSH two e", "LPUSH two f", "EXEC"]);
+        stage.query(&["MULTI", "RPUSH two d", "DEL two", "SET one x", "EXEC"]);
+        stage.query(&["DEL one", "MULTI", "LPUSH two e", "LPUSH two f", "EXEC"]);
         assert_eq!(stage.hear(&mut other), "[two f]");
         assert_eq!(stage.hear(&mut one), "[two e]");
 
@@ -100,20 +100,20 @@ fn who_came_first_is_served_first() {
         let mut least = stage.wait("BZPOPMIN key 0");
         let mut left = stage.wait("BLPOP key 0");
         let mut most = stage.wait("BZMPOP 0 2 other key MAX");
-        stage.say(&["RPUSH key h"]);
+        stage.query(&["RPUSH key h"]);
         assert_eq!(stage.hear(&mut left), "[key h]");
-        stage.say(&["ZADD key 1 i 2 j"]);
+        stage.query(&["ZADD key 1 i 2 j"]);
         assert_eq!(stage.hear(&mut least), "[key i 1]");
         assert_eq!(stage.hear(&mut most), "[key [[j 2]]]");
         stage.settle();
-        stage.say(&["DBSIZE"]);
+        stage.query(&["DBSIZE"]);
     });
 }
 
 #[test]
 fn keys_come_by_many_ways() {
     Stage::both(|stage| {
-        stage.say(&["RPUSH list a", "ZADD set 1 m", "SELECT 1", "RPUSH list b", "SELECT 0"]);
+        stage.query(&["RPUSH list a", "ZADD set 1 m", "SELECT 1", "RPUSH list b", "SELECT 0"]);
         let ways = [
             ("BLPOP to 0", &["RENAME list to"][..]),
             ("BZPOPMAX to 0", &["COPY set to"]),
@@ -125,7 +125,7 @@ fn keys_come_by_many_ways() {
         ];
         for (wait, way) in ways {
             let mut client = stage.wait(wait);
-            stage.say(way);
+            stage.query(way);
             stage.hear(&mut client);
             stage.settle();
         }
@@ -139,7 +139,7 @@ fn monitors_see_a_wait_once() {
         let mut monitor = stage.server.client();
         assert_eq!(monitor.line("MONITOR"), "+OK");
         let mut client = stage.wait("BLPOP k 0");
-        stage.say(&["RPUSH k a", "ECHO end"]);
+        stage.query(&["RPUSH k a", "ECHO end"]);
         stage.hear(&mut client);
         let mut shown = String::new();
         while !shown.contains("ECHO") {
@@ -162,10 +162,10 @@ fn a_wait_ends_by_time_by_order_or_by_its_client() {
                 stage.heard.push(client.line(&format!("{words} 0.01")));
             }
         }
-        stage.say(&["BLMPOP 0.01 1 k LEFT", "BZMPOP 0.01 2 k l MIN COUNT 3", "BLPOP k -1"]);
-        stage.say(&["BLPOP k x", "BLMPOP 0 0 k LEFT", "BLMOVE k l UP LEFT 0"]);
-        stage.say(&["SET s x", "BLPOP s 0", "BLPOP k s 0", "DEL s"]);
-        stage.say(&["MULTI", "BLPOP k 0", "BLMOVE k l LEFT LEFT 0", "BZPOPMAX k 0", "EXEC"]);
+        stage.query(&["BLMPOP 0.01 1 k LEFT", "BZMPOP 0.01 2 k l MIN COUNT 3", "BLPOP k -1"]);
+        stage.query(&["BLPOP k x", "BLMPOP 0 0 k LEFT", "BLMOVE k l UP LEFT 0"]);
+        stage.query(&["SET s x", "BLPOP s 0", "BLPOP k s 0", "DEL s"]);
+        stage.query(&["MULTI", "BLPOP k 0", "BLMOVE k l LEFT LEFT 0", "BZPOPMAX k 0", "EXEC"]);
 
         for (how, told) in [("", "(null)"), (" TIMEOUT", "(null)"), (" ERROR", "-UNBLOCKED ")] {
             let mut client = stage.server.client();
@@ -197,7 +197,7 @@ fn a_wait_ends_by_time_by_order_or_by_its_client() {
         assert_eq!(stage.teller.line(&format!("CLIENT KILL ID {id}")), ":1");
         stage.waiting -= 3;
         stage.settle();
-        stage.say(&["RPUSH k a"]);
+        stage.query(&["RPUSH k a"]);
         assert_eq!(stage.hear(&mut last), "[k a]");
         stage.heard.push(last.rest_or_reply());
         stage.settle();
@@ -209,12 +209,12 @@ fn a_wait_ends_by_time_by_order_or_by_its_client() {
 fn who_becomes_a_replica_sends_its_waiters_away() {
     Stage::both(|stage| {
         let mut client = stage.wait("BLPOP k 0");
-        stage.say(&["REPLICAOF 127.0.0.1 1"]);
+        stage.query(&["REPLICAOF 127.0.0.1 1"]);
         let told = stage.hear(&mut client);
         assert!(told.starts_with("-UNBLOCKED force unblock"), "{told}");
         assert_eq!(client.rest_or_reply(), "", "it is closed");
         stage.settle();
-        stage.say(&["BLPOP k 0", "REPLICAOF NO ONE"]);
+        stage.query(&["BLPOP k 0", "REPLICAOF NO ONE"]);
     });
 }
 
@@ -230,11 +230,11 @@ fn replicas_hear_what_was_taken() {
     let mut stage = Stage { server: ours, teller, waiting: 0, heard: Vec::new() };
     let waits = ["BLPOP k 0", "BLMOVE k l LEFT RIGHT 0", "BRPOP l 0", "BLMPOP 0 1 k LEFT COUNT 2"];
     let mut clients = waits.map(|words| stage.wait(words));
-    stage.say(&["RPUSH k a b c d e"]);
+    stage.query(&["RPUSH k a b c d e"]);
     let told = clients.each_mut().map(|client| stage.hear(client));
     assert_eq!(told, ["[k a]", "b", "[l b]", "[k [c d]]"]);
     let mut client = stage.wait("BZPOPMAX z 0");
-    stage.say(&["MULTI", "ZADD z 1 a 2 b", "INCR n", "EXEC"]);
+    stage.query(&["MULTI", "ZADD z 1 a 2 b", "INCR n", "EXEC"]);
     stage.hear(&mut client);
     assert_eq!(stage.teller.line("WAIT 1 60000"), ":1");
     let mut replica = replica.client();
@@ -267,30 +267,30 @@ fn who_waits_for_a_slot_that_moves_is_sent_after_it() {
         let waiting = |client: &mut Client, number: &str| {
             until("so many wait", || (client.info("blocked_clients") == number).then_some(()));
         };
-        let say = |client: &mut Client, words: String| {
+        let query = |client: &mut Client, words: String| {
             assert_eq!(client.line(&words), "+OK", "{words}");
         };
         let [old, new] = &mut clients;
         waiters[0].send(b"BLPOP bar 0\r\n");
         waiting(old, "1");
-        say(new, format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
-        say(old, format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
+        query(new, format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
+        query(old, format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
         // Who asks at the new place may wait there, whatever else happens in the cluster.
         waiters[1].send(b"ASKING\r\nBLPOP bar 0\r\n");
         assert_eq!(waiters[1].rest_or_reply(), "+OK");
         waiting(new, "1");
-        say(old, format!("CLUSTER SETSLOT 1 MIGRATING {}", pair.names[1]));
-        say(new, format!("CLUSTER SETSLOT 1 IMPORTING {}", pair.names[0]));
+        query(old, format!("CLUSTER SETSLOT 1 MIGRATING {}", pair.names[1]));
+        query(new, format!("CLUSTER SETSLOT 1 IMPORTING {}", pair.names[0]));
         for client in [&mut *old, &mut *new] {
-            say(client, String::from("CLUSTER SETSLOT 1 STABLE"));
+            query(client, String::from("CLUSTER SETSLOT 1 STABLE"));
         }
         waiting(old, "1");
         waiting(new, "1");
-        say(new, String::from("ASKING"));
+        query(new, String::from("ASKING"));
         let pushed = new.line("RPUSH bar x");
         let served = waiters[1].rest_or_reply();
-        say(new, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
-        say(old, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
+        query(new, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
+        query(old, format!("CLUSTER SETSLOT {at} NODE {}", pair.names[1]));
         let moved = waiters[0].rest_or_reply().replace(&pair.ports[1].to_string(), "PORT");
         waiting(old, "0");
         [pushed, served, moved]

@@ -24,12 +24,12 @@ fn redis_py_goes_on() {
     client.line("back").expect("it works again");
     assert!(killed.elapsed() < BACK, "back after {:?}", killed.elapsed());
     client.close();
-    let figures = client.line("figures").expect("it ends");
+    let metrics = client.line("figures").expect("it ends");
     let words: Vec<f64> =
-        figures.split(' ').skip(1).map(|word| word.parse().expect("a number")).collect();
+        metrics.split(' ').skip(1).map(|word| word.parse().expect("a number")).collect();
     // Whether it noticed anything depends on when it was in whose slots.
-    assert!(words[0] >= 400.0, "{figures}");
-    assert!(words[2] < BACK.as_secs_f64(), "errors for too long: {figures}");
+    assert!(words[0] >= 400.0, "{metrics}");
+    assert!(words[2] < BACK.as_secs_f64(), "errors for too long: {metrics}");
     assert!(client.wait().expect("it ends").success());
 }
 
@@ -73,9 +73,9 @@ fn redis_benchmark_ends_and_works_again() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(error.contains("Server closed the connection") || error.contains("reset"), "{error}");
-    up.wait("a new primary", |up| up.say(replica, &["role"]).starts_with("master"));
-    up.wait("all slots", |up| up.say(5, &["cluster", "info"]).contains("cluster_state:ok"));
-    up.wait("the old primary", |up| up.say(0, &["role"]).starts_with("slave"));
+    up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
+    up.wait("all slots", |up| up.query(5, &["cluster", "info"]).contains("cluster_state:ok"));
+    up.wait("the old primary", |up| up.query(0, &["role"]).starts_with("slave"));
     let output = benchmark("redis-benchmark", &up).args(["5000", "-q"]).output().expect("it runs");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{output:?}");

@@ -154,17 +154,17 @@ fn errors_and_states_are_those_of_redis() {
         replica.process().signal(stopped);
         let port = replica.port;
         let mut client = primary.client();
-        let mut say = |words: &str| {
+        let mut query = |words: &str| {
             let reply = client.line(words);
             said.push((words.replace(&port.to_string(), "REPLICA"), reply));
         };
-        say("SET a 1");
-        say(&format!("FAILOVER TO 127.0.0.1 {port} TIMEOUT 100000"));
-        say("FAILOVER");
-        say("REPLICAOF 127.0.0.1 1");
-        say("REPLICAOF NO ONE");
-        say("GET a");
-        say("PSYNC ? -1");
+        query("SET a 1");
+        query(&format!("FAILOVER TO 127.0.0.1 {port} TIMEOUT 100000"));
+        query("FAILOVER");
+        query("REPLICAOF 127.0.0.1 1");
+        query("REPLICAOF NO ONE");
+        query("GET a");
+        query("PSYNC ? -1");
         let state = client.info("master_failover_state");
         said.push((String::from("state"), state));
         assert_eq!(client.line("FAILOVER ABORT"), "+OK");

@@ -1,7 +1,7 @@
 //! Clusters of our nodes and those of `redis-server`: each takes over from the other, is handed its
 //! role and its slots, and nothing that was acknowledged is lost.
 
-use crate::support::cluster::figure;
+use crate::support::cluster::metric;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Output, Stdio};
@@ -32,18 +32,18 @@ struct Mixed {
 }
 
 /// The first and its replica are of different makes, and so are the second and its replica.
-const MAKES: [Program; 5] =
+const PROGRAMS: [Program; 5] =
     [Program::Redis, Program::Holdfast, Program::Redis, Program::Holdfast, Program::Redis];
 
 impl Mixed {
     fn start(node_timeout: &'static str) -> Self {
-        Self::of(MAKES, [(3, 0), (4, 1)], node_timeout)
+        Self::of(PROGRAMS, [(3, 0), (4, 1)], node_timeout)
     }
 
     /// Three primaries and two replicas; `pairs` has each replica with its primary.
-    fn of(makes: [Program; 5], pairs: [(usize, usize); 2], node_timeout: &'static str) -> Self {
+    fn of(programs: [Program; 5], pairs: [(usize, usize); 2], node_timeout: &'static str) -> Self {
         let first = ports::reserve_range(10);
-        let nodes = makes.into_iter().zip(first..).map(|(program, port)| {
+        let nodes = programs.into_iter().zip(first..).map(|(program, port)| {
             let dir = TestDir::new();
             let process = spawn(&dir, program, port, node_timeout);
             Node { process, dir, program, port, id: String::new() }
@@ -52,26 +52,26 @@ impl Mixed {
         for index in 0..mixed.nodes.len() {
             mixed.answers(index);
             mixed.nodes[index].id = until("its name", || {
-                Some(mixed.say(index, "CLUSTER MYID")).filter(|id| id.len() == 40)
+                Some(mixed.query(index, "CLUSTER MYID")).filter(|id| id.len() == 40)
             });
         }
         for (index, range) in ["0 5460", "5461 10922", "10923 16383"].iter().enumerate() {
-            assert_eq!(mixed.say(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
-            mixed.say(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
+            assert_eq!(mixed.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
+            mixed.query(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
         }
         for node in &mixed.nodes[1..] {
-            mixed.say(0, &format!("CLUSTER MEET 127.0.0.1 {}", node.port));
+            mixed.query(0, &format!("CLUSTER MEET 127.0.0.1 {}", node.port));
         }
         mixed.settle();
         for (replica, primary) in pairs {
             let line = format!("CLUSTER REPLICATE {}", mixed.nodes[primary].id);
-            assert_eq!(mixed.say(replica, &line), "+OK");
+            assert_eq!(mixed.query(replica, &line), "+OK");
         }
         mixed.settle();
         mixed
     }
 
-    fn say(&self, index: usize, line: &str) -> String {
+    fn query(&self, index: usize, line: &str) -> String {
         Client::connect(self.nodes[index].port).line(line)
     }
 
@@ -79,7 +79,7 @@ impl Mixed {
         let port = self.nodes[index].port;
         until("the node answers", || {
             let open = std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
-            (open && self.say(index, "PING") == "+PONG").then_some(())
+            (open && self.query(index, "PING") == "+PONG").then_some(())
         });
     }
 
@@ -96,7 +96,7 @@ impl Mixed {
     /// wrong.
     fn view(&self, index: usize) -> Option<BTreeMap<String, String>> {
         let mut view = BTreeMap::new();
-        for line in self.say(index, "CLUSTER NODES").lines() {
+        for line in self.query(index, "CLUSTER NODES").lines() {
             let words: Vec<&str> = line.split(' ').collect();
             let known = ["myself", "master", "slave"];
             let sound = words[2].split(',').all(|flag| known.contains(&flag));
@@ -105,9 +105,9 @@ impl Mixed {
             }
             view.insert(words[0].to_owned(), format!("{} {}", words[3], words[8..].join(" ")));
         }
-        let info = self.say(index, "INFO replication");
+        let info = self.query(index, "INFO replication");
         let linked = !info.contains("master_link_status:down");
-        let served = self.say(index, "CLUSTER INFO").contains("cluster_state:ok");
+        let served = self.query(index, "CLUSTER INFO").contains("cluster_state:ok");
         (view.len() == self.nodes.len() && linked && served).then_some(view)
     }
 
@@ -142,18 +142,18 @@ impl Mixed {
         node.process = spawn(&node.dir, node.program, node.port, NODE_TIMEOUT);
         self.answers(primary);
         self.settle();
-        assert!(self.say(primary, "ROLE").contains("slave"));
+        assert!(self.query(primary, "ROLE").contains("slave"));
     }
 
     /// The replica asks its primary for its role.
-    fn hand_over(&self, replica: usize) {
-        assert_eq!(self.say(replica, "CLUSTER FAILOVER"), "+OK");
+    fn manual_failover(&self, replica: usize) {
+        assert_eq!(self.query(replica, "CLUSTER FAILOVER"), "+OK");
         self.promoted(replica);
         self.settle();
     }
 
     fn promoted(&self, index: usize) {
-        until("it is a primary", || self.say(index, "ROLE").contains("master").then_some(()));
+        until("it is a primary", || self.query(index, "ROLE").contains("master").then_some(()));
     }
 
     /// `redis-cli --cluster` with a node; what it prints.
@@ -232,8 +232,8 @@ fn end(load: Child) -> Output {
     rustix::process::kill_process(pid, Signal::TERM).expect("it runs");
     let output = load.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(figure(&output, "lost"), 0.0);
-    assert!(figure(&output, "writes") > 300.0);
+    assert_eq!(metric(&output, "lost"), 0.0);
+    assert!(metric(&output, "writes") > 300.0);
     output
 }
 
@@ -246,11 +246,11 @@ fn nodes_of_either_make_replace_those_of_the_other() {
     let load = mixed.load(1);
     mixed.replace(0, 3);
     let output = end(load);
-    assert!(figure(&output, "longest_unavailability_s") < AT_ONCE, "{output:?}");
+    assert!(metric(&output, "longest_unavailability_s") < AT_ONCE, "{output:?}");
     let load = mixed.load(4);
     mixed.replace(1, 4);
     let output = end(load);
-    assert!(figure(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
+    assert!(metric(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
     mixed.prove([(3, 0), (4, 1)]);
 }
 
@@ -263,15 +263,15 @@ fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
     let mut writer = Client::connect(mixed.nodes[0].port);
     assert_eq!(writer.line("SET bar old"), "+OK");
     assert_eq!(writer.line("WAIT 2 0"), ":2");
-    assert_eq!(mixed.say(3, "CONFIG SET masterauth wrong"), "+OK");
-    assert_eq!(mixed.say(3, "CLIENT KILL TYPE master"), ":1");
+    assert_eq!(mixed.query(3, "CONFIG SET masterauth wrong"), "+OK");
+    assert_eq!(mixed.query(3, "CLIENT KILL TYPE master"), ":1");
     assert_eq!(writer.line("SET bar new"), "+OK");
     assert_eq!(writer.line("WAIT 1 0"), ":1");
     mixed.nodes[0].process.signal(Signal::KILL);
     mixed.nodes[0].process.wait();
-    let is_primary = |index: &usize| mixed.say(*index, "ROLE").starts_with("[master");
+    let is_primary = |index: &usize| mixed.query(*index, "ROLE").starts_with("[master");
     assert_eq!(until("a failover", || [3, 4].into_iter().find(is_primary)), 4);
-    until("it serves the write", || (mixed.say(4, "GET bar") == "new").then_some(()));
+    until("it serves the write", || (mixed.query(4, "GET bar") == "new").then_some(()));
 }
 
 #[test]
@@ -281,26 +281,26 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
     mixed.reshard(0, 1);
     mixed.reshard(1, 0);
     for replica in [3, 4] {
-        mixed.hand_over(replica);
+        mixed.manual_failover(replica);
     }
     for former in [0, 1] {
-        mixed.hand_over(former);
+        mixed.manual_failover(former);
     }
     let output = end(load);
-    assert!(figure(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
+    assert!(metric(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
     mixed.prove([(0, 3), (1, 4)]);
     // Who has nothing yet can take over nothing: the primary is not asked to hold writers back.
-    assert_eq!(mixed.say(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
-    assert_eq!(mixed.say(3, &format!("CLUSTER REPLICATE {}", mixed.nodes[2].id)), "+OK");
+    assert_eq!(mixed.query(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
+    assert_eq!(mixed.query(3, &format!("CLUSTER REPLICATE {}", mixed.nodes[2].id)), "+OK");
     until("it is about to sync", || {
-        let known = mixed.say(2, &format!("CLUSTER REPLICAS {}", mixed.nodes[2].id));
-        let waits = mixed.say(2, "INFO replication").contains("state=wait_bgsave");
+        let known = mixed.query(2, &format!("CLUSTER REPLICAS {}", mixed.nodes[2].id));
+        let waits = mixed.query(2, "INFO replication").contains("state=wait_bgsave");
         (waits && known.contains(&mixed.nodes[3].id)).then_some(())
     });
-    assert_eq!(mixed.say(3, "CLUSTER FAILOVER"), "+OK");
+    assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
     until("it has given up", || {
         let began = Instant::now();
-        assert_eq!(mixed.say(2, "SET foo 1"), "+OK");
+        assert_eq!(mixed.query(2, "SET foo 1"), "+OK");
         assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
         mixed.nodes[3].dir.log().contains("Manual failover timed out.").then_some(())
     });
@@ -313,8 +313,8 @@ fn a_role_that_redis_hands_over_is_used_at_once() {
     // Nobody asks it by himself before long.
     let mixed = Mixed::start("30000");
     let began = Instant::now();
-    assert_eq!(mixed.say(3, "CLUSTER FAILOVER"), "+OK");
-    until("a write", || (mixed.say(3, "SET bar 1") == "+OK").then_some(()));
+    assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
+    until("a write", || (mixed.query(3, "SET bar 1") == "+OK").then_some(()));
     let took = began.elapsed();
     assert!(took < Duration::from_millis(1000), "{took:?}");
 }

@@ -90,39 +90,39 @@ fn a_slot_moves_by_hand() {
         let (from, to) = (&pair.names[0], &pair.names[1]);
         let port = pair.ports[1];
         for words in ["SET bar 1", "SET x{bar} 2", "SET y{bar} 3"] {
-            assert_eq!(pair.say(0, words), "+OK");
+            assert_eq!(pair.query(0, words), "+OK");
         }
-        assert_eq!(pair.say(0, "PEXPIRE x{bar} 100000"), ":1");
-        assert_eq!(pair.say(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}")), "+OK");
-        assert_eq!(pair.say(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}")), "+OK");
+        assert_eq!(pair.query(0, "PEXPIRE x{bar} 100000"), ":1");
+        assert_eq!(pair.query(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}")), "+OK");
+        assert_eq!(pair.query(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}")), "+OK");
         assert_eq!(pair.slots(0), "0-8191 [5061->-1]");
         assert_eq!(pair.slots(1), "8192-16383 [5061-<-0]");
         let ask = format!("-ASK 5061 127.0.0.1:{port}");
-        assert_eq!(pair.say(0, "SET new{bar} 1"), ask);
-        assert_eq!(pair.say(0, "GET bar"), "1");
+        assert_eq!(pair.query(0, "SET new{bar} 1"), ask);
+        assert_eq!(pair.query(0, "GET bar"), "1");
         let again = "-TRYAGAIN Multiple keys request during rehashing of slot";
-        assert_eq!(pair.say(0, "MGET bar new{bar}"), again);
-        assert_eq!(pair.say(1, "GET bar"), format!("-MOVED 5061 127.0.0.1:{}", pair.ports[0]));
+        assert_eq!(pair.query(0, "MGET bar new{bar}"), again);
+        assert_eq!(pair.query(1, "GET bar"), format!("-MOVED 5061 127.0.0.1:{}", pair.ports[0]));
         let kept = "-ERR Can't assign hashslot 5061 to a different node while I still hold keys \
                     for this hash slot.";
-        assert_eq!(pair.say(0, &format!("CLUSTER SETSLOT 5061 NODE {to}")), kept);
-        let migrate = |key: &str| pair.say(0, &format!("MIGRATE 127.0.0.1 {port} {key} 0 5000"));
+        assert_eq!(pair.query(0, &format!("CLUSTER SETSLOT 5061 NODE {to}")), kept);
+        let migrate = |key: &str| pair.query(0, &format!("MIGRATE 127.0.0.1 {port} {key} 0 5000"));
         assert_eq!(migrate("bar"), "+OK");
         assert_eq!(migrate("bar"), "+NOKEY");
-        assert_eq!(pair.say(0, "MGET bar x{bar}"), again);
-        assert_eq!(pair.say(0, "GET bar"), ask);
+        assert_eq!(pair.query(0, "MGET bar x{bar}"), again);
+        assert_eq!(pair.query(0, "GET bar"), ask);
         assert_eq!(migrate("x{bar}"), "+OK");
         assert_eq!(migrate("y{bar}"), "+OK");
-        assert_eq!(pair.say(0, "CLUSTER COUNTKEYSINSLOT 5061"), ":0");
+        assert_eq!(pair.query(0, "CLUSTER COUNTKEYSINSLOT 5061"), ":0");
         let mut asking = Client::connect(port);
         assert_eq!(asking.line("ASKING"), "+OK");
         assert_eq!(asking.line("MGET bar x{bar} y{bar}"), "[1 2 3]");
         for index in [1, 0] {
-            assert_eq!(pair.say(index, &format!("CLUSTER SETSLOT 5061 NODE {to}")), "+OK");
+            assert_eq!(pair.query(index, &format!("CLUSTER SETSLOT 5061 NODE {to}")), "+OK");
         }
         assert_eq!(pair.slots(1), "5061 8192-16383");
         until("the source knows", || (pair.slots(0) == "0-5060 5062-8191").then_some(()));
-        assert_eq!(pair.say(0, "GET bar"), format!("-MOVED 5061 127.0.0.1:{port}"));
+        assert_eq!(pair.query(0, "GET bar"), format!("-MOVED 5061 127.0.0.1:{port}"));
         let left = Client::connect(port).integer("PTTL x{bar}");
         assert!((90_000..=100_000).contains(&left), "{left}");
         pair.check();
@@ -142,9 +142,9 @@ fn slots_are_resharded_under_writes() {
         pair.check();
         assert!(began.elapsed() < TIMEOUT, "it took {:?}", began.elapsed());
         stop.store(true, Ordering::Relaxed);
-        let figures: Vec<_> = load.into_iter().map(|load| load.join().expect("no error")).collect();
-        assert!(figures.iter().all(|(total, _)| *total >= 40), "{figures:?}");
-        assert!(figures.iter().all(|(_, sent_on)| *sent_on >= 80), "{figures:?}");
+        let metrics: Vec<_> = load.into_iter().map(|load| load.join().expect("no error")).collect();
+        assert!(metrics.iter().all(|(total, _)| *total >= 40), "{metrics:?}");
+        assert!(metrics.iter().all(|(_, sent_on)| *sent_on >= 80), "{metrics:?}");
     }
 }
 
@@ -154,12 +154,12 @@ fn a_slot_left_open_is_mended() {
     for programs in PAIRS {
         let pair = Pair::start(programs);
         for words in ["SET bar 1", "SET x{bar} 2", "SET y{bar} 3"] {
-            assert_eq!(pair.say(0, words), "+OK");
+            assert_eq!(pair.query(0, words), "+OK");
         }
         let (from, to, port) = (&pair.names[0], &pair.names[1], pair.ports[1]);
-        pair.say(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
-        pair.say(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
-        assert_eq!(pair.say(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 5000")), "+OK");
+        pair.query(1, &format!("CLUSTER SETSLOT 5061 IMPORTING {from}"));
+        pair.query(0, &format!("CLUSTER SETSLOT 5061 MIGRATING {to}"));
+        assert_eq!(pair.query(0, &format!("MIGRATE 127.0.0.1 {port} bar 0 5000")), "+OK");
         let (_, printed) = pair.tool(&["check"]);
         assert!(printed.contains("The following slots are open: 5061"), "{printed}");
         let (_, printed) = pair.tool(&["fix"]);

@@ -142,20 +142,20 @@ fn groups_behind_another_proxy_move_once_nothing_is_in_the_way() {
     assert_eq!(client.line("MSET a 1 b 2 c 3 d 4"), "+OK");
     let library = "#!lua name=l\nredis.register_function('f', function() return 7 end)";
     assert_eq!(client.call(&["FUNCTION", "LOAD", library]), "l");
-    assert_eq!(up.say(0, &["-c", "set", "a", "theirs"]).trim(), "OK");
+    assert_eq!(up.query(0, &["-c", "set", "a", "theirs"]).trim(), "OK");
     let said = import(&up, &groups, &[&ours]).expect_err("a key is in the way");
     assert!(said.contains(r#"key "a": BUSYKEY"#), "{said}");
     assert_eq!(client.line("INCR a"), ":2");
-    (0..3).for_each(|node| assert_eq!(up.say(node, &["flushall"]).trim(), "OK"));
+    (0..3).for_each(|node| assert_eq!(up.query(node, &["flushall"]).trim(), "OK"));
     let evict = |limit| ["config", "set", "maxmemory-policy", "allkeys-lru", "maxmemory", limit];
-    (0..3).for_each(|node| assert_eq!(up.say(node, &evict("16mb")).trim(), "OK"));
+    (0..3).for_each(|node| assert_eq!(up.query(node, &evict("16mb")).trim(), "OK"));
     let (value, keys) = ("x".repeat(1 << 20), || (0..64).map(|n| format!("large{n}")));
     keys().for_each(|key| assert_eq!(client.call(&["SET", &key, &value]), "+OK"));
     let said = import(&up, &groups, &[&ours]).expect_err("keys would be missing");
     assert!(said.contains("it has evicted keys during the import"), "{said}");
     keys().for_each(|key| assert_eq!(client.call(&["DEL", &key]), ":1"));
     for words in [&evict("0")[..], &["flushall"]] {
-        (0..3).for_each(|node| assert_eq!(up.say(node, words).trim(), "OK"));
+        (0..3).for_each(|node| assert_eq!(up.query(node, words).trim(), "OK"));
     }
     import(&up, &groups, &[&ours]).expect("it moves");
     drop(servers);

@@ -17,13 +17,13 @@ const WITH_SCRIPTS: [&str; 4] =
     [IOREDIS, "redlock@4.2.0", "bull@4.16.5", "rate-limiter-flexible@11.6.2"];
 
 /// What a program found: whole numbers by name.
-pub(crate) struct Figures(pub(crate) String);
+pub(crate) struct Metrics(pub(crate) String);
 
-impl Figures {
+impl Metrics {
     pub(crate) fn get(&self, name: &str) -> i64 {
         let json = self.0.trim_start_matches("figures");
-        let figures: serde_json::Value = serde_json::from_str(json).expect(&self.0);
-        figures[name].as_i64().unwrap_or_else(|| panic!("no {name} in {}", self.0))
+        let metrics: serde_json::Value = serde_json::from_str(json).expect(&self.0);
+        metrics[name].as_i64().unwrap_or_else(|| panic!("no {name} in {}", self.0))
     }
 
     /// These must be nought.
@@ -74,35 +74,35 @@ fn a_cache_of_node_redis_is_never_stale() {
     let _server = dir.spawn(again);
     program.line("back").expect("it works again");
     program.send_line("well").expect("it reads");
-    let figures = Figures(program.line("figures").expect("it ends"));
-    figures.none(&["stale", "unused"]);
-    figures.many("reads", 3000);
+    let metrics = Metrics(program.line("figures").expect("it ends"));
+    metrics.none(&["stale", "unused"]);
+    metrics.many("reads", 3000);
 }
 
 #[test]
 fn a_lock_of_redlock_is_nobody_elses() {
-    let figures = work_on_one_server("locks", &[]);
-    figures.none(&["shared", "expired"]);
-    figures.many("taken", 400);
+    let metrics = work_on_one_server("locks", &[]);
+    metrics.none(&["shared", "expired"]);
+    metrics.many("taken", 400);
 }
 
 #[test]
 fn jobs_of_bull_are_done_once_and_in_time() {
-    let figures = work_on_one_server("jobs", &["bull"]);
-    figures.none(&["lost", "twice", "again", "wrong", "early", "disordered"]);
-    figures.many("done", 500);
-    figures.many("retried", 100);
+    let metrics = work_on_one_server("jobs", &["bull"]);
+    metrics.none(&["lost", "twice", "again", "wrong", "early", "disordered"]);
+    metrics.many("done", 500);
+    metrics.many("retried", 100);
 }
 
 #[test]
 fn as_many_pass_as_rate_limiter_flexible_lets_through() {
-    let figures = work_on_one_server("limits", &["flexible"]);
-    figures.none(&["failed", "excess", "short", "late"]);
-    figures.many("passed", 1000);
+    let metrics = work_on_one_server("limits", &["flexible"]);
+    metrics.none(&["failed", "excess", "short", "late"]);
+    metrics.many("passed", 1000);
 }
 
 /// What a program with scripts finds on a server that lives: it is told of no death, only to go on.
-fn work_on_one_server(name: &str, more: &[&str]) -> Figures {
+fn work_on_one_server(name: &str, more: &[&str]) -> Metrics {
     let server = Server::start();
     let mut command = with_scripts(name);
     command.args([&server.port.to_string(), "single"]).args(more);
@@ -111,7 +111,7 @@ fn work_on_one_server(name: &str, more: &[&str]) -> Figures {
         program.line(line).expect("it works");
         program.send_line("go on").expect("it reads");
     }
-    Figures(program.line("figures").expect("it ends"))
+    Metrics(program.line("figures").expect("it ends"))
 }
 
 fn with_scripts(name: &str) -> Command {
@@ -151,11 +151,11 @@ fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
         program.send_line("killed").expect("it reads");
     }
     let [queue, board, sessions, limiter] =
-        programs.each_ref().map(|program| Figures(program.line("figures").expect("it ends")));
-    for figures in [&queue, &board, &sessions, &limiter] {
-        println!("{}", figures.0);
+        programs.each_ref().map(|program| Metrics(program.line("figures").expect("it ends")));
+    for metrics in [&queue, &board, &sessions, &limiter] {
+        println!("{}", metrics.0);
         // Each has worked with the primary that died.
-        assert!(figures.get("unanswered") + figures.get("errors") > 0, "{}", figures.0);
+        assert!(metrics.get("unanswered") + metrics.get("errors") > 0, "{}", metrics.0);
     }
     queue.none(&["lost", "left"]);
     queue.many("pushed", 300);
@@ -174,13 +174,13 @@ fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
 
 /// Subscribers miss messages around the kill only, and get none twice.
 fn hear_again_when_a_primary_is_killed(command: Command) {
-    let figures = work_on_when_a_primary_is_killed(command, &[]);
-    figures.none(&["lost", "twice", "disordered"]);
-    figures.many("got", 2000);
+    let metrics = work_on_when_a_primary_is_killed(command, &[]);
+    metrics.none(&["lost", "twice", "disordered"]);
+    metrics.many("got", 2000);
 }
 
 /// What a program finds that works with a cluster while a primary is killed and comes back.
-fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Figures {
+fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Metrics {
     let up = Up::start();
     command.args([&up.port.to_string(), "cluster"]).args(more);
     let mut program = Script::start(&mut command).expect("it starts");
@@ -190,10 +190,10 @@ fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Figu
     program.line("back").expect("it works again");
     up.wait("the killed primary back as a replica", follows);
     program.send_line("well").expect("it reads");
-    Figures(program.line("figures").expect("it ends"))
+    Metrics(program.line("figures").expect("it ends"))
 }
 
 /// Whether the first node has become a replica, and has its primary's data.
 fn follows(up: &Up) -> bool {
-    up.say(0, &["info", "replication"]).contains("master_link_status:up")
+    up.query(0, &["info", "replication"]).contains("master_link_status:up")
 }

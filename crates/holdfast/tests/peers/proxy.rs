@@ -90,11 +90,11 @@ fn a_plain_client_has_all_of_a_cluster() {
     for line in LINES.lines() {
         // A reply for each channel.
         let more = usize::from(line == "SUBSCRIBE one two");
-        let say = |client: &mut Client| {
+        let query = |client: &mut Client| {
             let first = client.line(line);
             (0..more).fold(first, |all, _| all + &testkit::client::show(&client.read()))
         };
-        assert_eq!(say(&mut ours), say(&mut theirs), "{line}");
+        assert_eq!(query(&mut ours), query(&mut theirs), "{line}");
     }
     let mut client = proxy.client();
     assert_eq!(client.info("redis_mode"), "standalone");

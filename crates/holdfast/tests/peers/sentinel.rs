@@ -1,6 +1,6 @@
 //! Sentinels of ours and of Redis in one quorum, over our servers.
 
-use crate::support::sentinel::{Watched, place, primary, watcher};
+use crate::support::sentinel::{SentinelGroup, place, primary, watcher};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpStream;
@@ -9,39 +9,39 @@ use testkit::ports;
 use testkit::server::{Program, Server, until};
 
 /// The answer to a request, or nothing if the connection is ended before.
-fn say(port: u16, request: &[u8]) -> String {
+fn query(port: u16, request: &[u8]) -> String {
     let mut client = Client::connect(port);
     client.send(request);
     client.rest_or_reply()
 }
 
 /// Who knows nothing of Sentinels finds the primary at one port, also after a failover.
-fn follows_one_port(watchers: &[Server; 3]) {
+fn follows_one_port(sentinels: &[Server; 3]) {
     let fixed = ports::reserve();
-    assert_eq!(watchers[0].client().line(&format!("SENTINEL SET db proxy-port {fixed}")), "+OK");
+    assert_eq!(sentinels[0].client().line(&format!("SENTINEL SET db proxy-port {fixed}")), "+OK");
     until("the port is there", || TcpStream::connect(("127.0.0.1", fixed)).ok());
     assert_eq!(Client::connect(fixed).line("GET key"), "other");
     let mut plain = Client::connect(fixed);
     assert_eq!(plain.line("INCR passed-on"), ":1");
     // The last one may not be over.
-    let fail_over = || watchers[2].client().line("SENTINEL FAILOVER db") == "+OK";
+    let fail_over = || sentinels[2].client().line("SENTINEL FAILOVER db") == "+OK";
     until("another begins", || fail_over().then_some(()));
     // It is sent away when the primary is another one.
     assert_eq!(plain.rest(), "");
     until("writes go on", || {
         // The old one may be where the port leads for another moment.
-        let said = say(fixed, b"INCR passed-on\r\n");
+        let said = query(fixed, b"INCR passed-on\r\n");
         assert!(said == ":2" || said.is_empty() || said.starts_with("-READONLY"), "{said}");
         (said == ":2").then_some(())
     });
     // Redis's own would not read the line for it.
-    assert_eq!(watchers[0].client().line("SENTINEL SET db proxy-port 0"), "+OK");
+    assert_eq!(sentinels[0].client().line("SENTINEL SET db proxy-port 0"), "+OK");
 }
 
 #[test]
 fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     let programs = [Program::Holdfast, Program::Redis, Program::Holdfast];
-    let mut group = Watched::start(programs, 1000);
+    let mut group = SentinelGroup::start(programs, 1000);
     group.servers[0].client().line("SET key value");
     for replica in &group.servers[1..] {
         until("it has the key", || (replica.client().line("GET key") == "value").then_some(()));
@@ -53,7 +53,7 @@ fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     group.servers[0].process().signal(Signal::CONT);
     // Clients are sent away then, and this may be one of them.
     let old = group.servers[0].port;
-    until("it follows", || (say(old, b"GET key\r\n") == "other").then_some(()));
+    until("it follows", || (query(old, b"GET key\r\n") == "other").then_some(()));
 
     follows_one_port(&group.sentinels);
     let new = &group.servers[group.other(new)];

@@ -3,8 +3,8 @@
 
 mod redis_rs;
 
-use crate::programs::{Figures, IOREDIS, NODE_REDIS, modules, node, python};
-use crate::support::sentinel::Watched;
+use crate::programs::{IOREDIS, Metrics, NODE_REDIS, modules, node, python};
+use crate::support::sentinel::SentinelGroup;
 use rustix::process::Signal;
 use std::process::Command;
 use std::sync::mpsc::channel;
@@ -36,19 +36,19 @@ impl Counting {
         Counting { name: "redis-rs", subscribes: false, next }
     }
 
-    fn figures(&self) -> Figures {
-        Figures((self.next)(TIMEOUT).unwrap_or_else(|| panic!("{} says nothing", self.name)))
+    fn metrics(&self) -> Metrics {
+        Metrics((self.next)(TIMEOUT).unwrap_or_else(|| panic!("{} says nothing", self.name)))
     }
 
     /// Waits until it has written and heard for a while, all of it from now on.
-    fn goes_on(&self) -> Figures {
+    fn goes_on(&self) -> Metrics {
         while (self.next)(Duration::ZERO).is_some() {}
         // What it says next may be from before.
-        self.figures();
-        let start = self.figures();
+        self.metrics();
+        let start = self.metrics();
         until(&format!("{} goes on from {}", self.name, start.0), || {
-            let now = self.figures();
-            let more = |figure| now.get(figure) - start.get(figure);
+            let now = self.metrics();
+            let more = |metric| now.get(metric) - start.get(metric);
             let done = more("writes") >= 100 && (!self.subscribes || more("heard") >= 10);
             done.then_some(now)
         })
@@ -58,7 +58,7 @@ impl Counting {
 #[test]
 fn clients_of_four_libraries_follow_a_failover_and_a_death() {
     // On a busy machine those that live may be silent for long.
-    let mut group = Watched::start([Program::Holdfast; 3], 30_000);
+    let mut group = SentinelGroup::start([Program::Holdfast; 3], 30_000);
     let ports = group.sentinels.each_ref().map(|sentinel| sentinel.port);
     let programs = [
         Counting::script("redis-py", python("counting_by_redis_py"), &ports),
@@ -72,17 +72,17 @@ fn clients_of_four_libraries_follow_a_failover_and_a_death() {
     ];
     let all_go_on = |after: &str| {
         programs.each_ref().map(|program| {
-            let figures = program.goes_on();
-            println!("{after}, {}: {}", program.name, figures.0);
-            figures
+            let metrics = program.goes_on();
+            println!("{after}, {}: {}", program.name, metrics.0);
+            metrics
         })
     };
     all_go_on("at first");
     let new = group.fail_over(0);
-    for figures in all_go_on("after a failover") {
-        figures.none(&["lost"]);
+    for metrics in all_go_on("after a failover") {
+        metrics.none(&["lost"]);
         // What was left without an answer may have been carried out.
-        assert!(figures.get("counter") >= figures.get("writes"), "{}", figures.0);
+        assert!(metrics.get("counter") >= metrics.get("writes"), "{}", metrics.0);
     }
     group.servers[new].process().signal(Signal::KILL);
     group.other(new);

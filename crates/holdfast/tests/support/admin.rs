@@ -27,7 +27,7 @@ impl Nodes {
         for index in 0..count {
             until("the node answers", || {
                 let open = std::net::TcpStream::connect(("127.0.0.1", port + index)).is_ok();
-                (open && nodes.say(index, "PING") == "+PONG").then_some(())
+                (open && nodes.query(index, "PING") == "+PONG").then_some(())
             });
         }
         nodes
@@ -46,12 +46,12 @@ impl Nodes {
         format!("127.0.0.1:{}", self.port + index)
     }
 
-    pub(crate) fn say(&self, index: u16, line: &str) -> String {
+    pub(crate) fn query(&self, index: u16, line: &str) -> String {
         Client::connect(self.port + index).line(line)
     }
 
     pub(crate) fn id(&self, index: u16) -> String {
-        self.say(index, "CLUSTER MYID")
+        self.query(index, "CLUSTER MYID")
     }
 
     /// `holdfast cluster` with these words: its exit status, and what it printed.
@@ -96,7 +96,7 @@ impl Nodes {
     /// How many keys all of these nodes have.
     pub(crate) fn keys(&self, indexes: &[u16]) -> u32 {
         let count = |index: &u16| -> u32 {
-            self.say(*index, "DBSIZE").trim_start_matches(':').parse().expect("a number")
+            self.query(*index, "DBSIZE").trim_start_matches(':').parse().expect("a number")
         };
         indexes.iter().map(count).sum()
     }
@@ -106,13 +106,13 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     let (seed, a, c) = (nodes.at(0), nodes.id(0), nodes.id(2));
     // Slot 12182 is the third's.
     for key in ["{foo}1", "{foo}2", "{foo}3"] {
-        assert_eq!(nodes.say(2, &format!("SET {key} 1")), "+OK");
+        assert_eq!(nodes.query(2, &format!("SET {key} 1")), "+OK");
     }
-    nodes.say(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {c}"));
-    nodes.say(2, &format!("CLUSTER SETSLOT 12182 MIGRATING {a}"));
+    nodes.query(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {c}"));
+    nodes.query(2, &format!("CLUSTER SETSLOT 12182 MIGRATING {a}"));
     let port = nodes.port;
-    assert_eq!(nodes.say(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}1 0 5000 COPY")), "+OK");
-    assert_eq!(nodes.say(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}2 0 5000")), "+OK");
+    assert_eq!(nodes.query(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}1 0 5000 COPY")), "+OK");
+    assert_eq!(nodes.query(2, &format!("MIGRATE 127.0.0.1 {port} {{foo}}2 0 5000")), "+OK");
     let said = nodes.expect(1, &format!("check {seed}"), "has slots in migrating state 12182.");
     assert!(said.contains("has slots in importing state 12182."), "{said}");
     let reshard = format!("reshard {seed} --from all --to {a} --slots 1 --yes");
@@ -126,42 +126,42 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     // The target has a key that it never acknowledged, and knows of no move after its restart: it
     // gets the others, too, since clients would miss what was moved if the slot was closed first.
     let (b, to) = (nodes.id(1), nodes.port + 1);
-    nodes.say(1, &format!("CLUSTER SETSLOT 12182 IMPORTING {a}"));
-    nodes.say(0, &format!("CLUSTER SETSLOT 12182 MIGRATING {b}"));
-    assert_eq!(nodes.say(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}1 0 5000 COPY")), "+OK");
-    assert_eq!(nodes.say(0, "INCR {foo}1"), ":2");
-    assert_eq!(nodes.say(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}2 0 5000")), "+OK");
-    nodes.say(1, "CLUSTER SETSLOT 12182 STABLE");
+    nodes.query(1, &format!("CLUSTER SETSLOT 12182 IMPORTING {a}"));
+    nodes.query(0, &format!("CLUSTER SETSLOT 12182 MIGRATING {b}"));
+    assert_eq!(nodes.query(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}1 0 5000 COPY")), "+OK");
+    assert_eq!(nodes.query(0, "INCR {foo}1"), ":2");
+    assert_eq!(nodes.query(0, &format!("MIGRATE 127.0.0.1 {to} {{foo}}2 0 5000")), "+OK");
+    nodes.query(1, "CLUSTER SETSLOT 12182 STABLE");
     let said = nodes.expect(0, &format!("fix {seed}"), "Keys(s):\n    - {foo}1\n[WARNING]");
     assert!(said.contains("Case 1: Moving slot 12182") && said.contains("Replacing"), "{said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (0, 3));
-    assert_eq!(nodes.say(1, "GET {foo}1"), "2", "what the owner served counts");
+    assert_eq!(nodes.query(1, "GET {foo}1"), "2", "what the owner served counts");
 
     // Importing what nobody gives.
-    nodes.say(2, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
+    nodes.query(2, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
     nodes.expect(1, &format!("check {seed}"), "The following slots are open: 12182.");
     nodes.expect(0, &format!("fix {seed}"), "Setting 12182 as STABLE in");
 
     // Keys that nobody is served: what the owner has too, but otherwise, is for people to decide.
     let port = nodes.port;
-    nodes.say(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
+    nodes.query(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
     for key in 1..=3 {
         let line = format!("MIGRATE 127.0.0.1 {port} {{foo}}{key} 0 5000 COPY");
-        assert_eq!(nodes.say(1, &line), "+OK");
+        assert_eq!(nodes.query(1, &line), "+OK");
     }
-    nodes.say(0, "CLUSTER SETSLOT 12182 STABLE");
-    nodes.say(1, "DEL {foo}2");
-    nodes.say(1, "INCR {foo}3");
+    nodes.query(0, "CLUSTER SETSLOT 12182 STABLE");
+    nodes.query(1, "DEL {foo}2");
+    nodes.query(1, "INCR {foo}3");
     let search = format!("fix {seed} --search-multiple-owners");
     let said = nodes.expect(1, &search, "1 key(s) that nobody is served differ");
     assert!(said.contains(&format!("    - {{foo}}3 at {seed}")), "{said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (1, 3), "the others were brought, or gone");
     nodes.expect(0, &format!("{search} --cluster-replace"), "Setting 12182 as STABLE in");
-    assert_eq!((nodes.keys(&[0]), nodes.say(1, "GET {foo}3")), (0, String::from("1")));
+    assert_eq!((nodes.keys(&[0]), nodes.query(1, "GET {foo}3")), (0, String::from("1")));
 
     // Slots that nobody owns.
     for index in 0..3 {
-        assert_eq!(nodes.say(index, "CLUSTER DELSLOTS 7 8 12182"), "+OK");
+        assert_eq!(nodes.query(index, "CLUSTER DELSLOTS 7 8 12182"), "+OK");
     }
     nodes.expect(1, &format!("check {seed}"), "[ERR] Not all 16384 slots are covered by nodes.");
     let (code, said) = nodes.answered(&format!("fix {seed}"), "no\n");

@@ -89,7 +89,7 @@ impl Up {
     }
 
     /// What a node answers to a command.
-    pub(crate) fn say(&self, index: u16, words: &[&str]) -> String {
+    pub(crate) fn query(&self, index: u16, words: &[&str]) -> String {
         let port = (self.port + index).to_string();
         let output = Command::new(holdfast())
             .args(["cli", "-p", &port])
@@ -101,9 +101,9 @@ impl Up {
 
     /// The node that was made the replica of this primary.
     pub(crate) fn replica_of(&self, primary: u16) -> u16 {
-        let id = self.say(primary, &["cluster", "myid"]);
+        let id = self.query(primary, &["cluster", "myid"]);
         let replicas = (3..NODES).find(|index| {
-            let nodes = self.say(*index, &["cluster", "nodes"]);
+            let nodes = self.query(*index, &["cluster", "nodes"]);
             let me = nodes.lines().find(|line| line.contains("myself"));
             me.is_some_and(|me| me.contains(id.trim()))
         });
@@ -113,7 +113,7 @@ impl Up {
     /// Waits until `holdfast check` has written to this primary a thousand times more.
     pub(crate) fn wait_for_increments(&self, index: u16) {
         let calls = |up: &Self| {
-            let statistics = up.say(index, &["info", "commandstats"]);
+            let statistics = up.query(index, &["info", "commandstats"]);
             let calls = statistics.split_once("cmdstat_incr:calls=").map(|(_, rest)| rest);
             calls.and_then(|rest| rest.split(',').next()?.parse().ok()).unwrap_or(0u64)
         };
@@ -144,7 +144,7 @@ impl Drop for Up {
     }
 }
 
-pub(crate) fn figure(output: &Output, name: &str) -> f64 {
+pub(crate) fn metric(output: &Output, name: &str) -> f64 {
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
     report[name].as_f64().unwrap_or_else(|| panic!("no {name} in {report}"))
 }

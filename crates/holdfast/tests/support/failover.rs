@@ -36,6 +36,6 @@ pub(crate) fn text(pipe: Option<&mut impl Read>) -> Vec<u8> {
 }
 
 pub(crate) fn total(up: &Up) -> u64 {
-    let dbsize = |index| up.say(index, &["dbsize"]).trim().parse::<u64>().unwrap_or(0);
+    let dbsize = |index| up.query(index, &["dbsize"]).trim().parse::<u64>().unwrap_or(0);
     (0..3).map(dbsize).sum()
 }

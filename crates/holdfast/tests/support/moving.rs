@@ -33,10 +33,10 @@ impl Pair {
         });
         let pair = Pair { nodes, ports, names };
         for (index, range) in ["0 8191", "8192 16383"].iter().enumerate() {
-            assert_eq!(pair.say(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
-            pair.say(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
+            assert_eq!(pair.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
+            pair.query(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
         }
-        pair.say(0, &format!("CLUSTER MEET 127.0.0.1 {}", ports[1]));
+        pair.query(0, &format!("CLUSTER MEET 127.0.0.1 {}", ports[1]));
         for port in ports {
             let mut client = Client::connect(port);
             until("the cluster is up", || {
@@ -56,13 +56,13 @@ impl Pair {
         pair
     }
 
-    pub(crate) fn say(&self, index: usize, words: &str) -> String {
+    pub(crate) fn query(&self, index: usize, words: &str) -> String {
         Client::connect(self.ports[index]).line(words)
     }
 
     /// The slots that a node says it has, and those it says are open, names as numbers.
     pub(crate) fn slots(&self, index: usize) -> String {
-        let text = self.say(index, "CLUSTER NODES");
+        let text = self.query(index, "CLUSTER NODES");
         let line = text.lines().find(|line| line.contains("myself")).expect("itself");
         let slots: Vec<&str> = line.split(' ').skip(8).collect();
         slots.join(" ").replace(&self.names[0], "0").replace(&self.names[1], "1")

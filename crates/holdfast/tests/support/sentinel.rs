@@ -18,21 +18,21 @@ pub(crate) fn watcher(program: Program, dir: TestDir, text: Option<&str>) -> Ser
 }
 
 /// A primary, two replicas, and three Sentinels that know each other and all of them.
-pub(crate) struct Watched {
+pub(crate) struct SentinelGroup {
     pub(crate) servers: [Server; 3],
     pub(crate) sentinels: [Server; 3],
 }
 
-impl Watched {
+impl SentinelGroup {
     /// These Sentinels over our servers. `patience_ms` is how long a server may be silent.
-    pub(crate) fn start(sentinels: [Program; 3], patience_ms: u32) -> Self {
+    pub(crate) fn start(sentinels: [Program; 3], down_after_ms: u32) -> Self {
         let first = Server::start();
         let port = first.port.to_string();
         let follow = ["--replicaof", "127.0.0.1", &port, "--repl-diskless-sync-delay", "0"];
         let servers = [first, Server::with(&follow), Server::with(&follow)];
         let text = format!(
             "# The watched one.\nsentinel monitor db 127.0.0.1 {port} 2\n\
-             sentinel down-after-milliseconds db {patience_ms}\n\
+             sentinel down-after-milliseconds db {down_after_ms}\n\
              sentinel failover-timeout db 5000\n"
         );
         let sentinels = sentinels.map(|program| watcher(program, TestDir::new(), Some(&text)));
@@ -45,7 +45,7 @@ impl Watched {
                 all.then_some(())
             });
         }
-        Watched { servers, sentinels }
+        SentinelGroup { servers, sentinels }
     }
 
     /// Which server is the primary, if all Sentinels name the same.

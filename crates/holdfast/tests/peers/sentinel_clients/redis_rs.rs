@@ -33,10 +33,10 @@ pub(super) fn count(ports: &[u16], told: &Sender<String>) {
             (longest, last) = (longest.max(last.elapsed()), Instant::now());
         }
         let longest = longest.as_millis();
-        let figures = format!(
+        let metrics = format!(
             "{{\"writes\":{writes},\"counter\":{counter},\"lost\":{lost},\"longest_ms\":{longest}}}"
         );
-        if writes % BEAT == 0 && told.send(figures).is_err() {
+        if writes % BEAT == 0 && told.send(metrics).is_err() {
             return;
         }
         thread::park_timeout(Duration::from_millis(1));
