@@ -7,8 +7,7 @@ use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use shell::{Driver, Options, Post};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as Clock};
-use testkit::ports;
-use testkit::server::{Program, Server, TIMEOUT, TestDir};
+use testkit::{Program, Server, TIMEOUT, TestDir, ports};
 
 /// What the test and the machine share.
 #[derive(Default)]

@@ -82,11 +82,6 @@ impl Lan {
         worked.map_err(|_| anyhow!("a thread on host {} panicked", host.name()))?
     }
 
-    /// What the names of its namespaces begin with.
-    pub(crate) fn name(&self) -> &str {
-        self.prefix.as_deref().unwrap_or_default()
-    }
-
     fn namespace(&self, name: &str) -> String {
         format!("{}-{name}", self.prefix.as_deref().unwrap_or_default())
     }

@@ -59,6 +59,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         Some(path) => path.canonicalize().with_context(|| path.display().to_string())?,
         None => build()?,
     };
+    testkit::set_holdfast(&ours);
     let run = |test: &Test| {
         println!("== {}: {}", test.name, test.what);
         let rounds = arguments.rounds.unwrap_or(test.rounds);

@@ -1,7 +1,7 @@
 //! The parameters of system tests. Each test uses those that apply to it.
 
-use crate::soak::member::Kind;
 use std::path::PathBuf;
+use testkit::Program;
 
 /// See the module's documentation.
 #[derive(clap::Args, Clone)]
@@ -35,9 +35,9 @@ pub(crate) struct Options {
     /// interop: full syncs use an RDB file instead of diskless replication
     #[arg(long)]
     pub(crate) by_file: bool,
-    /// interop/applications: the server to run them on
-    #[arg(long, value_enum, default_value = "holdfast")]
-    pub(crate) server: Kind,
+    /// interop/applications: the server to run them on: holdfast, redis or valkey
+    #[arg(long, value_parser = program, default_value = "holdfast")]
+    pub(crate) server: Program,
     /// simulation/new-seeds: for how long
     #[arg(long, default_value_t = 1.0)]
     pub(crate) hours: f64,
@@ -48,4 +48,9 @@ pub(crate) struct Options {
 pub(crate) enum Measured {
     Primary,
     Replica,
+}
+
+fn program(name: &str) -> Result<Program, &'static str> {
+    let found = Program::ALL.into_iter().find(|program| program.name() == name);
+    found.ok_or("expected holdfast, redis or valkey")
 }

@@ -13,7 +13,6 @@ pub(crate) mod full_sync;
 pub(crate) mod layouts;
 mod ledger;
 pub(crate) mod many_clients;
-pub(crate) mod member;
 pub(crate) mod mixed;
 pub(crate) mod new_seeds;
 pub(crate) mod primary_restart;
@@ -21,6 +20,7 @@ pub(crate) mod proxy_load;
 pub(crate) mod replication_chains;
 mod rng;
 pub(crate) mod sentinels;
+mod servers;
 pub(crate) mod twemproxy;
 mod writer;
 
@@ -31,9 +31,10 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Program;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
-use testkit::measured::Program;
+use testkit::measured::CommandLine;
 
 /// No turn may take longer, in microseconds.
 const LONGEST: u64 = 2000;
@@ -41,10 +42,10 @@ const LONGEST: u64 = 2000;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Our server. A server runs in a folder of its own, where a relative path leads elsewhere.
-fn ours(options: &Options) -> Result<Program> {
+fn ours(options: &Options) -> Result<CommandLine> {
     let path = options.ours.canonicalize();
     let path = path.with_context(|| format!("no server at {}", options.ours.display()))?;
-    Ok(Program::like_redis("holdfast", path, Some("server")))
+    Ok(CommandLine::server(Program::Holdfast, path))
 }
 
 /// Sets keys in one pipeline and takes the replies.

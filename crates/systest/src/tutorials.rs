@@ -37,8 +37,8 @@ mod view;
 
 use crate::options::Options;
 use anyhow::{Context, Result, bail};
-use sandbox::{Sandbox, Side};
-use testkit::tree;
+use sandbox::Sandbox;
+use testkit::{Program, tree};
 
 /// One tutorial.
 pub(crate) struct Tutorial {
@@ -100,17 +100,17 @@ pub(crate) const ALL: &[Tutorial] = &[
 
 /// Runs a tutorial on Holdfast and, with `--compare`, on Redis.
 pub(crate) fn run(tutorial: &Tutorial, options: &Options) -> Result<()> {
-    let ours = facts(tutorial, Side::Ours, options)?;
+    let ours = facts(tutorial, Program::Holdfast, options)?;
     if !options.compare || tutorial.compares {
         return Ok(());
     }
-    compare(tutorial, &ours, &facts(tutorial, Side::Real, options)?)
+    compare(tutorial, &ours, &facts(tutorial, Program::Redis, options)?)
 }
 
 /// Runs it on one side. After a failure its files are kept.
 fn facts(
     tutorial: &Tutorial,
-    side: Side,
+    side: Program,
     options: &Options,
 ) -> Result<Vec<(&'static str, String)>> {
     let mut sandbox = Sandbox::new(side, &options.ours, options.rounds as usize)?;

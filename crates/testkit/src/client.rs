@@ -1,7 +1,7 @@
 //! A client that can also misbehave: it sends any bytes and shows replies as text.
 
+use crate::TIMEOUT;
 use crate::connection::{Connection, field};
-use crate::server::TIMEOUT;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::ops::{Deref, DerefMut};

@@ -3,8 +3,7 @@
 //! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
 
 use crate::client::{request, show};
-use crate::retry_interrupted;
-use crate::server::TIMEOUT;
+use crate::{TIMEOUT, retry_interrupted};
 use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

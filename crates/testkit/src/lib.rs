@@ -1,33 +1,34 @@
-//! What tests of whole programs share, whoever runs them.
+//! The harness of all tests that run real processes.
 //!
-//! A program is started as its users start it, and every wait for it is bounded.
+//! [`ServerOptions`] starts a [`Server`]: a [`Process`] with a port and a [`TestDir`]. Every wait
+//! has a timeout. Functions that panic are for `#[test]`s; their `try_` variants return errors.
 
 pub mod client;
 pub mod connection;
 pub mod cores;
+mod dir;
 pub mod measured;
 pub mod npm;
 mod package_cache;
 pub mod peers;
 pub mod pip;
 pub mod ports;
+mod process;
+mod program;
 mod pty;
 mod relay;
 mod script;
-pub mod server;
+mod server;
+mod server_options;
 pub mod tree;
+mod wait;
 
+pub use dir::TestDir;
+pub use process::{Daemon, Process, run_with_input};
+pub use program::{Program, holdfast, set_holdfast};
 pub use pty::Pty;
 pub use relay::Relay;
 pub use script::Script;
-
-/// Does something again that was interrupted: a machine that is suspended interrupts whoever waits
-/// with a time limit, and every reader here does.
-pub fn retry_interrupted<T>(mut action: impl FnMut() -> std::io::Result<T>) -> std::io::Result<T> {
-    loop {
-        match action() {
-            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-            result => return result,
-        }
-    }
-}
+pub use server::Server;
+pub use server_options::ServerOptions;
+pub use wait::{TIMEOUT, retry, retry_interrupted, try_until, until, wait_for_port};

@@ -1,5 +1,6 @@
 //! A program on a terminal: typed at, and watched, every wait bounded.
 
+use crate::Process;
 use anyhow::{Context, Result, bail};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
@@ -7,7 +8,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// See the module's documentation.
 pub struct Pty {
-    child: Child,
+    process: Process,
     master: File,
     output: Receiver<Vec<u8>>,
     /// What was shown and not yet looked at, without the terminal's control sequences.
@@ -37,7 +38,7 @@ impl Pty {
         let slave = File::options().read(true).write(true).open(path)?;
         command.stdin(slave.try_clone()?).stdout(slave.try_clone()?).stderr(slave);
         command.env("TERM", "xterm");
-        let child = command.spawn().with_context(|| format!("starting {command:?}"))?;
+        let process = Process::spawn(&mut command)?;
         let master = File::from(master);
         let mut reader = master.try_clone()?;
         let (sender, output) = channel();
@@ -51,7 +52,7 @@ impl Pty {
             }
         });
         drop(command);
-        Ok(Self { child, master, output, shown: String::new(), raw: Vec::new() })
+        Ok(Self { process, master, output, shown: String::new(), raw: Vec::new() })
     }
 
     /// Types a line and the key that ends it.
@@ -89,8 +90,7 @@ impl Pty {
 
     /// Asks it to end, as Ctrl-C does.
     pub fn interrupt(&self) -> Result<()> {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, rustix::process::Signal::INT)?;
+        rustix::process::kill_process(self.process.pid(), rustix::process::Signal::INT)?;
         Ok(())
     }
 
@@ -110,7 +110,7 @@ impl Pty {
     pub fn finish(mut self) -> Result<i32> {
         let end = Instant::now() + TIMEOUT;
         loop {
-            if let Some(status) = self.child.try_wait()? {
+            if let Some(status) = self.process.exit_status() {
                 return status.code().context("ended by a signal");
             }
             if Instant::now() > end {
@@ -118,14 +118,6 @@ impl Pty {
             }
             std::thread::park_timeout(Duration::from_millis(10));
         }
-    }
-}
-
-impl Drop for Pty {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,250 +1,152 @@
-//! Starts a server as its users do, in a folder of its own, and ends it.
+//! A server, a Sentinel or a proxy with its port and its directory.
 
 use crate::client::Client;
-use anyhow::{Context, Result, ensure};
-use std::env;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::LazyLock;
-use std::thread;
-use std::time::{Duration, Instant};
-use tempfile::TempDir;
+use crate::connection::{Address, Connection};
+use crate::server_options::CONFIG_FILE;
+use crate::wait::or_panic;
+use crate::{Process, Program, ServerOptions, TestDir, ports};
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus};
 
-/// The most time that anything may take.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The program under test: the one that the variable `HOLDFAST` names, or the one that Cargo has
-/// built with the tests.
-pub fn holdfast() -> &'static str {
-    static PATH: LazyLock<String> = LazyLock::new(|| {
-        // A test is PROFILE/deps/NAME.
-        let built = || env::current_exe().expect("the test's path").with_file_name("../holdfast");
-        let path = env::var_os("HOLDFAST").map_or_else(built, PathBuf::from);
-        let found = path.canonicalize();
-        let found = found.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        found.into_os_string().into_string().expect("a path of text")
-    });
-    &PATH
-}
-
-/// Which program to start.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Program {
-    /// Ours.
-    Holdfast,
-    /// The one to be compared with: `redis-server` as the system has it.
-    Redis,
-    /// Ours, where no file may grow beyond that many blocks of 512 bytes.
-    SmallFiles(u32),
-}
-
-impl Program {
-    /// The command that starts a server, without arguments.
-    pub fn command(self) -> Command {
-        match self {
-            Program::Holdfast => {
-                let mut command = Command::new(holdfast());
-                command.arg("server");
-                command
-            }
-            Program::Redis => Command::new("redis-server"),
-            Program::SmallFiles(blocks) => {
-                let mut command = Command::new("sh");
-                // Without the trap the signal for a file too large would end the process.
-                let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$0\" server \"$@\"");
-                command.args(["-c", &script, holdfast()]);
-                command
-            }
-        }
-    }
-}
-
-/// A folder with a server's data and what it printed.
-pub struct TestDir {
-    folder: TempDir,
-}
-
-impl Default for TestDir {
-    fn default() -> Self {
-        TestDir::new()
-    }
-}
-
-impl TestDir {
-    /// An empty one.
-    pub fn new() -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fs::create_dir(folder.path().join("data")).expect("a folder for data");
-        TestDir { folder }
-    }
-
-    /// The folder that `--dir` names.
-    pub fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
-    }
-
-    /// A file of the data folder.
-    pub fn file(&self, name: &str) -> PathBuf {
-        self.data().join(name)
-    }
-
-    /// What is in the data folder, but for hidden files, which say whose it is.
-    pub fn file_names(&self) -> Vec<String> {
-        let entries = fs::read_dir(self.data()).expect("a folder").flatten();
-        let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-        names.filter(|name| !name.starts_with('.')).collect()
-    }
-
-    /// A path beside the data.
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    /// All that servers of this home have printed.
-    pub fn log(&self) -> String {
-        let bytes = fs::read(self.path("printed")).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
-    }
-
-    /// Starts a program here, without waiting for it.
-    pub fn spawn(&self, command: Command) -> Process {
-        Process::spawn(command, &self.path("printed")).expect("it starts")
-    }
-}
-
-/// A child that ends with its owner.
-pub struct Process {
-    child: Child,
-}
-
-impl From<Child> for Process {
-    fn from(child: Child) -> Self {
-        Process { child }
-    }
-}
-
-impl Process {
-    /// Starts a program, whose output is appended to `log`.
-    pub fn spawn(mut command: Command, log: &Path) -> Result<Self> {
-        let file = File::options().create(true).append(true).open(log)?;
-        command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
-        Ok(command.spawn().with_context(|| format!("starting {command:?}"))?.into())
-    }
-
-    /// Ends it with SIGKILL, unless it has ended.
-    pub fn kill(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
-    /// Its id.
-    pub fn id(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Its status, if it has ended.
-    pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("the child's status")
-    }
-
-    /// Waits for its end.
-    pub fn wait(&mut self) -> ExitStatus {
-        until("the process ends", || self.exit_status())
-    }
-
-    /// Sends it a signal.
-    pub fn signal(&self, signal: rustix::process::Signal) {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        rustix::process::kill_process(pid, signal).expect("a signal");
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-/// A running server.
+/// A server that can be stopped and restarted. A restart uses the current values of the fields.
 pub struct Server {
-    process: Process,
-    /// Where it listens on 127.0.0.1.
+    /// The current process. It is dropped before its directory.
+    pub process: Process,
+    /// The name in tables; by default that of the program.
+    pub name: String,
+    /// The port that it listens on.
     pub port: u16,
-    /// Its folder.
+    /// Its data and its log.
     pub dir: TestDir,
+    /// How it is started.
+    pub options: ServerOptions,
 }
 
 impl Server {
-    /// Ours, with a folder of its own and no save points.
+    /// Starts Holdfast without save points.
+    #[track_caller]
     pub fn start() -> Self {
         Self::with(&["--save", ""])
     }
 
-    /// Ours, with these directives.
+    /// Starts Holdfast with these arguments.
+    #[track_caller]
     pub fn with(arguments: &[&str]) -> Self {
         Self::of(Program::Holdfast, TestDir::new(), arguments)
     }
 
-    /// A program in a folder, answering.
+    /// Starts a program in a directory, and waits until it has loaded its data.
+    #[track_caller]
     pub fn of(program: Program, dir: TestDir, arguments: &[&str]) -> Self {
-        let server = Self::listening(program, dir, arguments);
-        until("the data is loaded", || {
-            let reply = server.client().call(&["PING"]);
-            (!reply.starts_with("-LOADING")).then_some(())
-        });
-        server
+        or_panic(ServerOptions::new(program).no_sync_delay().args(arguments).try_start_in(dir))
     }
 
-    /// A program in a folder that accepts connections; it may still be loading.
+    /// Like [`Server::of`], but the server may still be loading.
+    #[track_caller]
     pub fn listening(program: Program, dir: TestDir, arguments: &[&str]) -> Self {
-        Self::run(dir, |dir, port| {
-            let mut command = program.command();
-            command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"]);
-            // By default a first replica waits five seconds for others.
-            command.arg(dir.data()).args(["--repl-diskless-sync-delay", "0"]).args(arguments);
-            command
-        })
+        or_panic(Self::listen(ServerOptions::new(program).no_sync_delay().args(arguments), dir))
     }
 
-    /// Whatever command starts a server at a port.
-    pub fn run(dir: TestDir, command: impl Fn(&TestDir, u16) -> Command) -> Self {
-        let port = crate::ports::reserve();
-        let mut process = dir.spawn(command(&dir, port));
-        until("the server listens", || {
-            assert_eq!(process.exit_status(), None, "the server ended at once:\n{}", dir.log());
-            owns(process.id(), port).then_some(())
-        });
-        Server { process, port, dir }
+    /// Starts any command line on a reserved port, and waits until it listens.
+    #[track_caller]
+    pub fn run(dir: TestDir, command: impl FnOnce(&TestDir, u16) -> Command) -> Self {
+        or_panic(Self::try_run(dir, command))
     }
 
-    /// A new connection.
+    /// Like [`Server::run`], but returns an error.
+    pub fn try_run(dir: TestDir, command: impl FnOnce(&TestDir, u16) -> Command) -> Result<Self> {
+        let port = ports::reserve();
+        Self::listen(ServerOptions::custom(command(&dir, port), port), dir)
+    }
+
+    fn listen(options: ServerOptions, dir: TestDir) -> Result<Self> {
+        let mut server = options.spawn_in(dir)?;
+        server.process.wait_until_listening(server.port)?;
+        Ok(server)
+    }
+
+    /// Kills the process if it runs, starts a new one, and waits until it has loaded its data.
+    #[track_caller]
+    pub fn restart(&mut self) {
+        or_panic(self.try_restart());
+    }
+
+    /// Like [`Server::restart`], but returns an error.
+    pub fn try_restart(&mut self) -> Result<()> {
+        self.respawn()?;
+        self.wait_until_loaded()
+    }
+
+    /// Like [`Server::try_restart`], without waiting.
+    pub fn respawn(&mut self) -> Result<()> {
+        self.process.kill();
+        self.process = self.options.spawn_process(&self.dir, self.port)?;
+        Ok(())
+    }
+
+    pub(crate) fn wait_until_loaded(&mut self) -> Result<()> {
+        self.process.wait_until_loaded(self.address())
+    }
+
+    /// Sends a SHUTDOWN command. The server must exit successfully, without a reply.
+    pub fn shut_down(&mut self, connection: &mut Connection, command: &str) -> Result<()> {
+        let reply = connection.show(command);
+        ensure!(reply.is_err(), "{} on port {}: {command}: {reply:?}", self.name, self.port);
+        let status = self.process.try_wait()?;
+        ensure!(status.success(), "{} on port {}: {status}", self.name, self.port);
+        Ok(())
+    }
+
+    /// Sends a signal, waits for the exit, and returns the directory.
+    pub fn stop(mut self, signal: Signal) -> (ExitStatus, TestDir) {
+        self.process.signal(signal);
+        (self.process.wait(), self.dir)
+    }
+
+    /// Kills the process if it runs, and returns the directory.
+    pub fn into_dir(self) -> TestDir {
+        self.dir
+    }
+
+    /// The address that it listens on.
+    pub fn address(&self) -> Address {
+        Address((self.options.ip, self.port).into())
+    }
+
+    /// A new connection that panics on errors.
     pub fn client(&self) -> Client {
         Client::connect(self.port)
     }
 
-    /// The ID of its process.
+    /// A new connection that returns errors.
+    pub fn connect(&self) -> Result<Connection> {
+        Connection::open(self.address())
+    }
+
+    /// The file of [`ServerOptions::config`].
+    pub fn config_file(&self) -> PathBuf {
+        self.dir.path(CONFIG_FILE)
+    }
+
+    /// The process ID.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// Its process.
-    pub fn process(&mut self) -> &mut Process {
-        &mut self.process
-    }
-
-    /// A path under its process in `/proc`, as text.
+    /// The content of a file in the process's `/proc` directory.
     pub fn proc(&self, name: &str) -> String {
-        fs::read_to_string(Path::new("/proc").join(self.process.id().to_string()).join(name))
-            .expect("a file under /proc")
+        fs::read_to_string(format!("/proc/{}/{name}", self.pid())).expect("a file under /proc")
     }
 
-    /// Its resident memory, in bytes.
+    /// The resident memory, in bytes.
     pub fn resident(&self) -> u64 {
         self.kibibytes("VmRSS:") << 10
     }
 
-    /// The most resident memory that it has had.
+    /// The peak resident memory.
     pub fn peak_mebibytes(&self) -> u64 {
         self.kibibytes("VmHWM:") >> 10
     }
@@ -254,63 +156,4 @@ impl Server {
         let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("the field");
         line.trim_end_matches("kB").trim().parse().expect("a number")
     }
-
-    /// Ends it by a signal and waits; its folder remains.
-    pub fn stop(mut self, signal: rustix::process::Signal) -> (ExitStatus, TestDir) {
-        self.process.signal(signal);
-        let status = self.process.wait();
-        (status, self.into_dir())
-    }
-
-    /// Kills it, if it still runs; its folder remains.
-    pub fn into_dir(mut self) -> TestDir {
-        std::mem::take(&mut self.dir)
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            let printed = self.dir.log();
-            let from = printed.len().saturating_sub(4000);
-            let tail = String::from_utf8_lossy(&printed.as_bytes()[from..]).into_owned();
-            eprintln!("--- the server at port {} printed:\n{tail}\n---", self.port);
-        }
-    }
-}
-
-/// Asks for a result until there is one, for a bounded time.
-pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    try_until(what, || Ok(ask())).unwrap_or_else(|error| panic!("{error}"))
-}
-
-/// As [`until`], where asking may fail.
-pub fn try_until<T>(what: &str, mut ask: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(result) = ask().with_context(|| what.to_string())? {
-            return Ok(result);
-        }
-        ensure!(Instant::now() < deadline, "not within {TIMEOUT:?}: {what}");
-        thread::park_timeout(Duration::from_millis(5));
-    }
-}
-
-/// Whether a process listens at a port. Connecting would change its statistics.
-fn owns(pid: u32, port: u16) -> bool {
-    let addresses = ["0100007F", "00000000"].map(|ip| format!("{ip}:{port:04X}"));
-    let table = fs::read_to_string("/proc/net/tcp").expect("the table of sockets");
-    let Some(inode) = table.lines().find_map(|line| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let local = words.get(1).is_some_and(|word| addresses.iter().any(|ours| ours == word));
-        let listens = local && words.get(3) == Some(&"0A");
-        listens.then(|| words.get(9).map(|word| format!("socket:[{word}]"))).flatten()
-    }) else {
-        return false;
-    };
-    let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    descriptors
-        .flatten()
-        .filter_map(|entry| fs::read_link(entry.path()).ok())
-        .any(|target| target.as_os_str() == inode.as_str())
 }

@@ -1,7 +1,7 @@
 //! The operators' tools for clusters, on nodes of Redis and on ours.
 
 use crate::support::admin::{Nodes, interrupted};
-use testkit::server::Program;
+use testkit::Program;
 
 #[test]
 fn our_nodes_give_and_take_slots_as_well() {

@@ -1,12 +1,11 @@
 //! Every guard against every kind of port, with settings from the start and from CONFIG SET.
 
-use crate::support::proxy::proxy;
+use crate::support::proxy::{proxy, start_pool};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Shutdown, TcpStream, UdpSocket};
 use std::process::Command;
 use testkit::client::{request, requests};
-use testkit::ports;
-use testkit::server::{Server, TIMEOUT, TestDir, holdfast, until};
+use testkit::{Server, TIMEOUT, TestDir, holdfast, ports, until};
 
 const PASSWORD: &str = "secret";
 const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -132,14 +131,10 @@ fn start(subcommand: &str, text: &str) -> Server {
 }
 
 fn pool(server: &Server, has_password: bool) -> Server {
-    Server::run(TestDir::new(), |dir, port| {
+    start_pool(|port| {
         let auth = if has_password { "  redis_auth: secret\n" } else { "" };
         let servers = format!("  servers:\n   - 127.0.0.1:{}:1\n", server.port);
-        let text = format!("p:\n  listen: 0.0.0.0:{port}\n  redis: true\n{auth}{servers}");
-        std::fs::write(dir.file("pool.yml"), text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(dir.file("pool.yml"));
-        command
+        format!("p:\n  listen: 0.0.0.0:{port}\n  redis: true\n{auth}{servers}")
     })
 }
 
@@ -257,7 +252,7 @@ fn a_proxy_port_serves_its_node_without_the_cluster_command_and_protects_shared_
     let (own_port, bus) = (ports::reserve().to_string(), ports::reserve().to_string());
     let mut arguments = vec!["--cluster-enabled", "yes", "--cluster-port", &bus];
     arguments.extend(["--cluster-proxy-port", &own_port, "--rename-command", "CLUSTER", ""]);
-    let _node = Server::of(testkit::server::Program::Holdfast, dir, &arguments);
+    let _node = Server::of(testkit::Program::Holdfast, dir, &arguments);
     let mut client = testkit::client::Client::connect(own_port.parse().expect("a port"));
     assert_eq!([client.line("MSET a 1 b 2"), client.line("MGET a b")], ["+OK", "[1 2]"]);
 }

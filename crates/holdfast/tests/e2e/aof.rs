@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::client::requests;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir, until};
 
 #[test]
 fn nothing_acknowledged_is_missing_after_a_kill() {
@@ -107,7 +107,7 @@ fn what_was_being_written_goes_and_damage_is_named() {
     fs::write(&increment, [&whole[..], b"*3\r\n$3\r\nSET\r\n$1\r\nz"].concat())
         .expect("it is torn");
     let strict = |dir: &TestDir| {
-        let mut command = Command::new(testkit::server::holdfast());
+        let mut command = Command::new(testkit::holdfast());
         command.args(["server", "--port", "0", "--unixsocket", "socket"]).args(LOG);
         command.args(["--aof-load-truncated", "no"]);
         let output = command.arg("--dir").arg(dir.data()).output().expect("it runs");
@@ -167,7 +167,7 @@ fn it_is_turned_on_and_off_while_the_server_runs() {
 
 #[test]
 fn a_file_that_cannot_grow_refuses_writes_until_there_is_a_new_base() {
-    let server = Server::of(Program::SmallFiles(64), TestDir::new(), &LOG);
+    let server = ServerOptions::new(Program::Holdfast).ulimit("-f 64").args(&LOG).start();
     let mut client = server.client();
     let value = "v".repeat(3000);
     let refused = (0..100).find_map(|_| {

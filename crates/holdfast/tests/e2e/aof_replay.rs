@@ -5,7 +5,7 @@ use crate::support::replication::{follow, linked, start, start_in};
 use std::fs;
 use std::io::Write;
 use testkit::client::{Client, request, requests};
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, ServerOptions, until};
 
 #[test]
 fn writes_to_a_writable_replica_survive_promotion_and_restart() {
@@ -149,15 +149,8 @@ fn the_first_base_is_independent_of_the_dump() {
 
 #[test]
 fn the_aof_works_with_little_address_space() {
-    let server = Server::run(TestDir::new(), |dir, port| {
-        let mut command = std::process::Command::new("sh");
-        command.args(["-c", "ulimit -v 524288; exec \"$0\" server \"$@\""]);
-        command.args([testkit::server::holdfast(), "--port", &port.to_string(), "--dir"]);
-        command.arg(dir.data()).args(AOF);
-        command
-    });
+    let server = ServerOptions::new(Program::Holdfast).ulimit("-v 524288").args(&AOF).start();
     let (mut client, value) = (server.client(), "v".repeat(4096));
-    until("it has loaded", || (client.line("PING") == "+PONG").then_some(()));
     for round in 0..100 {
         client.send(&request(&["SET", &format!("key:{round}"), &value]).repeat(200));
         (0..200).for_each(|_| assert_eq!(client.rest_or_reply(), "+OK"));

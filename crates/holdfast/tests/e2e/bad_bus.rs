@@ -37,7 +37,7 @@ fn noise(seed: u64, len: usize) -> Vec<u8> {
 
 /// The log of the first node from a place on.
 fn log(up: &Up, from: usize) -> String {
-    let path = up.dir.path().join(up.port.to_string()).join("node.log");
+    let path = up.dir.file(&format!("{}/node.log", up.port));
     let bytes = fs::read(path).expect("a log");
     String::from_utf8_lossy(&bytes[from..]).into_owned()
 }

@@ -1,7 +1,7 @@
 //! Bytes that are not the protocol. Where Redis's answer is defined, ours is the same.
 
+use testkit::Server;
 use testkit::client::{Client, requests, show};
-use testkit::server::Server;
 
 #[test]
 fn an_argument_beyond_the_limit_is_refused_at_its_header() {

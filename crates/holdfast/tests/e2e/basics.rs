@@ -1,7 +1,7 @@
 //! Keys and values, in all the ways requests are written.
 
+use testkit::Server;
 use testkit::client::{request, requests, show};
-use testkit::server::Server;
 use wire::value::Value;
 
 #[test]
@@ -76,9 +76,7 @@ fn set_has_its_options_and_refuses_those_that_contradict() {
     assert!(client.call(&["INFO", "keyspace"]).contains("db0:keys=3,expires=2,"));
     // The time to live ends in real time: what is set for a millisecond is soon gone.
     assert_eq!(client.line("SET short v PX 1"), "+OK");
-    testkit::server::until("a key expires", || {
-        (client.line("GET short") == "(null)").then_some(())
-    });
+    testkit::until("a key expires", || (client.line("GET short") == "(null)").then_some(()));
 }
 
 #[test]

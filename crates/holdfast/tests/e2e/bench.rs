@@ -1,7 +1,7 @@
 //! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
 
 use crate::support::bench::{bench, good};
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn values_keys_and_own_commands_are_as_asked() {

@@ -1,7 +1,7 @@
 //! The program as it is installed.
 
 use std::fs;
-use testkit::server::holdfast;
+use testkit::holdfast;
 
 /// A crash report needs the names of functions.
 #[test]

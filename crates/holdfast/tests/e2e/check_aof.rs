@@ -5,7 +5,7 @@ use crate::support::check_aof::{Files, commands, ours, run};
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Write};
 use std::process::Stdio;
-use testkit::server::TestDir;
+use testkit::TestDir;
 
 /// Here Redis's program crashes, or spoils or refuses what is sound.
 #[test]

@@ -1,7 +1,7 @@
 //! CLIENT, MONITOR, and the limits of clients.
 
 use testkit::client::{Client, requests, show};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 #[test]
 fn the_list_has_the_fields_of_7_2() {

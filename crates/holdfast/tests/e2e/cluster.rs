@@ -1,31 +1,28 @@
 //! A local cluster under `holdfast up`, and what becomes of it when a primary dies.
 
-use crate::support::cluster::{Up, metric};
-use rustix::process::{Pid, Signal, kill_process};
+use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up, metric, stop_check, wait_for_increments};
+use rustix::process::{Signal, kill_process};
 use std::fs;
-use std::process::{Child, Command, Output};
+use std::process::Command;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Server, holdfast, until};
+use testkit::{Process, Server, holdfast, until};
 
-/// Ends a `holdfast check`, which must succeed.
-fn interrupt(check: Child) -> Output {
-    kill_process(Pid::from_child(&check), Signal::TERM).expect("it runs");
-    let output = check.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "{output:?}");
-    output
+/// Starts `holdfast check` for this many seconds.
+fn check(up: &Up, seconds: &str, options: &[&str]) -> Process {
+    let mut command = Command::new(holdfast());
+    command.args(["check", "127.0.0.1", &up.port.to_string(), "--json", "--duration", seconds]);
+    Process::capture(command.args(options))
 }
 
 #[test]
 fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
-    // No test waits this long, so the failover cannot be due to the timeout.
-    let up = Up::start_at(ports::reserve_range(10), &["--node-timeout", "600000"], |_| false, ());
-    let (check, replica) = (up.check(120), up.replica_of(0));
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
+    let (check, replica) = (check(&up, "120", &[]), up.replica_of(0));
     up.wait("writes", |up| up.query(0, &["dbsize"]).trim() != "0");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
-    up.wait_for_increments(replica);
-    assert_eq!(metric(&interrupt(check), "lost"), 0.0);
+    wait_for_increments(up.port + replica, 1000);
+    stop_check(check, Signal::TERM);
     // The old primary was started again without data, and follows the new one.
     up.wait("the old primary back as a replica", |up| {
         up.query(0, &["info", "replication"]).contains("master_link_status:up")
@@ -155,9 +152,9 @@ fn the_check_asks_on_when_a_node_knows_nobody() {
 /// There and back, three times in every shard: no client sees an error.
 #[test]
 fn shards_are_handed_over_and_nobody_notices() {
-    let up = Up::patient();
+    let up = Up::with_node_timeout(15_000);
     // Each role is saved four times on its way; a busy disk must not look like an error.
-    let check = up.check_with(12, &["--timeout-ms", "10000"]);
+    let check = check(&up, "12", &["--timeout-ms", "10000"]);
     up.wait("writes", |up| up.query(0, &["dbsize"]).trim() != "0");
     let replicas: Vec<u16> = (0..3).map(|shard| up.replica_of(shard)).collect();
     for round in 0..3 {
@@ -173,7 +170,7 @@ fn shards_are_handed_over_and_nobody_notices() {
     }
     let refused = up.query(replicas[0], &["cluster", "failover"]);
     assert_eq!(refused.trim(), "ERR You should send CLUSTER FAILOVER to a replica");
-    let output = check.wait_with_output().expect("it ends");
+    let output = check.output();
     assert!(output.status.success(), "{output:?}");
     for name in ["lost", "unacknowledged", "read_errors", "write_errors"] {
         assert_eq!(metric(&output, name), 0.0, "{output:?}");
@@ -240,17 +237,17 @@ fn a_replica_says_where_to_write() {
 #[test]
 fn a_stopped_primary_acknowledges_nothing_when_it_goes_on() {
     let up = Up::start();
-    let check = up.check(120);
+    let check = check(&up, "120", &[]);
     up.wait("writes", |up| up.query(1, &["dbsize"]).trim() != "0");
     let (pid, replica) = (up.pid(1), up.replica_of(1));
     kill_process(pid, Signal::STOP).expect("it runs");
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
-    up.wait_for_increments(replica);
+    wait_for_increments(up.port + replica, 1000);
     kill_process(pid, Signal::CONT).expect("it is there");
     up.wait("the old primary back as a replica", |up| {
         up.query(1, &["info", "replication"]).contains("master_link_status:up")
     });
-    assert_eq!(metric(&interrupt(check), "lost"), 0.0);
+    stop_check(check, Signal::TERM);
 }
 
 #[test]
@@ -262,7 +259,8 @@ fn wrong_arguments_leave_nothing_behind() {
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
     let port = up.port.to_string();
-    let dir = up.dir.path().to_str().expect("a plain path");
+    let dir = up.dir.data();
+    let dir = dir.to_str().expect("a plain path");
     assert!(run(&["--primaries", "2"]).contains("at least 3 primaries"));
     assert!(run(&["--dir", dir]).contains("in use by another"));
     let other = tempfile::tempdir().expect("a folder");

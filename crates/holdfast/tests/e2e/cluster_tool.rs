@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::{Client, requests, show};
-use testkit::server::{Program, Server, holdfast};
+use testkit::{Program, Server, holdfast};
 
 /// Counts how often a node saves nodes.conf, which it replaces each time.
 struct Saves(OwnedFd);
@@ -38,7 +38,7 @@ impl Saves {
 fn slots_change_hands_with_few_saves() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     let (seed, a, b) = (nodes.at(0), nodes.id(0), nodes.id(1));
-    let saves = Saves::of(&nodes.nodes[0].1.data());
+    let saves = Saves::of(&nodes.nodes[0].dir.data());
     let (mut first, mut second) = (Client::connect(nodes.port), Client::connect(nodes.port + 1));
     let all = |client: &mut Client, slots: std::ops::Range<u16>, how: &str| -> Vec<String> {
         let lines = slots.clone().map(|slot| format!("CLUSTER SETSLOT {slot} {how}"));
@@ -56,7 +56,7 @@ fn slots_change_hands_with_few_saves() {
     assert!(taken.iter().all(|reply| reply == "+OK"), "{taken:?}");
     let count = saves.count();
     assert!((1..32).contains(&count), "{count} saves for 64 slots");
-    let file = std::fs::read_to_string(nodes.nodes[0].1.file("nodes.conf")).expect("a file");
+    let file = std::fs::read_to_string(nodes.nodes[0].dir.file("nodes.conf")).expect("a file");
     assert!(file.contains(" 0-5524"), "what was acknowledged is there: {file}");
     all(&mut second, 5461..5525, &format!("NODE {a}"));
 

@@ -3,7 +3,7 @@
 use crate::support::command_line::texts;
 use std::fs;
 use std::process::{Command, Output};
-use testkit::server::{Server, TestDir, holdfast, until};
+use testkit::{Server, TestDir, holdfast, run_with_input, until};
 
 fn run(arguments: &[&str]) -> Output {
     Command::new(holdfast()).args(arguments).output().expect("the program runs")
@@ -224,12 +224,7 @@ fn the_client_keeps_its_bounds() {
 
     // A line of any bytes, and the next one.
     let mut command = Command::new(holdfast());
-    command.args(["cli", "-p", &port]).stdin(std::process::Stdio::piped());
-    let mut child = command.stdout(std::process::Stdio::piped()).spawn().expect("it runs");
-    let mut input = child.stdin.take().expect("it is piped");
-    input.write_all(b"set a \xff\xfe\nstrlen a\n").expect("it reads");
-    drop(input);
-    let output = child.wait_with_output().expect("it ends");
+    let output = run_with_input(command.args(["cli", "-p", &port]), b"set a \xff\xfe\nstrlen a\n");
     assert_eq!(texts(&output).0, "OK\n2\n");
 
     // A node that always names itself.

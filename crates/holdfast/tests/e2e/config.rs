@@ -3,8 +3,7 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::{requests, show};
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, ports, until};
 
 #[test]
 fn what_valkey_adds_is_taken() {

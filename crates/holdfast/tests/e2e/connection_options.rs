@@ -3,8 +3,7 @@
 use crate::support::cluster::Up;
 use std::process::{Command, Output, Stdio};
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{TestDir, holdfast, until};
+use testkit::{Process, TestDir, holdfast, ports};
 
 const PASSWORD: &str = "s3:cr@t";
 const URI: &str = "redis://default:s3%3Acr%40t@127.0.0.1:PORT";
@@ -48,7 +47,7 @@ fn printed(output: &Output) -> String {
 #[test]
 fn every_tool_authenticates_to_a_cluster_in_every_way() {
     let options = ["--node-timeout", "15000", "--requirepass", PASSWORD];
-    let up = Up::start_at(ports::reserve_range(6), &options, |_| false, ());
+    let up = Up::with(&options);
     let at = (&TestDir::new(), up.port);
     for way in WAYS {
         for tool in TOOLS {
@@ -57,10 +56,10 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
         }
         let port = ports::reserve();
         let arguments = format!("--cluster 127.0.0.1:PORT --port {port}");
-        let proxy = command(("proxy", &arguments), way, at).stdout(Stdio::null()).spawn();
-        let _proxy = testkit::server::Process::from(proxy.expect("it starts"));
-        let stream = until("the proxy", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
-        let mut client = Client::from_stream(stream);
+        let proxy = Process::spawn(command(("proxy", &arguments), way, at).stdout(Stdio::null()));
+        let mut proxy = proxy.expect("it starts");
+        proxy.wait_until_listening(port).expect("the proxy listens");
+        let mut client = Client::connect(port);
         assert_eq!(client.call(&["AUTH", PASSWORD]), "+OK", "{way:?}");
         assert_eq!(client.line("SET proxied 1"), "+OK", "{way:?}");
     }

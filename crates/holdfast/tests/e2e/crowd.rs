@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use testkit::client::{Client, requests, show};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 use wire::value::Value;
 
 const CROWD: usize = 9_500;

@@ -1,12 +1,10 @@
 //! Files that are damaged or cannot be written.
 
 use std::fs;
-use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use testkit::client::{request, requests};
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports, run_with_input, until};
 
 const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but it's currently \
     unable to persist to disk. Commands that may modify the data set are disabled, because this \
@@ -70,7 +68,7 @@ fn a_damaged_file_is_neither_loaded_nor_touched() {
 fn a_full_disk_stops_writes_and_reads_go_on() {
     // 128 blocks are 64 KiB.
     let arguments = ["--save", "3600 1", "--rdbcompression", "no"];
-    let server = Server::of(Program::SmallFiles(128), TestDir::new(), &arguments);
+    let server = ServerOptions::new(Program::Holdfast).ulimit("-f 128").args(&arguments).start();
     let mut client = server.client();
     assert_eq!(client.line("SET a 1"), "+OK");
     assert_eq!(client.line("SAVE"), "+OK");
@@ -167,11 +165,8 @@ fn obey(dir: &TestDir, said: &str) {
     let advice = said.lines().find_map(|line| line.split_once("then: ")).expect("a command").1;
     let advice = advice.replace("holdfast ", &format!("{} ", holdfast()));
     let mut shell = Command::new("sh");
-    shell.args(["-c", &advice]).current_dir(dir.data()).stdin(Stdio::piped());
-    let mut shell = shell.stdout(Stdio::null()).spawn().expect("a shell");
-    // Who does not ask may have ended.
-    let _ = shell.stdin.take().expect("a pipe").write_all(b"y\n");
-    assert!(shell.wait().expect("it ends").success(), "{advice}");
+    shell.args(["-c", &advice]).current_dir(dir.data());
+    assert!(run_with_input(&mut shell, "y\n").status.success(), "{advice}");
 }
 
 /// The keys that a server finds there.

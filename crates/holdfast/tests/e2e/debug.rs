@@ -4,7 +4,7 @@ use crate::support::debug::OPEN;
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use testkit::client::show;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 use wire::value::Value;
 
 #[test]
@@ -91,7 +91,7 @@ fn a_crash_leaves_a_report() {
         let mut client = server.client();
         client.send(&testkit::client::requests([format!("DEBUG {how}").as_str()]));
         assert_eq!(client.rest(), "");
-        let status = server.process().wait();
+        let status = server.process.wait();
         assert_eq!(status.signal(), Some(signal), "{how}");
         let log = server.into_dir().log();
         assert!(log.contains(&format!("crashed by signal: {signal}")), "{log}");
@@ -103,7 +103,7 @@ fn a_crash_leaves_a_report() {
     let mut server =
         Server::of(Program::Holdfast, dir, &[&OPEN[..], &["--logfile", &name]].concat());
     server.client().send(&testkit::client::requests(["DEBUG SEGFAULT"]));
-    server.process().wait();
+    server.process.wait();
     until("the report is in the file", || {
         let log = fs::read_to_string(&logfile).expect("a log");
         log.contains("BUG REPORT END").then_some(())

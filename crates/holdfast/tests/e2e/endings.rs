@@ -3,14 +3,12 @@
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::ports;
-use testkit::server::{Server, holdfast, until};
+use testkit::{Process, Server, holdfast, ports, until};
 
 /// The process that keeps a server's memory until its sockets are closed.
 struct Keeper {
@@ -51,7 +49,7 @@ impl Drop for Keeper {
 
 /// A server with 160 MiB, and its keeper.
 fn large() -> (Server, Keeper) {
-    let mut server = Server::start();
+    let server = Server::start();
     let mut client = server.client();
     // Of zeros the system may take the memory back.
     let value = "x".repeat(10 << 20);
@@ -59,7 +57,7 @@ fn large() -> (Server, Keeper) {
         client.send(&request(&["SET", &key.to_string(), &value]));
         assert_eq!(client.rest_or_reply(), "+OK");
     }
-    let keeper = Keeper::of(server.process().id());
+    let keeper = Keeper::of(server.process.id());
     (server, keeper)
 }
 
@@ -74,9 +72,9 @@ fn sockets_are_closed_before_memory_is_freed() {
     keeper.signal(Signal::STOP);
     let mut client = server.client();
     client.line("PING");
-    server.process().signal(Signal::KILL);
+    server.process.signal(Signal::KILL);
     assert_eq!(client.rest(), "");
-    server.process().wait();
+    server.process.wait();
     let memory = fs::read_to_string(thread.join("statm")).expect("its memory");
     let resident = memory.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
     assert!(resident.expect("a number") * 4096 > 160 << 20, "{memory}");
@@ -87,9 +85,9 @@ fn sockets_are_closed_before_memory_is_freed() {
 #[test]
 fn who_writes_files_holds_no_socket() {
     // The system ends that thread only when the disk has answered.
-    let mut server = Server::start();
+    let server = Server::start();
     let _client = server.client();
-    let tasks = PathBuf::from(format!("/proc/{}/task", server.process().id()));
+    let tasks = PathBuf::from(format!("/proc/{}/task", server.process.id()));
     let inodes = |table: &str| -> Vec<String> {
         let table = fs::read_to_string(table).expect("the table of sockets");
         let port = format!(":{:04X}", server.port);
@@ -116,10 +114,10 @@ fn an_orderly_end_leaves_nothing() {
     for line in ["SHUTDOWN", ""] {
         let (mut server, keeper) = large();
         match line {
-            "" => server.process().signal(Signal::TERM),
+            "" => server.process.signal(Signal::TERM),
             line => server.client().send(format!("{line}\r\n").as_bytes()),
         }
-        assert_eq!(server.process().wait().code(), Some(0));
+        assert_eq!(server.process.wait().code(), Some(0));
         // Not even as a process that its new parent must look after.
         assert!(!PathBuf::from(format!("/proc/{}", keeper.id)).exists(), "{line}");
     }
@@ -134,11 +132,11 @@ fn sockets_of_others_outlive_the_server() {
     command.args(["-c", "exec 9<&0; exec \"$0\" server \"$@\" </dev/null", holdfast()]);
     command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
     command.stdin(OwnedFd::from(theirs.try_clone().expect("the socket again")));
-    let mut child = command.stdout(Stdio::null()).spawn().expect("it runs");
+    let mut server = Process::spawn(command.stdout(Stdio::null())).expect("it starts");
     drop(command);
-    until("it listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+    server.wait_until_listening(port).expect("it listens");
     Client::connect(port).send(b"SHUTDOWN\r\n");
-    assert_eq!(child.wait().expect("a status").code(), Some(0));
+    assert_eq!(server.wait().code(), Some(0));
     ours.write_all(b"still here").expect("a connection");
     let mut bytes = [0; 10];
     theirs.read_exact(&mut bytes).expect("a connection");

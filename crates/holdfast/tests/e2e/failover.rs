@@ -1,10 +1,9 @@
 //! Clients that know nothing of us go on when a primary of a cluster is killed.
 
 use crate::support::cluster::Up;
-use crate::support::failover::{benchmark, finish, total};
+use crate::support::failover::{benchmark, total};
 use rustix::process::{Signal, kill_process};
-use std::process::Stdio;
-use testkit::server::holdfast;
+use testkit::{Process, holdfast};
 
 #[test]
 fn our_bench_goes_on() {
@@ -12,12 +11,12 @@ fn our_bench_goes_on() {
     // The run cannot end before the kill, since the requests to this node are not answered.
     assert_eq!(up.query(0, &["client", "pause", "600000", "write"]).trim(), "OK");
     let mut command = benchmark(holdfast(), &up);
-    command.args(["3000", "--json"]).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = command.spawn().expect("it starts");
+    command.args(["3000", "--json"]);
+    let load = Process::capture(&mut command);
     // Each of the three threads has 1000 requests, so all have connected by then.
     up.wait("load", |up| total(up) > 2000);
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let output = finish(child);
+    let output = load.output();
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(printed.contains("\"requests\":3000,"), "{printed}");

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::client::request;
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 

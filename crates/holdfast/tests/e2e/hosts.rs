@@ -5,13 +5,12 @@ use rustix::net::{SendFlags, send};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::net::TcpStream;
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, ports, until};
 
 #[test]
 fn a_closed_terminal_ends_no_server() {
-    let mut server = Server::start();
-    server.process().signal(Signal::HUP);
+    let server = Server::start();
+    server.process.signal(Signal::HUP);
     assert_eq!(server.client().line("PING"), "+PONG");
     assert_eq!(server.stop(Signal::TERM).0.code(), Some(0));
 }
@@ -70,12 +69,12 @@ fn a_log_that_was_moved_away_is_begun_anew() {
 
 #[test]
 fn requests_behind_an_urgent_byte_are_read() {
-    let mut server = Server::start();
+    let server = Server::start();
     let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
     let mut client = server.client();
     client.line("PING");
     // All of it is there when the server looks.
-    server.process().signal(Signal::STOP);
+    server.process.signal(Signal::STOP);
     for (bytes, flags) in [
         (&b"SET a 1\r\n"[..], SendFlags::empty()),
         (b"!", SendFlags::OOB),
@@ -83,7 +82,7 @@ fn requests_behind_an_urgent_byte_are_read() {
     ] {
         assert_eq!(send(&stream, bytes, flags).expect("room"), bytes.len());
     }
-    server.process().signal(Signal::CONT);
+    server.process.signal(Signal::CONT);
     until("both are executed", || (client.line("MGET a b") == "[1 2]").then_some(()));
 }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use testkit::server::{TestDir, holdfast};
+use testkit::{TestDir, holdfast};
 
 #[test]
 fn names_and_files_are_laid_out() {

@@ -1,7 +1,7 @@
 //! What a server says about itself, and how it is configured while it runs.
 
 use testkit::client::show;
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 use wire::value::Value;
 
 #[test]

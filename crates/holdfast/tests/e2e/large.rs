@@ -2,7 +2,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use testkit::client::{Client, request, requests, show};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 use wire::value::Value;
 
 /// Bytes without a pattern that a wrong offset would keep.

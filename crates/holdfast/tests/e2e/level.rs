@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use testkit::client::request;
-use testkit::server::{Server, TIMEOUT, until};
+use testkit::{Server, TIMEOUT, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// A snapshot with one key, and without a checksum.

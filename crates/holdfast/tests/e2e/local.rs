@@ -7,8 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{holdfast, until};
+use testkit::{holdfast, ports, until};
 
 /// The servers of a folder; they end with the test.
 struct Folder {

@@ -1,8 +1,7 @@
 //! A limit on memory in a real process, and beside Redis.
 
 use testkit::client::{Client, requests};
-use testkit::ports;
-use testkit::server::{Server, until};
+use testkit::{Server, ports, until};
 
 const MIB: u64 = 1 << 20;
 

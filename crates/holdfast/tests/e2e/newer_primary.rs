@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 use testkit::client::{request, show};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// An empty snapshot in Valkey 9's version.

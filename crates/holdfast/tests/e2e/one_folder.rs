@@ -3,8 +3,7 @@
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Process, Program, TestDir, until};
+use testkit::{Process, Program, ServerOptions, TestDir, ports, until};
 
 const AOF: &[&str] = &["--appendonly", "yes"];
 
@@ -12,28 +11,26 @@ const AOF: &[&str] = &["--appendonly", "yes"];
 struct Folder {
     dir: TestDir,
     first: u16,
-    more: Vec<String>,
+    more: Vec<&'static str>,
     running: Vec<(u16, Process)>,
 }
 
 impl Folder {
-    fn new(more: &[&str]) -> Self {
-        let more = more.iter().map(|word| word.to_string()).collect();
+    fn new(more: &[&'static str]) -> Self {
+        let more = more.to_vec();
         Folder { dir: TestDir::new(), first: ports::reserve_range(10), more, running: Vec::new() }
     }
 
     fn spawn(&self, port: u16) -> Process {
-        let mut command = Program::Holdfast.command();
-        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"]);
-        command.arg(self.dir.data()).args(&self.more);
-        self.dir.spawn(command)
+        let mut options = ServerOptions::new(Program::Holdfast).args(&self.more);
+        options.spawn_process(&self.dir, port).expect("it starts")
     }
 
     /// Starts the server of the port with this number, and waits until it has its data.
     fn start(&mut self, number: u16) -> Client {
         let port = self.first + number;
         let mut process = self.spawn(port);
-        let client = answers(port, &mut process, &self.dir);
+        let client = answers(port, &mut process);
         self.running.push((port, process));
         client
     }
@@ -48,13 +45,9 @@ impl Folder {
 }
 
 /// Waits until a server has loaded its data.
-fn answers(port: u16, process: &mut Process, dir: &TestDir) -> Client {
-    until("the server answers", || {
-        assert_eq!(process.exit_status(), None, "{}", dir.log());
-        std::net::TcpStream::connect(("127.0.0.1", port)).ok()
-    });
+fn answers(port: u16, process: &mut Process) -> Client {
+    process.wait_until_loaded(port).expect("the server starts");
     let mut client = Client::connect(port);
-    until("the data is loaded", || (client.line("PING") == "+PONG").then_some(()));
     assert_eq!(client.info("process_id"), process.id().to_string());
     client
 }
@@ -100,7 +93,7 @@ fn all_at_once_each_has_names_of_its_own() {
         let ports = folder.first..folder.first + 6;
         let mut all: Vec<_> = ports.map(|port| (port, folder.spawn(port))).collect();
         for (port, process) in &mut all {
-            let mut client = answers(*port, process, &folder.dir);
+            let mut client = answers(*port, process);
             match round {
                 0 => assert_eq!(client.line(&format!("SETNX key {port}")), ":1"),
                 _ => assert_eq!(client.line("GET key"), port.to_string()),
@@ -152,7 +145,7 @@ fn the_end_of_the_server_before_is_waited_for() {
         until("it saves", || temporary.exists().then_some(()));
         let mut after = folder.spawn(port + next);
         assert_eq!(before.wait().code(), Some(0));
-        let mut client = answers(port + next, &mut after, &folder.dir);
+        let mut client = answers(port + next, &mut after);
         assert_eq!(client.line("DBSIZE"), ":50");
     }
 }
@@ -189,7 +182,7 @@ fn a_settings_file_is_not_told_the_names_that_the_port_chose() {
     let mut command = Program::Holdfast.command();
     command.arg(&file);
     let mut process = folder.dir.spawn(command);
-    let mut client = answers(port, &mut process, &folder.dir);
+    let mut client = answers(port, &mut process);
     let names = format!("[dbfilename dump-{port}.rdb appenddirname appendonlydir-{port}]");
     let shown = client.line("CONFIG GET dbfilename appenddirname");
     assert!(shown == names || shown.contains(&format!("appendonlydir-{port}")), "{shown}");

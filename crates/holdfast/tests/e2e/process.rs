@@ -8,17 +8,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
-
-/// Ends a process in the background when the test ends.
-struct Background(Pid);
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = kill_process(self.0, Signal::KILL);
-    }
-}
+use testkit::{Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for_port};
 
 #[test]
 fn it_goes_to_the_background_and_cleans_up() {
@@ -42,8 +32,8 @@ fn it_goes_to_the_background_and_cleans_up() {
         let pid: i32 = until("the pid is written", || {
             fs::read_to_string(&pid_file).ok()?.strip_suffix('\n')?.parse().ok()
         });
-        let process = Background(Pid::from_raw(pid).expect("a pid"));
-        until("it listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+        let process = Daemon(Pid::from_raw(pid).expect("a pid"), Signal::KILL);
+        wait_for_port(port);
         until("the socket stands", || socket.exists().then_some(()));
         let proc = Path::new("/proc").join(pid.to_string());
         let read = |name: &str| fs::read_to_string(proc.join(name)).expect("a file under /proc");
@@ -66,8 +56,8 @@ fn it_goes_to_the_background_and_cleans_up() {
 
 #[test]
 fn a_second_server_on_the_same_data_is_refused() {
-    let mut first = Server::with(&[]);
-    let pid = first.process().id();
+    let first = Server::with(&[]);
+    let pid = first.process.id();
     let dir = first.dir.data();
     let second = |more: &[&str]| {
         let mut command = Command::new(holdfast());
@@ -121,7 +111,7 @@ fn a_supervisor_hears_when_the_server_is_ready() {
     let dir = TestDir::new();
     let path = dir.path("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
-    socket.set_read_timeout(Some(testkit::server::TIMEOUT)).expect("a limit");
+    socket.set_read_timeout(Some(testkit::TIMEOUT)).expect("a limit");
     let server = Server::run(TestDir::new(), |dir, port| {
         let mut command = Program::Holdfast.command();
         command.args(["--port", &port.to_string(), "--supervised", "systemd", "--dir"]);
@@ -151,18 +141,18 @@ fn who_insists_does_not_wait_for_the_save() {
     let mut client = server.client();
     client.line("DEBUG POPULATE 1000");
     client.line("CONFIG SET rdb-key-save-delay 100000");
-    let pid = server.process().id();
+    let pid = server.process.id();
     let temporary = server.dir.file(&format!("temp-{pid}.rdb"));
     client.line("DEBUG PAUSE-CRON 1");
-    server.process().signal(Signal::TERM);
+    server.process.signal(Signal::TERM);
     until("the signal was noticed", || server.dir.log().contains("Received SIGTERM").then_some(()));
     assert_eq!(client.line("SHUTDOWN ABORT"), "+OK");
     client.line("DEBUG PAUSE-CRON 0");
     assert_eq!(client.line("PING"), "+PONG");
-    server.process().signal(Signal::INT);
+    server.process.signal(Signal::INT);
     until("it saves", || temporary.exists().then_some(()));
-    server.process().signal(Signal::INT);
-    assert_eq!(server.process().wait().code(), Some(1));
+    server.process.signal(Signal::INT);
+    assert_eq!(server.process.wait().code(), Some(1));
     assert!(!temporary.exists());
     assert!(server.into_dir().log().contains("You insist... exiting now."));
 }

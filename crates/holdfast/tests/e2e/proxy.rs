@@ -2,18 +2,16 @@
 //! Sentinels.
 
 use crate::support::cluster::Up;
-use crate::support::proxy::proxy;
+use crate::support::proxy::{proxy, start_pool};
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::{Signal, kill_process};
-use std::process::Command;
 use std::thread;
 use testkit::client::{Client, requests};
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, ServerOptions, ports, until, wait_for_port};
 
 #[test]
 fn a_primary_dies_behind_a_proxy() {
-    let up = Up::patient();
+    let up = Up::with_node_timeout(15_000);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let port = proxy.port;
     let counted = thread::spawn(move || {
@@ -70,18 +68,13 @@ fn a_pool_is_one_server_to_its_clients() {
         )
     };
     let list: Vec<String> = servers.iter().zip(["one", "two", "three"]).map(line).collect();
-    let pool = Server::run(TestDir::new(), |dir, port| {
-        let file = dir.file("nutcracker.yml");
-        let text = format!(
+    let pool = start_pool(|port| {
+        format!(
             "pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n  \
              auto_eject_hosts: true\n  server_failure_limit: 1\n  \
              server_retry_timeout: 600000\n  servers:\n{}",
             list.concat()
-        );
-        std::fs::write(&file, text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(file);
-        command
+        )
     });
     let mut client = pool.client();
     let keys: Vec<String> = (0..90).map(|n| format!("key{n}")).collect();
@@ -125,13 +118,8 @@ fn the_primary_of_sentinels_has_one_address() {
 fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
     let watched = SentinelGroup::start([Program::Holdfast; 3], 60_000);
     for wrong in [watched.servers[1].port, ports::reserve()] {
-        let stale = Server::run(TestDir::new(), |dir, port| {
-            let text = format!("port {port}\nsentinel monitor db 127.0.0.1 {wrong} 9\n");
-            std::fs::write(dir.file("sentinel.conf"), text).expect("a file");
-            let mut command = Command::new(holdfast());
-            command.arg("sentinel").arg(dir.file("sentinel.conf"));
-            command
-        });
+        let monitor = format!("sentinel monitor db 127.0.0.1 {wrong} 9");
+        let stale = ServerOptions::new(Program::Holdfast).sentinel(&monitor).start();
         let sentinels = [stale.port, watched.sentinels[0].port];
         let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
         let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
@@ -152,13 +140,7 @@ fn settings_of(server: &Server, port: u16) -> String {
 
 /// A pool of one server.
 pub(crate) fn pool_of(server: &Server) -> Server {
-    Server::run(TestDir::new(), |dir, port| {
-        let text = settings_of(server, port);
-        std::fs::write(dir.file("nutcracker.yml"), text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(dir.file("nutcracker.yml"));
-        command
-    })
+    start_pool(|port| settings_of(server, port))
 }
 
 #[test]
@@ -193,21 +175,21 @@ fn who_has_said_all_is_answered() {
 fn settings_are_read_again_and_nobody_is_disconnected() {
     let [old, new] = [(); 2].map(|()| Server::start());
     assert_eq!([old.client().line("SET a old"), new.client().line("SET a new")], ["+OK", "+OK"]);
-    let mut pool = pool_of(&old);
+    let pool = pool_of(&old);
     let mut client = pool.client();
     assert_eq!(client.line("GET a"), "old");
     let write = |pool: &Server, text: &str| {
         std::fs::write(pool.dir.file("nutcracker.yml"), text).expect("a file");
     };
     write(&pool, "pool: nothing\n");
-    pool.process().signal(Signal::HUP);
+    pool.process.signal(Signal::HUP);
     until("it complains", || pool.dir.log().contains("stay as they are").then_some(()));
     assert_eq!(client.line("GET a"), "old");
     write(&pool, &settings_of(&old, new.port));
-    pool.process().signal(Signal::HUP);
+    pool.process.signal(Signal::HUP);
     until("the port is taken", || pool.dir.log().contains("failed").then_some(()));
-    until("it listens as before", || std::net::TcpStream::connect(("127.0.0.1", pool.port)).ok());
+    wait_for_port(pool.port);
     write(&pool, &settings_of(&new, pool.port));
-    pool.process().signal(Signal::HUP);
+    pool.process.signal(Signal::HUP);
     until("it asks the other server", || (client.line("GET a") == "new").then_some(()));
 }

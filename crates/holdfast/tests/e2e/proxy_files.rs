@@ -2,12 +2,11 @@
 //!
 //! Settings are right or wrong as they are for nutcracker, but for cases that are listed.
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use testkit::ports;
-use testkit::server::{Server, TestDir, holdfast, until};
+use testkit::{Daemon, Server, TestDir, holdfast, ports, until};
 
 const PASSED_OVER: &str = "Pool \"cache\" is for memcached, and not served";
 
@@ -40,7 +39,7 @@ fn logged(dir: &TestDir, text: &str) {
 
 #[test]
 fn pools_for_memcached_are_named_whenever_the_file_is_read() {
-    let mut proxy = Server::run(TestDir::new(), |dir, port| {
+    let proxy = Server::run(TestDir::new(), |dir, port| {
         write_pools(dir, &format!("127.0.0.1:{port}"));
         let mut command = Command::new(holdfast());
         command.arg("proxy").arg(dir.path("pools.yml"));
@@ -49,7 +48,7 @@ fn pools_for_memcached_are_named_whenever_the_file_is_read() {
     let said = |proxy: &Server| proxy.dir.log().matches(PASSED_OVER).count();
     let before = said(&proxy);
     assert_ne!(before, 0);
-    proxy.process().signal(Signal::HUP);
+    proxy.process.signal(Signal::HUP);
     until("it is said again", || (said(&proxy) > before).then_some(()));
     let (status, said) = ended(nutcracker(&TestDir::new(), ports::reserve()).arg("-t"));
     assert!(status == Some(0) && said.contains(PASSED_OVER), "{said}");
@@ -63,7 +62,7 @@ fn a_port_beside_the_file_is_refused() {
 
 #[test]
 fn signals_of_nutcracker_leave_a_line_in_the_log() {
-    let mut proxy = Server::run(TestDir::new(), nutcracker);
+    let proxy = Server::run(TestDir::new(), nutcracker);
     logged(&proxy.dir, "Ready to accept connections");
     logged(&proxy.dir, PASSED_OVER);
     for (signal, text) in [
@@ -75,18 +74,8 @@ fn signals_of_nutcracker_leave_a_line_in_the_log() {
         (Signal::SEGV, "crashed by signal: 11"),
     ] {
         fs::remove_file(proxy.dir.path("log")).expect("a log");
-        proxy.process().signal(signal);
+        proxy.process.signal(signal);
         logged(&proxy.dir, text);
-    }
-}
-
-/// A process that is no child of ours, and ends with its owner all the same.
-struct Daemon(Pid);
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = kill_process(self.0, Signal::TERM);
     }
 }
 
@@ -101,7 +90,7 @@ fn the_pid_file_is_that_of_the_proxy_that_serves() {
     });
     let read = || fs::read_to_string(dir.path("pid")).ok()?.trim().parse::<i32>().ok();
     let pid = read().expect("a pid file as soon as the command has ended");
-    let daemon = Daemon(Pid::from_raw(pid).expect("a process"));
+    let daemon = Daemon(Pid::from_raw(pid).expect("a process"), Signal::TERM);
     let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).expect("it runs");
     assert!(line.starts_with("sbin/nutcracker\0-c\0"), "{line:?}");
     let (status, said) = ended(nutcracker(&dir, port).arg("-d"));

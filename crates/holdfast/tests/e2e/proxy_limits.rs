@@ -3,8 +3,7 @@
 use crate::proxy::pool_of;
 use std::process::Command;
 use testkit::client::{Client, request, requests};
-use testkit::ports;
-use testkit::server::{Server, TestDir, holdfast, until};
+use testkit::{Server, TestDir, holdfast, ports, until};
 
 /// A node that serves all slots, and the port of its proxy.
 fn node_with_proxy(arguments: &[&str]) -> (Server, u16) {

@@ -6,8 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::{fs, thread};
-use testkit::Pty;
-use testkit::server::{Server, TestDir, holdfast, until};
+use testkit::{Pty, Server, TestDir, holdfast, until};
 
 /// Ours, at a server.
 fn ours(server: &Server) -> Command {

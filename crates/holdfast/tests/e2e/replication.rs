@@ -2,7 +2,7 @@
 
 use crate::support::replication::{count, follow, linked};
 use testkit::client::requests;
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 #[test]
 fn the_link_comes_from_where_it_is_told() {
@@ -47,7 +47,7 @@ fn a_scheduled_save_waits_for_the_data() {
 
 /// Whether a server sends small output to a peer at once.
 fn sends_at_once(server: &mut Server, peer: u16) -> Option<bool> {
-    let id = server.process().id();
+    let id = server.process.id();
     let pid = rustix::process::Pid::from_raw(id as i32)?;
     let process = rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty());
     let process = process.expect("a process");
@@ -92,7 +92,7 @@ fn who_would_rather_end_than_differ_ends() {
         assert_eq!(client.line("DEBUG REPLICATE ALL NOSUCH"), "+OK");
         assert_eq!(client.line("SET k 1"), "+OK");
         if ends {
-            assert!(!replica.process().wait().success());
+            assert!(!replica.process.wait().success());
             let said = "This replica panicked sending an error to its master";
             assert!(replica.dir.log().contains(said), "{behavior}");
         } else {

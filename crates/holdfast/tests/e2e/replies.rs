@@ -4,7 +4,7 @@ use crate::support::replication::{follow, linked};
 use crate::support::replies::eval;
 use std::fs;
 use testkit::client::request;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 #[test]
 fn keys_that_a_script_reads_are_tracked() {

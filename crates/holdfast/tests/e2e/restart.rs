@@ -1,49 +1,30 @@
 //! Restarts: partial resyncs from files, whatever is at the other end, and the restart policy.
 
-use rustix::process::Signal;
 use std::fs;
-use std::net::TcpStream;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Process, Program, TestDir, until};
+use testkit::{Program, Server, ServerOptions, TestDir, until};
 
 /// A server with a password and otherwise default settings, which keeps its port over restarts.
-struct Installed {
-    dir: TestDir,
-    port: u16,
-    arguments: Vec<String>,
-    process: Process,
-}
+struct Installed(Server);
 
 impl Installed {
     fn new(more: &[&str]) -> Self {
         // Redis's `masterauth` is needed only on replicas, and operators often set it only there.
-        let arguments = [&["--bind", "127.0.0.1", "--requirepass", "secret"], more].concat();
-        let arguments: Vec<String> = arguments.into_iter().map(String::from).collect();
-        let (dir, port) = (TestDir::new(), ports::reserve());
-        let process = Self::spawn(&dir, port, &arguments);
-        let installed = Installed { dir, port, arguments, process };
+        let options = ServerOptions::new(Program::Holdfast).args(&["--requirepass", "secret"]);
+        let installed = Installed(options.args(more).start());
         installed.wait("loading", "0");
         installed
     }
 
     fn replica_of(primary: &Installed) -> Self {
-        let port = primary.port.to_string();
+        let port = primary.0.port.to_string();
         let replica = Self::new(&["--masterauth", "secret", "--replicaof", "127.0.0.1", &port]);
         replica.wait("master_link_status", "up");
         replica
     }
 
-    fn spawn(dir: &TestDir, port: u16, arguments: &[String]) -> Process {
-        let mut command = Program::Holdfast.command();
-        command.args(["--port", &port.to_string(), "--dir"]).arg(dir.data()).args(arguments);
-        let process = dir.spawn(command);
-        until("the server listens", || TcpStream::connect(("127.0.0.1", port)).ok());
-        process
-    }
-
     fn client(&self) -> Client {
-        let mut client = Client::connect(self.port);
+        let mut client = self.0.client();
         assert_eq!(client.line("AUTH secret"), "+OK");
         client
     }
@@ -61,17 +42,11 @@ impl Installed {
     }
 
     fn shut_down(&mut self, command: &str) {
-        self.client().send(format!("{command}\r\n").as_bytes());
-        assert!(self.process.wait().success());
-    }
-
-    fn kill(&mut self) {
-        self.process.signal(Signal::KILL);
-        self.process.wait();
+        self.0.shut_down(&mut self.client(), command).expect("it exits");
     }
 
     fn start(&mut self) {
-        self.process = Self::spawn(&self.dir, self.port, &self.arguments);
+        self.0.restart();
         self.wait("loading", "0");
     }
 
@@ -87,7 +62,7 @@ fn a_backup_copied_over_the_dump_it_came_from_is_restored() {
     let replica = Installed::replica_of(&primary);
     primary.replicate("old");
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let dump = primary.dir.file("dump.rdb");
+    let dump = primary.0.dir.file("dump.rdb");
     let backup = fs::read(&dump).expect("a dump");
     primary.replicate("new");
     primary.shut_down("SHUTDOWN NOSAVE");
@@ -103,18 +78,18 @@ fn a_killed_primary_copies_its_data_back_and_keeps_the_operators_file() {
     let mut primary = Installed::new(&[]);
     let _replica = Installed::replica_of(&primary);
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let dump = primary.dir.file("dump.rdb");
+    let dump = primary.0.dir.file("dump.rdb");
     let backup = fs::read(&dump).expect("a dump");
     primary.replicate("new");
-    primary.kill();
+    primary.0.process.kill();
     fs::write(&dump, &backup).expect("the backup is in place");
     primary.start();
     primary.wait_for_keys("[new]");
     assert_eq!(primary.client().line("SAVE"), "+OK");
-    let kept = primary.dir.file_names().into_iter().find(|name| name.starts_with("dump-kept-"));
+    let kept = primary.0.dir.file_names().into_iter().find(|name| name.starts_with("dump-kept-"));
     let kept = kept.expect("the backup is kept");
-    assert_eq!(fs::read(primary.dir.file(&kept)).expect("the kept file"), backup);
-    until("it is logged", || primary.dir.log().contains(&kept).then_some(()));
+    assert_eq!(fs::read(primary.0.dir.file(&kept)).expect("the kept file"), backup);
+    until("it is logged", || primary.0.dir.log().contains(&kept).then_some(()));
 }
 
 #[test]
@@ -122,8 +97,8 @@ fn a_primary_in_an_empty_directory_gets_its_data_back() {
     let mut primary = Installed::new(&[]);
     let replica = Installed::replica_of(&primary);
     primary.replicate("old");
-    primary.kill();
-    primary.dir = TestDir::new();
+    primary.0.process.kill();
+    primary.0.dir = TestDir::new();
     primary.start();
     primary.wait_for_keys("[old]");
     replica.wait("master_link_status", "up");
@@ -140,7 +115,7 @@ fn a_replica_that_missed_flushall_is_emptied_after_a_crash_of_the_primary() {
     replica.wait("master_repl_offset", &primary.client().info("master_repl_offset"));
     replica.shut_down("SHUTDOWN SAVE");
     assert_eq!(primary.client().line("FLUSHALL"), "+OK");
-    primary.kill();
+    primary.0.process.kill();
     primary.start();
     replica.start();
     replica.wait("master_link_status", "up");
@@ -152,7 +127,7 @@ fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
     let cache = ["--save", "", "--repl-diskless-sync-delay", "0"];
     let mut primary = Installed::new(&cache);
     assert_eq!(primary.client().line("SET old 1"), "+OK");
-    let port = primary.port.to_string();
+    let port = primary.0.port.to_string();
     let link = ["--masterauth", "secret", "--replicaof", "127.0.0.1", &port];
     let mut replica = Installed::new(&[&cache[..], &link].concat());
     replica.wait("master_link_status", "up");
@@ -163,7 +138,7 @@ fn a_cache_restarts_empty_despite_the_dumps_of_full_syncs() {
 
     replica.shut_down("SHUTDOWN");
     primary.shut_down("SHUTDOWN");
-    assert!(replica.dir.file("dump.rdb").exists());
+    assert!(replica.0.dir.file("dump.rdb").exists());
     replica.start();
     primary.start();
     replica.wait("master_link_status", "up");

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::{fs, thread};
 use testkit::client::{Client, request, requests, show};
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 /// Sets `count` keys in one pipeline: `key:N` to `value:N` and some padding.
 fn fill(client: &mut Client, count: usize, padding: usize) {
@@ -184,7 +184,7 @@ fn the_end_saves_when_there_are_save_points() {
     assert_eq!(client.line("SET more 1"), "+OK");
     client.send(&request(&["SHUTDOWN", "SAVE"]));
     assert_eq!(client.rest(), "");
-    assert_eq!(server.process().wait().code(), Some(0));
+    assert_eq!(server.process.wait().code(), Some(0));
     let server = Server::of(Program::Holdfast, server.into_dir(), &["--save", "3600 1"]);
     let mut client = server.client();
     assert_eq!(client.line("DEL more"), ":1");

@@ -2,7 +2,7 @@
 
 use crate::support::scripts::{cluster, eval};
 use rustix::process::Signal;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn a_script_that_says_what_it_does_keeps_to_one_slot() {

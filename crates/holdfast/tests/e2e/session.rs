@@ -1,7 +1,7 @@
 //! What belongs to one connection: its password, protocol, name and end.
 
 use testkit::client::{request, requests, show};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 use wire::value::Value;
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";

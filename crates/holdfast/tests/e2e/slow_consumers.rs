@@ -4,7 +4,7 @@ use crate::support::cluster::Up;
 use crate::support::replication::{follow, linked};
 use rustix::process::{Signal, kill_process};
 use testkit::client::{Client, request};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 /// Requests in flight: a usual load, and ten times that.
 const DEPTHS: [usize; 2] = [16, 160];
@@ -43,12 +43,12 @@ fn a_subscriber_is_disconnected() {
 #[test]
 fn a_replica_is_disconnected() {
     for depth in DEPTHS {
-        let (primary, mut replica) = (Server::with(&CACHE), Server::start());
+        let (primary, replica) = (Server::with(&CACHE), Server::start());
         let mut client = primary.client();
         populate(&mut client);
         follow(&replica, primary.port);
         linked(&replica);
-        replica.process().signal(Signal::STOP);
+        replica.process.signal(Signal::STOP);
         flood(&mut client, "SET", depth, 600);
         until("it is disconnected", || (client.info("connected_slaves") == "0").then_some(()));
         assert_eq!(client.line("DBSIZE"), ":101");
@@ -58,7 +58,7 @@ fn a_replica_is_disconnected() {
 
 #[test]
 fn the_link_to_a_cluster_node_is_closed() {
-    let up = Up::patient();
+    let up = Up::with_node_timeout(15_000);
     let mut client = Client::connect(up.port);
     populate(&mut client);
     let limits = "maxmemory 20mb maxmemory-policy allkeys-lru cluster-link-sendbuf-limit 150mb";

@@ -4,7 +4,7 @@ use crate::support::cluster::Up;
 use crate::support::slow_scripts::{ENDLESS, begin};
 use rustix::process::Signal;
 use testkit::client::{Client, request};
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Server, until};
 
 /// A node as another one sees it, in the words of CLUSTER NODES.
 fn seen(client: &mut Client, id: &str) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use crate::support::moving::Pair;
 use testkit::client::{Client, requests, show};
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Server, until};
 
 #[test]
 fn readers_that_wait_follow_their_stream_to_another_node() {

@@ -4,7 +4,7 @@ use crate::support::replication::count;
 use crate::support::syncs::sync;
 use std::io::{BufRead, Read, Write};
 use std::net::TcpStream;
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 #[test]
 fn who_says_sync_gets_a_snapshot_with_its_length_and_then_the_stream() {
@@ -40,7 +40,7 @@ fn the_stream_alone_follows_a_snapshot_without_keys() {
     let mut client = server.client();
     assert_eq!(client.line("SET before 1"), "+OK");
     let mut stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
-    stream.set_read_timeout(Some(testkit::server::TIMEOUT)).expect("a timeout");
+    stream.set_read_timeout(Some(testkit::TIMEOUT)).expect("a timeout");
     let mut seen = Vec::new();
     let mut read_until = |stream: &mut TcpStream, done: &dyn Fn(&str) -> bool| loop {
         let text = String::from_utf8_lossy(&seen).into_owned();

@@ -1,7 +1,7 @@
 //! Redis's own tools work on our server as they are.
 
 use std::process::Command;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, until};
 
 #[test]
 fn cli_goes_over_a_unix_socket() {

@@ -1,7 +1,7 @@
 //! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
 
 use testkit::client::Client;
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 use wire::value::Value;
 
 #[test]

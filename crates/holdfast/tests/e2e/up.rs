@@ -5,8 +5,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use testkit::ports;
-use testkit::server::{Server, holdfast, until};
+use testkit::{Server, TestDir, holdfast, ports, until};
 
 /// Runs `up` where it must refuse; what it says.
 fn refused(dir: &Path, args: &[&str]) -> String {
@@ -36,9 +35,9 @@ impl Drop for LeftOver {
 fn nodes_that_outlive_their_up_are_named() {
     let mut up = Up::start();
     let left = LeftOver((0..6).map(|index| up.pid(index)).collect());
-    up.kill();
+    up.process.kill();
     let port = up.port.to_string();
-    let said = refused(up.dir.path(), &["--port", &port]);
+    let said = refused(&up.dir.data(), &["--port", &port]);
     for pid in &left.0 {
         assert!(said.contains(&pid.as_raw_nonzero().to_string()), "{pid:?} is not in: {said}");
     }
@@ -50,12 +49,12 @@ fn nodes_that_outlive_their_up_are_named() {
         let path = format!("/proc/{}/exe", pid.as_raw_nonzero());
         until("it ends", || std::fs::read_link(&path).is_err().then_some(()));
     }
-    let said = refused(up.dir.path(), &["--port", &port, "--primaries", "4"]);
+    let said = refused(&up.dir.data(), &["--port", &port, "--primaries", "4"]);
     assert!(said.contains("holds a cluster of 3 primaries with 1 replicas each"), "{said}");
-    let said = refused(up.dir.path(), &["--port", &port, "--replicas", "2"]);
+    let said = refused(&up.dir.data(), &["--port", &port, "--replicas", "2"]);
     assert!(said.contains(&format!("--primaries 3 --replicas 1 --port {port}")), "{said}");
     let other = (up.port + 50).to_string();
-    let said = refused(up.dir.path(), &["--port", &other]);
+    let said = refused(&up.dir.data(), &["--port", &other]);
     assert!(said.contains(&format!("from port {port} on")), "{said}");
 }
 
@@ -67,19 +66,11 @@ fn a_taken_bus_port_is_tried_again() {
     let said = refused(dir.path(), &["--port", &port.to_string()]);
     assert!(said.contains(&format!("port {} cannot be used", port + 10_002)), "{said}");
     // Another takes the port for a moment only.
-    let up = Up::start_at(
-        port,
-        &[],
-        |line| {
-            if line.contains("is taken; trying again") {
-                let number = (port + 10_002).to_string();
-                assert!(line.contains(&number), "{line}");
-                return true;
-            }
-            false
-        },
-        taken,
-    );
+    let mut up = Up::spawn(TestDir::new(), port, &[]);
+    let line = up.process.wait_for_log("is taken; trying again").expect("a retry");
+    assert!(line.contains(&(port + 10_002).to_string()), "{line}");
+    drop(taken);
+    let up = up.ready();
     assert!(up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
 }
 

@@ -1,63 +1,25 @@
 //! `holdfast up --sentinel`, and `holdfast check --sentinel` through the death of a primary.
 
-use crate::support::cluster::metric;
+use crate::support::cluster::{Up, cli, metric, stop_check};
 use rustix::net;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{holdfast, until};
+use testkit::{Process, holdfast, ports, until};
 
 /// Servers, and as many Sentinels.
 const COUNT: u16 = 3;
 /// From a server's port to a Sentinel's.
 const OFFSET: u16 = 20_000;
 
-/// A group that ends with the test.
-struct Group {
-    process: Child,
-    /// Of the first server.
-    port: u16,
-    /// What it said until all stood.
-    said: String,
-}
+/// On a busy machine, a live server may be silent for a long time.
+const OPTIONS: [&str; 3] = ["--sentinel", "--node-timeout", "30000"];
 
-impl Group {
-    fn start(dir: &Path, port: u16) -> Self {
-        let mut process = Command::new(holdfast())
-            .args(["up", "--sentinel", "--port", &port.to_string(), "--dir"])
-            .arg(dir)
-            // On a busy machine those that live may be silent for long.
-            .args(["--node-timeout", "30000"])
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("it starts");
-        let mut lines = BufReader::new(process.stdout.take().expect("it is piped")).lines();
-        let mut said = String::new();
-        for line in lines.by_ref().map_while(Result::ok) {
-            said += &format!("{line}\n");
-            if line.contains("Ctrl-C") {
-                break;
-            }
-        }
-        assert!(said.contains("Ctrl-C"), "it does not stand: {said}");
-        // Whoever does not read a pipe stops the writer in the end.
-        std::thread::spawn(move || lines.for_each(drop));
-        Group { process, port, said }
-    }
-
-    /// Ends it as Ctrl-C does.
-    fn stop(&mut self) {
-        // It may have ended already.
-        let _ = kill_process(Pid::from_child(&self.process), Signal::TERM);
-        let _ = self.process.wait();
-    }
-
+impl Up {
     fn sentinel(&self, index: u16) -> u16 {
         self.port + OFFSET + index
     }
@@ -81,7 +43,7 @@ impl Group {
             if new != old {
                 return Some(new);
             }
-            let info = query(old, &["info", "server"]);
+            let info = cli(old, &["info", "server"]);
             let pid = info.lines().find_map(|line| line.strip_prefix("process_id:"))?;
             let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("not zero");
             // It may be ending already.
@@ -91,40 +53,25 @@ impl Group {
     }
 }
 
-/// What a server answers that may be dead just now, or end the connection.
-fn query(port: u16, words: &[&str]) -> String {
-    let mut command = Command::new(holdfast());
-    let output = command.args(["cli", "-p", &port.to_string()]).args(words).output();
-    String::from_utf8_lossy(&output.expect("it runs").stdout).into_owned()
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
 /// Runs a check through Sentinels at these addresses.
 fn check(addresses: &str, options: &[&str]) -> Command {
     let mut command = Command::new(holdfast());
     command.args(["check", "--json", "--sentinel", addresses]).args(options);
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
 #[test]
 fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut group = Group::start(dir.path(), ports::reserve_range(10));
+    let group = Up::with(&OPTIONS);
     let old = group.port;
-    assert_eq!(group.primary(), Some(old), "{}", group.said);
+    assert_eq!(group.primary(), Some(old), "{}", group.process.log());
     let sentinels: Vec<String> =
         (0..COUNT).map(|index| format!("127.0.0.1:{}", group.sentinel(index))).collect();
     let line = format!("holdfast check --sentinel {}", sentinels.join(","));
-    assert!(group.said.contains(&line), "{}", group.said);
+    assert!(group.process.log().contains(&line), "{}", group.process.log());
 
     // It learns of the other Sentinels from the one that it is told.
-    let process = check(&sentinels[0], &[]).spawn().expect("it starts");
+    let process = Process::capture(&mut check(&sentinels[0], &[]));
     until("it writes", || (Client::connect(old).integer("DBSIZE") > 0).then_some(()));
     let new = group.replace(old);
     let writes = |port| Client::connect(port).info("total_commands_processed");
@@ -133,18 +80,17 @@ fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again(
         let count = |text: String| text.parse::<u64>().expect("a number");
         (count(writes(new)) > count(before.clone()) + 2000).then_some(())
     });
-    kill_process(Pid::from_child(&process), Signal::INT).expect("it runs");
-    let output = process.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(metric(&output, "lost"), 0.0);
+    let output = stop_check(process, Signal::INT);
     assert!(metric(&output, "longest_unavailability_s") > 0.0, "{output:?}");
 
     // The old one comes back as a replica. Then all of it stops, and goes on as it was.
-    until("it follows", || query(old, &["role"]).starts_with("slave").then_some(()));
+    until("it follows", || cli(old, &["role"]).starts_with("slave").then_some(()));
     assert_eq!(Client::connect(new).line("SET kept yes"), "+OK");
-    group.stop();
-    let group = Group::start(dir.path(), old);
-    assert_eq!(group.primary(), Some(new), "{}", group.said);
+    let Up { process, dir, .. } = group;
+    process.signal(Signal::TERM);
+    process.output();
+    let group = Up::spawn(dir, old, &OPTIONS).ready();
+    assert_eq!(group.primary(), Some(new), "{}", group.process.log());
     assert_eq!(Client::connect(new).line("GET kept"), "yes");
     bad_input_is_explained(&group, &sentinels[0]);
 }
@@ -159,7 +105,7 @@ fn deaf_address() -> (OwnedFd, String) {
 }
 
 /// What goes wrong before a check begins.
-fn bad_input_is_explained(group: &Group, sentinel: &str) {
+fn bad_input_is_explained(group: &Up, sentinel: &str) {
     let server = format!("127.0.0.1:{}", group.port);
     let (_held, nobody) = deaf_address();
     let refused = |addresses: &str, options: &[&str], parts: &[&str]| {

@@ -2,7 +2,7 @@
 
 use crate::support::admin::{Nodes, interrupted};
 use std::fs;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn slots_move_and_nodes_come_and_go() {
@@ -124,7 +124,7 @@ fn everywhere(nodes: &Nodes) {
     nodes.fill(50);
     let said = nodes.expect(0, &format!("call {seed} config get port"), ">>> Calling config get");
     assert!((0..3).all(|index| said.contains(&(nodes.port + index).to_string())), "{said}");
-    let folder = nodes.nodes[0].1.path("backup");
+    let folder = nodes.nodes[0].dir.path("backup");
     let folder = folder.to_str().expect("a readable path");
     nodes.expect(0, &format!("backup {seed} {folder}"), "[OK] Backup created into: ");
     let names: Vec<String> = fs::read_dir(folder)

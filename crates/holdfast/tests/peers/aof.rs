@@ -5,7 +5,7 @@ use crate::support::aof::{LOG, check, part, rewrite, start, write};
 use rustix::process::Signal;
 use std::fs;
 use testkit::client::{Client, requests};
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn the_folder_changes_hands_with_redis() {

@@ -5,8 +5,8 @@ use crate::support::aof_replay::{AOF, restart, with_single_file};
 use crate::support::replication::{follow, linked, start, start_in};
 use rustix::process::Signal;
 use std::fs;
+use testkit::Program;
 use testkit::client::requests;
-use testkit::server::Program;
 
 #[test]
 fn renamed_commands_reach_replicas_and_the_aof() {

@@ -1,7 +1,7 @@
 //! Bytes that are not the protocol. Where Redis's answer is defined, ours is the same.
 
 use testkit::client::{request, requests};
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// All that a server answers to these bytes, and that it then closes.
 fn answer(server: &Server, bytes: &[u8]) -> String {

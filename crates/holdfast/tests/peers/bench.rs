@@ -1,7 +1,7 @@
 //! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
 
 use crate::support::bench::good;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// What redis-benchmark calls its tests.
 const TITLES: [&str; 20] = [

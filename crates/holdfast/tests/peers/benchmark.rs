@@ -2,14 +2,13 @@
 //! what becomes of the data, and how they end.
 
 use crate::support::cluster::Up;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::ffi::OsStr;
-use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Process, Program, Server, TestDir, holdfast, run_with_input, until};
 use wire::value::Value;
 
 /// Debian's program, then ours. Whoever runs the tests may have them ignore interrupts.
@@ -32,11 +31,7 @@ struct Told {
 
 /// Runs a command with this input.
 fn tell(mut command: Command, input: &[u8]) -> Told {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("it starts");
-    // Who needs no input may have ended.
-    let _ = child.stdin.take().expect("it is piped").write_all(input);
-    let output = child.wait_with_output().expect("it ends");
+    let output = run_with_input(&mut command, input);
     Told { status: output.status.code(), out: lines(&output.stdout), errors: lines(&output.stderr) }
 }
 
@@ -202,17 +197,6 @@ fn what_goes_wrong_ends_with_the_same_words() {
     assert_eq!(told.errors, ["--cacert is not supported: TLS is not built"]);
 }
 
-/// A child that ends with its owner.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn an_interrupt_ends_it_and_a_lost_terminal_does_not() {
     let server = Server::start();
@@ -221,13 +205,12 @@ fn an_interrupt_ends_it_and_a_lost_terminal_does_not() {
         for mut command in programs() {
             command.args(["-p", &server.port.to_string()]).args(words(line));
             command.stdin(Stdio::null()).stdout(Stdio::null());
-            let mut child = Running(command.spawn().expect("it starts"));
+            let mut child = Process::spawn(&mut command).expect("it starts");
             until("its connections", || (client.info("connected_clients") == "10").then_some(()));
-            let pid = Pid::from_child(&child.0);
             for signal in [Signal::HUP, Signal::INT] {
-                kill_process(pid, signal).expect("it runs");
+                child.signal(signal);
             }
-            let status = until("it ends", || child.0.try_wait().expect("its status"));
+            let status = child.wait();
             assert_eq!(status.signal(), Some(Signal::INT.as_raw()), "{command:?}");
             until("they are closed", || (client.info("connected_clients") == "1").then_some(()));
         }

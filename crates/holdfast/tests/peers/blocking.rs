@@ -7,7 +7,7 @@
 use crate::support::moving::Pair;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 use wire::slot::slot;
 
 /// A server and what its clients have heard so far.

@@ -4,7 +4,7 @@
 use crate::check_rdb::saved;
 use crate::support::check_aof::{Ended, Files, commands, ours, run};
 use std::process::Command;
-use testkit::server::Program;
+use testkit::Program;
 
 /// Runs both programs, which must agree; what ours did.
 fn both(files: &Files<'_>, args: &[&str], answer: &str) -> Ended {

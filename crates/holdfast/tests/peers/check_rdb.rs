@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
-use testkit::server::{Program, Server, TestDir, holdfast};
+use testkit::{Program, Server, TestDir, holdfast};
 
 /// What Debian's program says of a file, then ours.
 fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {

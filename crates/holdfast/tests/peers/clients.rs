@@ -1,7 +1,7 @@
 //! CLIENT, MONITOR, and the limits of clients.
 
 use testkit::client::{requests, show};
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// Requests whose answers are the same as at `redis-server`, each on a connection of its own.
 const SAME: &[&str] = &[

@@ -3,7 +3,7 @@
 use crate::support::admin::Nodes;
 use crate::support::cluster_tool::output;
 use std::process::Command;
-use testkit::server::{Program, holdfast};
+use testkit::{Program, holdfast};
 
 #[test]
 fn scripts_read_the_same_as_from_redis_cli() {

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use testkit::client::{Client, request, show};
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Server, until};
 
 /// Makes values of every form: small, at a border, and large.
 fn fill(client: &mut Client) {

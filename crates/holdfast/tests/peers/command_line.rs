@@ -2,7 +2,7 @@
 
 use crate::support::command_line::texts;
 use std::process::Command;
-use testkit::server::holdfast;
+use testkit::holdfast;
 
 #[test]
 fn a_refused_directive_is_told_as_redis_tells_it() {

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 use testkit::client::{Client, show};
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
 /// In 7.2 and not in 7.0, or ours.

@@ -1,7 +1,7 @@
 //! Files that are damaged or cannot be written.
 
 use std::fs;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn a_file_that_cannot_be_made_is_not_turned_on() {

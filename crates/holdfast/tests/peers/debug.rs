@@ -2,7 +2,7 @@
 
 use crate::support::debug::OPEN;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 fn pair() -> (Server, Server) {
     (Server::with(&OPEN), Server::of(Program::Redis, TestDir::new(), &OPEN))

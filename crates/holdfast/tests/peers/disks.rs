@@ -2,7 +2,7 @@
 
 use crate::replication::PAIRS;
 use crate::support::replication::{follow, linked, start};
-use testkit::server::Program;
+use testkit::Program;
 
 const LOG: [&str; 2] = ["--appendonly", "yes"];
 

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, until};
 
 /// A server of one program after the other in the same folder.
 fn then(server: Server, program: Program, arguments: &[&str]) -> Server {

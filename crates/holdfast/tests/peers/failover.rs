@@ -1,11 +1,11 @@
 //! Clients that know nothing of us go on when a primary of a cluster is killed.
 
 use crate::support::cluster::Up;
-use crate::support::failover::{benchmark, finish, total};
+use crate::support::failover::{benchmark, total};
 use rustix::process::{Signal, kill_process};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
-use testkit::Script;
+use testkit::{Process, Script};
 
 /// From the crash until a client works again: the cluster's own time and what clients add to it.
 const BACK: Duration = Duration::from_secs(15);
@@ -30,7 +30,7 @@ fn redis_py_goes_on() {
     // Whether it noticed anything depends on when it was in whose slots.
     assert!(words[0] >= 400.0, "{metrics}");
     assert!(words[2] < BACK.as_secs_f64(), "errors for too long: {metrics}");
-    assert!(client.wait().expect("it ends").success());
+    assert!(client.process.wait().success());
 }
 
 #[test]
@@ -64,12 +64,12 @@ fn redis_cli_goes_on() {
 fn redis_benchmark_ends_and_works_again() {
     let up = Up::start();
     let mut command = benchmark("redis-benchmark", &up);
-    command.arg("100000000").stdout(Stdio::piped()).stderr(Stdio::piped());
-    let child = command.spawn().expect("it starts");
+    command.arg("100000000");
+    let load = Process::capture(&mut command);
     up.wait("load", |up| total(up) > 100);
     let replica = up.replica_of(0);
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let output = finish(child);
+    let output = load.output();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(error.contains("Server closed the connection") || error.contains("reset"), "{error}");

@@ -2,8 +2,7 @@
 
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start};
-use testkit::Relay;
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Relay, Server, until};
 
 const PAIRS: [(Program, Program); 4] = [
     (Program::Holdfast, Program::Redis),
@@ -150,8 +149,8 @@ fn errors_and_states_are_those_of_redis() {
         }
         // A handover that cannot end: the replica is stopped.
         let stopped = rustix::process::Signal::STOP;
-        let mut replica = replica;
-        replica.process().signal(stopped);
+        let replica = replica;
+        replica.process.signal(stopped);
         let port = replica.port;
         let mut client = primary.client();
         let mut query = |words: &str| {
@@ -169,7 +168,7 @@ fn errors_and_states_are_those_of_redis() {
         said.push((String::from("state"), state));
         assert_eq!(client.line("FAILOVER ABORT"), "+OK");
         assert_eq!(client.line("SET a 2"), "+OK");
-        replica.process().signal(rustix::process::Signal::CONT);
+        replica.process.signal(rustix::process::Signal::CONT);
         said
     });
     let [redis, ours] = both;

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, holdfast};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast};
 
 #[test]
 fn there_are_as_many_clients_as_files_allow() {
@@ -83,17 +83,13 @@ os.execv(sys.argv[1], sys.argv[1:])
 
 #[test]
 fn a_service_may_forbid_what_is_only_courtesy() {
-    let mut server = Server::run(TestDir::new(), |dir, port| {
-        let mut command = Command::new("/usr/bin/python3");
-        command.args(["-c", FILTER, holdfast(), "server", "--port", &port.to_string()]);
-        command.args(["--bind", "127.0.0.1", "--dir"]).arg(dir.data());
-        command
-    });
+    let filter = ["/usr/bin/python3", "-c", FILTER];
+    let mut server = ServerOptions::new(Program::Holdfast).wrapper(&filter).start();
     let seccomp = server.proc("status").lines().any(|line| line == "Seccomp:\t2");
     assert!(seccomp, "there is a filter");
     let mut client = Client::connect(server.port);
     client.line("SET a 1");
     assert_eq!(client.line("SAVE"), "+OK");
-    server.process().signal(Signal::TERM);
-    assert_eq!(server.process().wait().code(), Some(0));
+    server.process.signal(Signal::TERM);
+    assert_eq!(server.process.wait().code(), Some(0));
 }

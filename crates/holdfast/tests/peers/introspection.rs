@@ -1,6 +1,6 @@
 //! What a server says about itself, and how it is configured while it runs.
 
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 #[test]
 fn command_answers_as_at_redis() {

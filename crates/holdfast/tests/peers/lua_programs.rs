@@ -6,8 +6,8 @@ mod generator;
 
 use crate::support::replication::start;
 use generator::Generator;
+use testkit::Program;
 use testkit::client::escape;
-use testkit::server::Program;
 
 /// Shows values as text. Runtime errors have other words here, so only their occurrence counts.
 const HARNESS: &str = include_str!("lua_programs/harness.lua");

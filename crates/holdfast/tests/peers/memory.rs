@@ -1,6 +1,6 @@
 //! A limit on memory in a real process, and beside Redis.
 
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// Said to both; the replies must be equal.
 const REFUSED_OR_NOT: &[&str] = &[

@@ -1,34 +1,25 @@
 //! Clusters of our nodes and those of `redis-server`: each takes over from the other, is handed its
 //! role and its slots, and nothing that was acknowledged is lost.
 
-use crate::support::cluster::metric;
+use crate::support::cluster::{metric, stop_check};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
-use std::process::{Child, Command, Output, Stdio};
-use std::thread;
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
-use testkit::client::{Client, requests, show};
-use testkit::ports;
-use testkit::server::{Process, Program, TestDir, holdfast, until};
+use testkit::client::{requests, show};
+use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
 
 /// `cluster-node-timeout` of most nodes, in milliseconds.
-const NODE_TIMEOUT: &str = "3000";
+const NODE_TIMEOUT: u32 = 3000;
 /// Sooner than silence could be noticed, in seconds.
 const AT_ONCE: f64 = 2.5;
 /// Until silence is noticed and an election is over, with room for a busy machine.
 const SILENCE: f64 = 8.0;
 
-struct Node {
-    process: Process,
-    dir: TestDir,
-    program: Program,
-    port: u16,
-    id: String,
-}
-
 /// Three primaries; the fourth node follows the first one, the fifth the second one.
 struct Mixed {
-    nodes: Vec<Node>,
+    nodes: [Server; 5],
+    ids: [String; 5],
 }
 
 /// The first and its replica are of different makes, and so are the second and its replica.
@@ -36,25 +27,15 @@ const PROGRAMS: [Program; 5] =
     [Program::Redis, Program::Holdfast, Program::Redis, Program::Holdfast, Program::Redis];
 
 impl Mixed {
-    fn start(node_timeout: &'static str) -> Self {
-        Self::of(PROGRAMS, [(3, 0), (4, 1)], node_timeout)
+    fn start(node_timeout_ms: u32) -> Self {
+        Self::of(PROGRAMS, [(3, 0), (4, 1)], node_timeout_ms)
     }
 
     /// Three primaries and two replicas; `pairs` has each replica with its primary.
-    fn of(programs: [Program; 5], pairs: [(usize, usize); 2], node_timeout: &'static str) -> Self {
-        let first = ports::reserve_range(10);
-        let nodes = programs.into_iter().zip(first..).map(|(program, port)| {
-            let dir = TestDir::new();
-            let process = spawn(&dir, program, port, node_timeout);
-            Node { process, dir, program, port, id: String::new() }
-        });
-        let mut mixed = Mixed { nodes: nodes.collect() };
-        for index in 0..mixed.nodes.len() {
-            mixed.answers(index);
-            mixed.nodes[index].id = until("its name", || {
-                Some(mixed.query(index, "CLUSTER MYID")).filter(|id| id.len() == 40)
-            });
-        }
+    fn of(programs: [Program; 5], pairs: [(usize, usize); 2], node_timeout_ms: u32) -> Self {
+        let nodes = programs.map(|it| ServerOptions::new(it).cluster_node(node_timeout_ms).start());
+        let ids = nodes.each_ref().map(|node| node.client().line("CLUSTER MYID"));
+        let mixed = Mixed { nodes, ids };
         for (index, range) in ["0 5460", "5461 10922", "10923 16383"].iter().enumerate() {
             assert_eq!(mixed.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
             mixed.query(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1));
@@ -64,7 +45,7 @@ impl Mixed {
         }
         mixed.settle();
         for (replica, primary) in pairs {
-            let line = format!("CLUSTER REPLICATE {}", mixed.nodes[primary].id);
+            let line = format!("CLUSTER REPLICATE {}", mixed.ids[primary]);
             assert_eq!(mixed.query(replica, &line), "+OK");
         }
         mixed.settle();
@@ -72,15 +53,7 @@ impl Mixed {
     }
 
     fn query(&self, index: usize, line: &str) -> String {
-        Client::connect(self.nodes[index].port).line(line)
-    }
-
-    fn answers(&self, index: usize) {
-        let port = self.nodes[index].port;
-        until("the node answers", || {
-            let open = std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
-            (open && self.query(index, "PING") == "+PONG").then_some(())
-        });
+        self.nodes[index].client().line(line)
     }
 
     /// Waits until all see the same whole cluster, with every replica linked to its primary.
@@ -112,19 +85,19 @@ impl Mixed {
     }
 
     /// `holdfast check`, once it has written to all primaries and its writes reach the replicas.
-    fn load(&self, clients: u32) -> Child {
+    fn load(&self, clients: u32) -> Process {
         let mut command = Command::new(holdfast());
         command.args(["check", "--json", "--clients", &clients.to_string()]);
         for node in &self.nodes {
             command.args(["127.0.0.1", &node.port.to_string()]);
         }
-        let load = command.stdout(Stdio::piped()).spawn().expect("it starts");
+        let load = Process::capture(&mut command);
         until("the check writes", || {
-            let keys = |index: usize| Client::connect(self.nodes[index].port).integer("DBSIZE");
+            let keys = |index: usize| self.nodes[index].client().integer("DBSIZE");
             (0..3).all(|index| keys(index) > 100).then_some(())
         });
         for node in &self.nodes {
-            let mut client = Client::connect(node.port);
+            let mut client = node.client();
             if client.info("role") == "slave" {
                 let before = client.info("slave_repl_offset");
                 until("it is fed", || (client.info("slave_repl_offset") != before).then_some(()));
@@ -135,12 +108,9 @@ impl Mixed {
 
     /// Kills a primary, whose replica takes its place; it comes back as the replica.
     fn replace(&mut self, primary: usize, replica: usize) {
-        self.nodes[primary].process.signal(Signal::KILL);
-        self.nodes[primary].process.wait();
+        self.nodes[primary].process.kill();
         self.promoted(replica);
-        let node = &mut self.nodes[primary];
-        node.process = spawn(&node.dir, node.program, node.port, NODE_TIMEOUT);
-        self.answers(primary);
+        self.nodes[primary].restart();
         self.settle();
         assert!(self.query(primary, "ROLE").contains("slave"));
     }
@@ -170,7 +140,7 @@ impl Mixed {
     }
 
     fn reshard(&self, from: usize, to: usize) {
-        let (from, to) = (&self.nodes[from].id, &self.nodes[to].id);
+        let (from, to) = (&self.ids[from], &self.ids[to]);
         let line = format!("--cluster-from {from} --cluster-to {to} --cluster-slots 100");
         self.tool(2, &format!("reshard {line} --cluster-yes"));
         self.settle();
@@ -193,7 +163,7 @@ impl Mixed {
 
     /// What the node holds of what the check has written.
     fn content(&self, index: usize) -> Vec<String> {
-        let mut client = Client::connect(self.nodes[index].port);
+        let mut client = self.nodes[index].client();
         assert_eq!(client.line("READONLY"), "+OK");
         let lines: Vec<String> = (0..1000).map(|n| format!("GET key_{n}")).collect();
         client.send(&requests(lines.iter().map(String::as_str)));
@@ -205,34 +175,9 @@ impl Mixed {
     }
 }
 
-impl Drop for Mixed {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            for node in &self.nodes {
-                let printed = node.dir.log();
-                let lines: Vec<&str> = printed.lines().rev().take(30).collect();
-                eprintln!("--- {:?} at {} printed last:", node.program, node.port);
-                lines.iter().rev().for_each(|line| eprintln!("{line}"));
-            }
-        }
-    }
-}
-
-fn spawn(dir: &TestDir, program: Program, port: u16, node_timeout: &str) -> Process {
-    let mut command = program.command();
-    command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]);
-    command.arg(dir.data()).args(["--cluster-enabled", "yes"]);
-    command.args(["--cluster-node-timeout", node_timeout, "--repl-diskless-sync-delay", "0"]);
-    dir.spawn(command)
-}
-
-/// Ends the check; nothing may be lost.
-fn end(load: Child) -> Output {
-    let pid = rustix::process::Pid::from_child(&load);
-    rustix::process::kill_process(pid, Signal::TERM).expect("it runs");
-    let output = load.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(metric(&output, "lost"), 0.0);
+/// Stops the check, which must have written and lost nothing.
+fn end(load: Process) -> Output {
+    let output = stop_check(load, Signal::TERM);
     assert!(metric(&output, "writes") > 300.0);
     output
 }
@@ -260,15 +205,14 @@ fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
     let (redis, holdfast) = (Program::Redis, Program::Holdfast);
     let mut mixed =
         Mixed::of([redis, holdfast, holdfast, holdfast, redis], [(3, 0), (4, 0)], NODE_TIMEOUT);
-    let mut writer = Client::connect(mixed.nodes[0].port);
+    let mut writer = mixed.nodes[0].client();
     assert_eq!(writer.line("SET bar old"), "+OK");
     assert_eq!(writer.line("WAIT 2 0"), ":2");
     assert_eq!(mixed.query(3, "CONFIG SET masterauth wrong"), "+OK");
     assert_eq!(mixed.query(3, "CLIENT KILL TYPE master"), ":1");
     assert_eq!(writer.line("SET bar new"), "+OK");
     assert_eq!(writer.line("WAIT 1 0"), ":1");
-    mixed.nodes[0].process.signal(Signal::KILL);
-    mixed.nodes[0].process.wait();
+    mixed.nodes[0].process.kill();
     let is_primary = |index: &usize| mixed.query(*index, "ROLE").starts_with("[master");
     assert_eq!(until("a failover", || [3, 4].into_iter().find(is_primary)), 4);
     until("it serves the write", || (mixed.query(4, "GET bar") == "new").then_some(()));
@@ -291,11 +235,11 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
     mixed.prove([(0, 3), (1, 4)]);
     // Who has nothing yet can take over nothing: the primary is not asked to hold writers back.
     assert_eq!(mixed.query(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
-    assert_eq!(mixed.query(3, &format!("CLUSTER REPLICATE {}", mixed.nodes[2].id)), "+OK");
+    assert_eq!(mixed.query(3, &format!("CLUSTER REPLICATE {}", mixed.ids[2])), "+OK");
     until("it is about to sync", || {
-        let known = mixed.query(2, &format!("CLUSTER REPLICAS {}", mixed.nodes[2].id));
+        let known = mixed.query(2, &format!("CLUSTER REPLICAS {}", mixed.ids[2]));
         let waits = mixed.query(2, "INFO replication").contains("state=wait_bgsave");
-        (waits && known.contains(&mixed.nodes[3].id)).then_some(())
+        (waits && known.contains(&mixed.ids[3])).then_some(())
     });
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
     until("it has given up", || {
@@ -311,7 +255,7 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
 #[test]
 fn a_role_that_redis_hands_over_is_used_at_once() {
     // Nobody asks it by himself before long.
-    let mixed = Mixed::start("30000");
+    let mixed = Mixed::start(30_000);
     let began = Instant::now();
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
     until("a write", || (mixed.query(3, "SET bar 1") == "+OK").then_some(()));

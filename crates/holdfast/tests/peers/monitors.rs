@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, until};
 
 /// Section and name of every field.
 fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {

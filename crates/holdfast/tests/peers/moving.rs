@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TIMEOUT, TestDir, until};
+use testkit::{Program, Server, TIMEOUT, TestDir, until};
 use wire::slot::slot;
 
 /// A client that follows redirections as `redis-cli -c` does, and counts.

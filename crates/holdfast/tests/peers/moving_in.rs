@@ -1,26 +1,24 @@
 //! `holdfast cluster import --proxy`: servers behind a proxy move into a cluster under load.
 
 use crate::support::cluster::Up;
+use crate::support::proxy::start_pool;
 use rustix::process::Signal;
 use std::process::Command;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use testkit::client::{Client, requests};
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, TestDir, holdfast, until};
 
 /// A proxy for a pool of the servers at these ports, with more lines for its file.
 fn pool(servers: &[u16], lines: &str) -> Server {
-    Server::run(TestDir::new(), |dir, port| {
+    start_pool(|port| {
         let mut text =
             format!("shop:\n  listen: 127.0.0.1:{port}\n  redis: true\n  hash: murmur\n");
         text += &format!("  {lines}\n  servers:\n");
         for (name, port) in servers.iter().enumerate() {
             text += &format!("   - 127.0.0.1:{port}:1 server{name}\n");
         }
-        std::fs::write(dir.file("nutcracker.yml"), text).expect("a file");
-        let mut command = Command::new(holdfast());
-        command.arg("proxy").arg(dir.file("nutcracker.yml"));
-        command
+        text
     })
 }
 
@@ -76,7 +74,7 @@ fn work(mut client: Client, stop: &AtomicBool) -> i64 {
 
 #[test]
 fn a_pool_moves_under_check_and_nothing_is_lost() {
-    let (up, servers) = (Up::patient(), servers());
+    let (up, servers) = (Up::with_node_timeout(15_000), servers());
     let lines = format!("cluster: 127.0.0.1:{}\n  redis_db: 3", up.port);
     let ports = servers.each_ref().map(|server| server.port);
     let proxies = [pool(&ports, &lines), pool(&ports, &lines)];
@@ -133,7 +131,7 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
 /// As with Codis: another proxy knows where keys are, and ours stands in front of it.
 #[test]
 fn groups_behind_another_proxy_move_once_nothing_is_in_the_way() {
-    let (up, servers) = (Up::patient(), servers());
+    let (up, servers) = (Up::with_node_timeout(15_000), servers());
     let other = pool(&servers.each_ref().map(|server| server.port), "");
     let groups = addresses(&servers);
     assert!(import(&up, &groups, &[&other]).expect_err("it cannot").contains("names no cluster"));

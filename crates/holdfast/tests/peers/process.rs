@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use std::fs;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 #[test]
 fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
@@ -25,8 +25,8 @@ fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
     assert_eq!(other.line("PING"), "+PONG");
     assert_eq!(client.line("SHUTDOWN ABORT"), "-ERR No shutdown in progress.");
     assert_eq!(client.call(&["CONFIG", "SET", "shutdown-on-sigterm", "nosave now"]), "+OK");
-    server.process().signal(Signal::TERM);
-    assert_eq!(server.process().wait().code(), Some(0));
+    server.process.signal(Signal::TERM);
+    assert_eq!(server.process.wait().code(), Some(0));
     assert!(!server.dir.file("dump.rdb").exists());
 }
 

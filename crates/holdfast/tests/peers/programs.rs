@@ -6,8 +6,7 @@ use crate::support::cluster::Up;
 use rustix::process::{Signal, kill_process};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use testkit::server::{Program, Server};
-use testkit::{Script, npm};
+use testkit::{Script, Server, npm};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
 pub(crate) const IOREDIS: &str = "ioredis@6.2.0";
@@ -62,16 +61,14 @@ fn subscribers_by_ioredis_hear_again_from_another_server() {
 
 #[test]
 fn a_cache_of_node_redis_is_never_stale() {
-    let server = Server::start();
+    let mut server = Server::start();
     let mut command = node(&modules(NODE_REDIS), "cached_reads");
     let port = server.port.to_string();
     let mut program = Script::start(command.args([&port, "single"])).expect("it starts");
     program.line("working").expect("it works");
-    let (_, dir) = server.stop(Signal::KILL);
+    server.process.kill();
     program.send_line("killed").expect("it reads");
-    let mut again = Program::Holdfast.command();
-    again.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(dir.data());
-    let _server = dir.spawn(again);
+    server.restart();
     program.line("back").expect("it works again");
     program.send_line("well").expect("it reads");
     let metrics = Metrics(program.line("figures").expect("it ends"));

@@ -4,7 +4,7 @@
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// What one server says, all of them together say: these lines go to both. Keys lie in many slots.
 const LINES: &str = "\
@@ -83,7 +83,7 @@ QUIT";
 
 #[test]
 fn a_plain_client_has_all_of_a_cluster() {
-    let up = Up::patient();
+    let up = Up::with_node_timeout(15_000);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let redis = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (proxy.client(), redis.client());

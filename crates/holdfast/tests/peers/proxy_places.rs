@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 use testkit::client::{request, show};
-use testkit::server::{Server, TIMEOUT, TestDir, until};
+use testkit::{Server, TIMEOUT, TestDir, until};
 use wire::value::decode;
 
 const HASHES: [&str; 12] = [

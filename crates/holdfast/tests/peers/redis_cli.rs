@@ -5,8 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{fs, thread};
-use testkit::Pty;
-use testkit::server::{Program, Server, TestDir, holdfast};
+use testkit::{Program, Pty, Server, TestDir, holdfast};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 

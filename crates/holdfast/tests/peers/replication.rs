@@ -4,9 +4,8 @@ use crate::support::replication::{Stop, count, follow, linked, start};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
-use testkit::Relay;
 use testkit::client::{Client, request, requests, show};
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Relay, Server, TestDir, until};
 
 pub(crate) const PAIRS: [(Program, Program); 3] = [
     (Program::Holdfast, Program::Redis),

@@ -2,8 +2,8 @@
 
 use crate::support::replication::start;
 use crate::support::replies::eval;
+use testkit::Program;
 use testkit::client::requests;
-use testkit::server::Program;
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 

@@ -3,7 +3,7 @@
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start_in};
 use rustix::process::Signal;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 /// The last pair says what is to be expected of the others.
 const PAIRS: [(Program, Program); 4] = [

@@ -1,7 +1,7 @@
 //! Snapshots: written, read again, exchanged with redis-server, and failing.
 
 use crate::support::saving::{assert_stored, store};
-use testkit::server::{Program, Server};
+use testkit::{Program, Server};
 
 #[test]
 fn redis_reads_our_file_and_we_read_its() {

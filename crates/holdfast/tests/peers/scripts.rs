@@ -3,7 +3,7 @@
 use crate::support::scripts::{cluster, eval};
 use std::collections::BTreeSet;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 const BOTH: [Program; 2] = [Program::Redis, Program::Holdfast];
 

@@ -1,12 +1,10 @@
 //! Sentinels of ours and of Redis in one quorum, over our servers.
 
-use crate::support::sentinel::{SentinelGroup, place, primary, watcher};
+use crate::support::sentinel::{SentinelGroup, place, primary};
 use rustix::process::Signal;
 use std::fs;
-use std::net::TcpStream;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Server, ports, until, wait_for_port};
 
 /// The answer to a request, or nothing if the connection is ended before.
 fn query(port: u16, request: &[u8]) -> String {
@@ -19,7 +17,7 @@ fn query(port: u16, request: &[u8]) -> String {
 fn follows_one_port(sentinels: &[Server; 3]) {
     let fixed = ports::reserve();
     assert_eq!(sentinels[0].client().line(&format!("SENTINEL SET db proxy-port {fixed}")), "+OK");
-    until("the port is there", || TcpStream::connect(("127.0.0.1", fixed)).ok());
+    wait_for_port(fixed);
     assert_eq!(Client::connect(fixed).line("GET key"), "other");
     let mut plain = Client::connect(fixed);
     assert_eq!(plain.line("INCR passed-on"), ":1");
@@ -41,16 +39,16 @@ fn follows_one_port(sentinels: &[Server; 3]) {
 #[test]
 fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     let programs = [Program::Holdfast, Program::Redis, Program::Holdfast];
-    let mut group = SentinelGroup::start(programs, 1000);
+    let group = SentinelGroup::start(programs, 1000);
     group.servers[0].client().line("SET key value");
     for replica in &group.servers[1..] {
         until("it has the key", || (replica.client().line("GET key") == "value").then_some(()));
     }
-    group.servers[0].process().signal(Signal::STOP);
+    group.servers[0].process.signal(Signal::STOP);
     let new = group.other(0);
     assert_eq!(group.servers[new].client().line("SET key other"), "+OK");
     // The old one comes back, and takes itself for the primary.
-    group.servers[0].process().signal(Signal::CONT);
+    group.servers[0].process.signal(Signal::CONT);
     // Clients are sent away then, and this may be one of them.
     let old = group.servers[0].port;
     until("it follows", || (query(old, b"GET key\r\n") == "other").then_some(()));
@@ -58,13 +56,15 @@ fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     follows_one_port(&group.sentinels);
     let new = &group.servers[group.other(new)];
 
-    let [one, two, three] = group.sentinels;
-    let dirs = [one.into_dir(), two.into_dir()];
-    let swapped = programs[..2].iter().rev().zip(dirs);
-    for (program, dir) in swapped {
-        let ids = fs::read_to_string(dir.file("sentinel.conf")).expect("a file");
+    let [mut one, mut two, three] = group.sentinels;
+    one.process.kill();
+    two.process.kill();
+    let swapped = programs[..2].iter().rev().zip([one, two]);
+    for (program, mut again) in swapped {
+        let ids = fs::read_to_string(again.config_file()).expect("a file");
         let id = ids.lines().find_map(|line| line.strip_prefix("sentinel myid ")).expect("an id");
-        let again = watcher(*program, dir, None);
+        again.options.program = *program;
+        again.restart();
         assert_eq!(again.client().line("SENTINEL MYID"), id);
         assert_eq!(primary(&again), place(new));
         let shown = again.client().line("SENTINEL MASTER db");

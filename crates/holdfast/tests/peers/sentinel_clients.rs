@@ -10,8 +10,7 @@ use std::process::Command;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
-use testkit::Script;
-use testkit::server::{Program, TIMEOUT, until};
+use testkit::{Program, Script, TIMEOUT, until};
 
 /// A program that counts, and never stops telling how far it is.
 struct Counting {
@@ -58,7 +57,7 @@ impl Counting {
 #[test]
 fn clients_of_four_libraries_follow_a_failover_and_a_death() {
     // On a busy machine those that live may be silent for long.
-    let mut group = SentinelGroup::start([Program::Holdfast; 3], 30_000);
+    let group = SentinelGroup::start([Program::Holdfast; 3], 30_000);
     let ports = group.sentinels.each_ref().map(|sentinel| sentinel.port);
     let programs = [
         Counting::script("redis-py", python("counting_by_redis_py"), &ports),
@@ -84,7 +83,7 @@ fn clients_of_four_libraries_follow_a_failover_and_a_death() {
         // What was left without an answer may have been carried out.
         assert!(metrics.get("counter") >= metrics.get("writes"), "{}", metrics.0);
     }
-    group.servers[new].process().signal(Signal::KILL);
+    group.servers[new].process.signal(Signal::KILL);
     group.other(new);
     all_go_on("after a death");
 }

@@ -1,12 +1,10 @@
 //! A Sentinel as a process: its scripts, its file descriptors and its name server.
 
-use crate::support::sentinel_process::Launched;
+use crate::support::sentinel_process::{script_output, start_with_script};
 use std::fs;
-use std::net::TcpStream;
 use std::process::Command;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Program, Server, TestDir, holdfast, until};
+use testkit::{Program, Server, ServerOptions, TestDir, holdfast, ports, until, wait_for_port};
 
 /// Runs a program for which `pidfd_open` does not exist, as before Linux 5.3.
 const WITHOUT_PIDFD: &str = r#"
@@ -20,12 +18,16 @@ assert libc.prctl(38, 1, 0, 0, 0) == 0 and libc.prctl(22, 2, program, 0, 0) == 0
 os.execv(sys.argv[1], sys.argv[1:])
 "#;
 
+fn wrapped(wrapper: &[&str]) -> ServerOptions {
+    ServerOptions::new(Program::Holdfast).wrapper(wrapper)
+}
+
 #[test]
 fn a_script_that_runs_too_long_is_killed_without_pidfd_open() {
     let primary = Server::start();
-    let launcher = ["/usr/bin/python3", "-c", WITHOUT_PIDFD];
-    let sentinel = Launched::start(&launcher, &primary, "echo $$ > script; exec sleep 100", "");
-    let script = format!("/proc/{}", sentinel.output("script").trim());
+    let options = wrapped(&["/usr/bin/python3", "-c", WITHOUT_PIDFD]);
+    let sentinel = start_with_script(options, &primary, "echo $$ > script; exec sleep 100", "");
+    let script = format!("/proc/{}", script_output(&sentinel, "script").trim());
     assert_eq!(Client::connect(sentinel.port).line("SENTINEL DEBUG script-max-runtime 1"), "+OK");
     until("the script is killed", || (!fs::exists(&script).expect("/proc")).then_some(()));
 }
@@ -33,10 +35,10 @@ fn a_script_that_runs_too_long_is_killed_without_pidfd_open() {
 #[test]
 fn a_sentinel_with_pid_1_reaps_orphans() {
     let primary = Server::start();
-    let launcher = ["unshare", "--map-root-user", "--pid", "--kill-child"];
-    let sentinel = Launched::start(&launcher, &primary, "(echo started > orphan) & exit 0", "");
+    let options = wrapped(&["unshare", "--map-root-user", "--pid", "--kill-child"]);
+    let sentinel = start_with_script(options, &primary, "(echo started > orphan) & exit 0", "");
     assert_eq!(Client::connect(sentinel.port).info("process_id"), "1");
-    sentinel.output("orphan");
+    script_output(&sentinel, "orphan");
     let children = |pid: &str| -> Vec<String> {
         let parent = format!("PPid:\t{pid}\n");
         let all = fs::read_dir("/proc").expect("/proc").flatten();
@@ -52,11 +54,11 @@ fn a_sentinel_with_pid_1_reaps_orphans() {
 fn the_proxy_port_serves_half_closed_clients_with_4096_descriptors() {
     let primary = Server::start();
     // In a user namespace even root cannot raise the hard limit.
-    let limited = ["unshare", "--map-root-user", "sh", "-c", "ulimit -n 4096; exec \"$0\" \"$@\""];
+    let limited = wrapped(&["unshare", "--map-root-user"]).ulimit("-n 4096");
     let port = ports::reserve();
     let sentinel =
-        Launched::start(&limited, &primary, "", &format!("sentinel proxy-port db {port}"));
-    until("the port is open", || TcpStream::connect(("127.0.0.1", port)).ok());
+        start_with_script(limited, &primary, "", &format!("sentinel proxy-port db {port}"));
+    wait_for_port(port);
     for (port, requests, replies) in [
         (port, "SET key value\r\nGET key\r\n", r"+OK\r\n$5\r\nvalue\r\n"),
         (sentinel.port, "SENTINEL SET db quorum 2\r\nPING\r\n", r"+OK\r\n+PONG\r\n"),
@@ -91,8 +93,7 @@ fn pair_with_sentinel(program: Program, primary_options: &[&str]) -> [Server; 3]
         "sentinel monitor db 127.0.0.1 {port} 1\nsentinel auth-pass db secret\n\
          sentinel down-after-milliseconds db 600000\n"
     );
-    let sentinel =
-        crate::support::sentinel::watcher(Program::Holdfast, TestDir::new(), Some(&config));
+    let sentinel = ServerOptions::new(Program::Holdfast).sentinel(&config).start();
     assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
     until("the replica is known", || {
         sentinel.client().line("SENTINEL REPLICAS db").contains("link-status ok").then_some(())

@@ -2,7 +2,7 @@
 
 use crate::support::slow_scripts::begin;
 use rustix::process::Signal;
-use testkit::server::{Program, Server, until};
+use testkit::{Program, Server, until};
 
 #[test]
 fn signals_end_a_server_whose_script_does_not_end() {
@@ -10,14 +10,14 @@ fn signals_end_a_server_whose_script_does_not_end() {
         let mut server = Server::of(program, Default::default(), &["--save", ""]);
         let mut client = server.client();
         begin(&server, &mut client);
-        server.process().signal(Signal::TERM);
+        server.process.signal(Signal::TERM);
         // It ends when the script has ended; whoever cannot wait says so.
         until("the signal has come", || {
             server.dir.log().contains("Received SIGTERM scheduling shutdown").then_some(())
         });
-        assert!(server.process().exit_status().is_none());
-        server.process().signal(Signal::INT);
-        assert_eq!(server.process().wait().code(), Some(1), "{program:?}");
+        assert!(server.process.exit_status().is_none());
+        server.process.signal(Signal::INT);
+        assert_eq!(server.process.wait().code(), Some(1), "{program:?}");
         assert!(server.dir.log().contains("You insist... exiting now."));
     }
 }

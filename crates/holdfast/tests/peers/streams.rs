@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 const BOTH_WAYS: [[Program; 2]; 2] =
     [[Program::Holdfast, Program::Redis], [Program::Redis, Program::Holdfast]];

@@ -5,7 +5,7 @@ use crate::support::replication::{count, follow, linked, start};
 use crate::support::syncs::sync;
 use std::io::Read;
 use std::process::Command;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 #[test]
 fn every_way_out_and_every_way_in() {

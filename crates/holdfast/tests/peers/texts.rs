@@ -1,7 +1,7 @@
 //! What clients are told in words, beside Redis: errors in a cluster, the arguments of commands.
 
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 use wire::command;
 use wire::value::Value;
 

@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::process::{Command, Output, Stdio};
 use std::thread;
+use testkit::Server;
 use testkit::client::request;
-use testkit::server::Server;
 
 fn tool(server: &Server, name: &str) -> Command {
     let mut command = Command::new(name);

@@ -1,6 +1,6 @@
 //! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
 
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 /// Lines of `client request`, where a client is a letter, as `redis-server` answers them.
 const SAME: &[&str] = &[

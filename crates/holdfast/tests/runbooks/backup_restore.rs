@@ -27,8 +27,9 @@ fn back_up_and_restore(topology: Topology) {
     for (shard, backup) in shards.iter().zip(&backups) {
         let primary = &mut deployment.servers[shard.primary];
         primary.shut_down();
-        fs::rename(primary.dir.file("dump.rdb"), primary.dir.path("old.rdb")).expect("a dump");
-        fs::write(primary.dir.file("dump.rdb"), backup).expect("the backup");
+        fs::rename(primary.server.dir.file("dump.rdb"), primary.server.dir.path("old.rdb"))
+            .expect("a dump");
+        fs::write(primary.server.dir.file("dump.rdb"), backup).expect("the backup");
     }
     shards.iter().for_each(|shard| deployment.servers[shard.primary].start());
     deployment.quiesce();
@@ -50,7 +51,7 @@ fn back_up(deployment: &Deployment, primary: usize) -> Vec<u8> {
     node.run("BGSAVE");
     wait_for("the save to end", || node.check("rdb_bgsave_in_progress", "0"));
     node.check("rdb_last_bgsave_status", "ok").expect("a backup");
-    fs::read(node.dir.file("dump.rdb")).expect("a dump")
+    fs::read(node.server.dir.file("dump.rdb")).expect("a dump")
 }
 
 #[test]

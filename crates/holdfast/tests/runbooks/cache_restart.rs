@@ -2,7 +2,7 @@
 
 use crate::harness::{Deployment, Topology, program};
 use std::fs;
-use testkit::server::Program;
+use testkit::Program;
 
 fn restart_cache(topology: Topology) {
     let mut deployment = Deployment::with(topology, "127.0.0.1", "save \"\"", "");
@@ -18,7 +18,8 @@ fn restart_cache(topology: Topology) {
     let shards = deployment.stop_all();
     if shards.iter().all(|now| now.primary != shard.primary) {
         // As in Redis, a promoted replica has the dump of its last full sync and would load it.
-        let files = shards.iter().map(|it| deployment.servers[it.primary].dir.file("dump.rdb"));
+        let files =
+            shards.iter().map(|it| deployment.servers[it.primary].server.dir.file("dump.rdb"));
         files.for_each(|file| drop(fs::remove_file(file)));
     }
     deployment.start_all(Some(shards[0].replicas[0]));

@@ -14,7 +14,7 @@ fn fail_over_by_name(server: &str, announce: &str) {
     deployment.sentinel_failover();
     assert_eq!(deployment.settle()[0].primary, 0);
 
-    deployment.servers[0].kill();
+    deployment.servers[0].server.process.kill();
     deployment.verify();
     deployment.start_all(None);
     deployment.verify();

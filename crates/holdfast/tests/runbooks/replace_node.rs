@@ -5,7 +5,7 @@ use crate::harness::{Deployment, Tool, Topology};
 #[test]
 fn standalone() {
     let mut deployment = Deployment::start(Topology::Standalone);
-    deployment.servers[1].kill();
+    deployment.servers[1].server.process.kill();
     deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[0].port));
     deployment.verify();
 }
@@ -13,7 +13,7 @@ fn standalone() {
 #[test]
 fn sentinel() {
     let mut deployment = Deployment::start(Topology::Sentinel);
-    deployment.servers[0].kill();
+    deployment.servers[0].server.process.kill();
     let primary = deployment.settle()[0].primary;
     deployment.add_server(&format!("replicaof 127.0.0.1 {}", deployment.servers[primary].port));
     for sentinel in &deployment.sentinels {
@@ -31,7 +31,7 @@ fn cluster() {
     let mut deployment = Deployment::start(Topology::Cluster);
     let shard = deployment.settle().remove(0);
     let lost = deployment.node_id(shard.primary);
-    deployment.servers[shard.primary].kill();
+    deployment.servers[shard.primary].server.process.kill();
     deployment.settle();
     // The replacement joins while the lost node is still a member.
     deployment.add_node(Tool::native(), Some(shard.replicas[0]));

@@ -7,13 +7,13 @@ fn wipe(topology: Topology) {
     let mut deployment = Deployment::start(topology);
     let shards = deployment.quiesce();
     let away = &deployment.servers[shards[0].replicas[0]];
-    away.signal(Signal::STOP);
+    away.server.process.signal(Signal::STOP);
     deployment.servers[shards[0].primary].run("CLIENT KILL TYPE replica");
     overflow_backlog(&deployment, shards[0].primary, shards[0].slots[0]);
     for shard in &shards {
         deployment.servers[shard.primary].run("FLUSHALL");
     }
-    away.signal(Signal::CONT);
+    away.server.process.signal(Signal::CONT);
 
     // The writer stays paused: the replica has to accept an empty snapshot.
     for (before, after) in shards.iter().zip(deployment.quiesce()) {

@@ -1,36 +1,20 @@
 //! Fixtures for the tests in the modules named `admin`.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Process, Program, TestDir, holdfast, until};
+use testkit::{Program, Server, ServerOptions, holdfast, ports, run_with_input};
 
 /// Some nodes that are to be a cluster.
 pub(crate) struct Nodes {
     pub(crate) port: u16,
-    pub(crate) nodes: Vec<(Process, TestDir)>,
+    pub(crate) nodes: Vec<Server>,
 }
 
 impl Nodes {
     pub(crate) fn start(program: Program, count: u16) -> Self {
         let port = ports::reserve_range(10);
-        let start = |port: u16| {
-            let dir = TestDir::new();
-            let mut command = program.command();
-            command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
-            command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
-            command.arg(dir.data()).args(["--repl-diskless-sync-delay", "0"]);
-            (dir.spawn(command), dir)
-        };
-        let nodes = Nodes { port, nodes: (port..port + count).map(start).collect() };
-        for index in 0..count {
-            until("the node answers", || {
-                let open = std::net::TcpStream::connect(("127.0.0.1", port + index)).is_ok();
-                (open && nodes.query(index, "PING") == "+PONG").then_some(())
-            });
-        }
-        nodes
+        let start = |port| ServerOptions::new(program).port(port).cluster_node(2000).start();
+        Nodes { port, nodes: (port..port + count).map(start).collect() }
     }
 
     /// The first three, made a cluster.
@@ -62,14 +46,7 @@ impl Nodes {
     /// The same, with answers to what it asks.
     pub(crate) fn answered(&self, line: &str, answers: &str) -> (i32, String) {
         let mut command = Command::new(holdfast());
-        command.arg("cluster").args(line.split_whitespace());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("it starts");
-        let mut input = child.stdin.take().expect("it is piped");
-        // Whoever does not ask does not read.
-        let _ = input.write_all(answers.as_bytes());
-        drop(input);
-        let output = child.wait_with_output().expect("it ends");
+        let output = run_with_input(command.arg("cluster").args(line.split_whitespace()), answers);
         let text = [output.stdout, output.stderr].concat();
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
     }
@@ -86,11 +63,8 @@ impl Nodes {
     pub(crate) fn fill(&self, keys: u32) {
         let port = self.port.to_string();
         let mut command = Command::new(holdfast());
-        command.args(["cli", "-c", "-p", &port]).stdin(Stdio::piped()).stdout(Stdio::null());
-        let mut child = command.spawn().expect("it starts");
         let lines: String = (0..keys).map(|n| format!("set key:{n} {n}\n")).collect();
-        child.stdin.take().expect("it is piped").write_all(lines.as_bytes()).expect("it reads");
-        assert!(child.wait().expect("it ends").success());
+        assert!(run_with_input(command.args(["cli", "-c", "-p", &port]), lines).status.success());
     }
 
     /// How many keys all of these nodes have.

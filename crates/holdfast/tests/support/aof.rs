@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use testkit::client::{Client, requests};
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 pub(crate) const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 

@@ -3,7 +3,7 @@
 use crate::support::replication::start_in;
 use rustix::process::Signal;
 use std::fs;
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 pub(crate) const AOF: [&str; 2] = ["--appendonly", "yes"];
 

@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `bench`.
 
 use std::process::{Command, Output};
-use testkit::server::{Server, holdfast};
+use testkit::{Server, holdfast};
 
 pub(crate) fn bench(server: &Server, arguments: &[&str]) -> Output {
     let mut command = Command::new(holdfast());

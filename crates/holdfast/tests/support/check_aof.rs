@@ -1,9 +1,8 @@
 //! Fixtures for the tests in the modules named `check_aof`.
 
 use std::fs;
-use std::io::Write;
-use std::process::{Command, Stdio};
-use testkit::server::{TestDir, holdfast};
+use std::process::Command;
+use testkit::{TestDir, holdfast, run_with_input};
 use wire::request::encode;
 
 /// Files by their names.
@@ -22,11 +21,7 @@ pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer
     for (name, bytes) in files {
         fs::write(dir.file(name), bytes).expect("a file");
     }
-    command.args(args).current_dir(dir.data()).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = command.stderr(Stdio::null()).spawn().expect("it runs");
-    // Who is not asked does not read.
-    let _ = child.stdin.take().expect("a pipe").write_all(answer.as_bytes());
-    let output = child.wait_with_output().expect("it ends");
+    let output = run_with_input(command.args(args).current_dir(dir.data()), answer);
     let text = String::from_utf8_lossy(&output.stdout);
     let lines = text.lines().map(alike).filter(|line| !line.is_empty());
     let read = |name| fs::read(dir.file(name)).expect("it is still there");

@@ -1,9 +1,8 @@
 //! Fixtures for the tests in the modules named `failover`.
 
 use crate::support::cluster::Up;
-use std::io::Read;
-use std::process::{Child, Command, Output};
-use testkit::server::{Process, holdfast};
+use std::process::Command;
+use testkit::holdfast;
 
 pub(crate) fn benchmark(program: &str, up: &Up) -> Command {
     let mut command = Command::new(program);
@@ -15,24 +14,6 @@ pub(crate) fn benchmark(program: &str, up: &Up) -> Command {
     command.args(["-h", "127.0.0.1", "-p", &port, "--cluster", "-c", "6", "-t", "set"]);
     command.args(["-r", "1000", "-n"]);
     command
-}
-
-/// Waits for its end, for a bounded time.
-pub(crate) fn finish(mut child: Child) -> Output {
-    let mut pipes = (child.stdout.take(), child.stderr.take());
-    let readers = (
-        std::thread::spawn(move || text(pipes.0.as_mut())),
-        std::thread::spawn(move || text(pipes.1.as_mut())),
-    );
-    let status = Process::from(child).wait();
-    let stdout = readers.0.join().expect("its output");
-    Output { status, stdout, stderr: readers.1.join().expect("its errors") }
-}
-
-pub(crate) fn text(pipe: Option<&mut impl Read>) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    pipe.expect("it is piped").read_to_end(&mut bytes).expect("it can be read");
-    bytes
 }
 
 pub(crate) fn total(up: &Up) -> u64 {

@@ -1,36 +1,21 @@
 //! Fixtures for the tests in the modules named `moving`.
 
 use std::process::Command;
-use std::thread;
 use testkit::client::Client;
-use testkit::ports;
-use testkit::server::{Process, Program, TestDir, until};
+use testkit::{Program, Server, ServerOptions, until};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
-    pub(crate) nodes: Vec<(Process, TestDir)>,
+    nodes: [Server; 2],
     pub(crate) ports: [u16; 2],
     pub(crate) names: [String; 2],
 }
 
 impl Pair {
     pub(crate) fn start(programs: [Program; 2]) -> Self {
-        let first = ports::reserve_range(10);
-        let ports = [first, first + 1];
-        let start = |(program, port): (Program, u16)| {
-            let dir = TestDir::new();
-            let mut command = program.command();
-            command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
-            command.args(["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--dir"]);
-            command.arg(dir.data());
-            (dir.spawn(command), dir)
-        };
-        let nodes = programs.into_iter().zip(ports).map(start).collect();
-        let names = ports.map(|port| {
-            until("the node listens", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
-            let mut client = Client::connect(port);
-            until("its name", || Some(client.line("CLUSTER MYID")).filter(|id| id.len() == 40))
-        });
+        let nodes = programs.map(|program| ServerOptions::new(program).cluster_node(2000).start());
+        let ports = nodes.each_ref().map(|node| node.port);
+        let names = nodes.each_ref().map(|node| node.client().line("CLUSTER MYID"));
         let pair = Pair { nodes, ports, names };
         for (index, range) in ["0 8191", "8192 16383"].iter().enumerate() {
             assert_eq!(pair.query(index, &format!("CLUSTER ADDSLOTSRANGE {range}")), "+OK");
@@ -57,7 +42,7 @@ impl Pair {
     }
 
     pub(crate) fn query(&self, index: usize, words: &str) -> String {
-        Client::connect(self.ports[index]).line(words)
+        self.nodes[index].client().line(words)
     }
 
     /// The slots that a node says it has, and those it says are open, names as numbers.
@@ -100,15 +85,5 @@ impl Pair {
         assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
         assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
         assert!(!printed.contains("WARNING"), "{printed}");
-    }
-}
-
-impl Drop for Pair {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            for (_, dir) in &self.nodes {
-                eprintln!("--- a node printed:\n{}", dir.log());
-            }
-        }
     }
 }

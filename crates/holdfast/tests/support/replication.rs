@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 pub(crate) fn start(program: Program, more: &[&str]) -> Server {
     start_in(TestDir::new(), program, more)

@@ -1,6 +1,6 @@
 //! Fixtures for the tests in the modules named `saving`.
 
-use testkit::server::Server;
+use testkit::Server;
 use wire::value::Value;
 
 /// Some of each kind that a file may hold differently.

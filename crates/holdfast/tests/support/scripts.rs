@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `scripts`.
 
 use testkit::client::Client;
-use testkit::server::{Program, Server, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 
 /// A cluster of one.
 pub(crate) fn cluster(program: Program) -> (Server, Client) {

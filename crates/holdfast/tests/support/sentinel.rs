@@ -1,21 +1,6 @@
 //! Fixtures for the tests in the modules named `sentinel`.
 
-use std::fs;
-use testkit::server::{Program, Server, TestDir, until};
-
-/// A Sentinel with this file, or with the one that stands in its folder.
-pub(crate) fn watcher(program: Program, dir: TestDir, text: Option<&str>) -> Server {
-    let file = dir.file("sentinel.conf");
-    if let Some(text) = text {
-        fs::write(&file, text).expect("a file");
-    }
-    Server::run(dir, |dir, port| {
-        let mut command = program.command();
-        command.arg(dir.file("sentinel.conf")).arg("--sentinel");
-        command.args(["--port", &port.to_string()]);
-        command
-    })
-}
+use testkit::{Program, Server, ServerOptions, until};
 
 /// A primary, two replicas, and three Sentinels that know each other and all of them.
 pub(crate) struct SentinelGroup {
@@ -35,7 +20,7 @@ impl SentinelGroup {
              sentinel down-after-milliseconds db {down_after_ms}\n\
              sentinel failover-timeout db 5000\n"
         );
-        let sentinels = sentinels.map(|program| watcher(program, TestDir::new(), Some(&text)));
+        let sentinels = sentinels.map(|it| ServerOptions::new(it).sentinel(&text).start());
         for sentinel in &sentinels {
             // Or each would do nothing for half a minute after the machine has stopped for seconds.
             assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");

@@ -1,7 +1,7 @@
 //! Fixtures for the tests in the modules named `slow_scripts`.
 
 use testkit::client::{Client, request};
-use testkit::server::{Server, until};
+use testkit::{Server, until};
 
 /// It says in the log that it runs.
 pub(crate) const ENDLESS: &str = "redis.log(redis.LOG_WARNING, 'it runs') while true do end";

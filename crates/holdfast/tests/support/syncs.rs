@@ -6,7 +6,7 @@ use std::net::TcpStream;
 /// A connection that has said SYNC, and the snapshot it got.
 pub(crate) fn sync(port: u16) -> (BufReader<TcpStream>, Vec<u8>) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
-    stream.set_read_timeout(Some(testkit::server::TIMEOUT)).expect("a timeout");
+    stream.set_read_timeout(Some(testkit::TIMEOUT)).expect("a timeout");
     stream.write_all(b"SYNC\r\n").expect("a request");
     let mut reader = BufReader::new(stream);
     let mut line = String::new();

@@ -4,7 +4,7 @@
 
 use crate::support::harness::words;
 use testkit::client::{Client, request};
-use testkit::server::{Program, Server, TestDir};
+use testkit::{Program, Server, TestDir};
 
 /// A Redis of our own; ends with this value.
 pub(crate) struct Peer {

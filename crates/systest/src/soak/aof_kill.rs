@@ -8,12 +8,12 @@
 
 use super::Options;
 use super::ledger::{self, Ledger};
-use super::member::{Kind, Member, Programs};
 use super::rng::Rng;
+use super::servers::server;
 use anyhow::{Context, Result, ensure};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::ports;
+use testkit::{Program, Server, ServerOptions};
 
 /// How many write at the same time.
 const WRITERS: usize = 4;
@@ -45,31 +45,31 @@ struct Totals {
 
 /// Plays as many rounds as the options want.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let programs = Programs::only_ours(&options.ours)?;
     let mut rng = Rng::new(options.seed);
     let ledger = |writer| Ledger::new(format!("w{writer}"), rng.fork());
     let mut ledgers: Vec<Ledger> = (0..WRITERS).map(ledger).collect();
     let (mut slow, mut totals) = (SLOW[0], Totals::default());
-    let mut server =
-        Member::start_at(&programs, Kind::Holdfast, ports::reserve(), &directives(0, slow))?;
+    let mut server = server_options(0, slow).try_start()?;
     for round in 1..=options.rounds {
-        let seen = server.log().len();
+        let seen = server.dir.log().len();
         let busy = ((totals.rewrites + totals.saves) * 2 < round).then(|| (totals.rarer(), slow));
         live(&mut server, &mut ledgers, &mut rng, busy)?;
-        totals.note(&server.log()[seen..]);
+        totals.note(&server.dir.log()[seen..]);
         slow = SLOW[rng.below(SLOW.len())];
-        let directives = directives(round, slow);
+        server.options = server_options(round, slow);
         if rng.below(8) == 0 {
-            server.begin_again(&programs, &directives)?;
+            server.respawn()?;
             sleep(Duration::from_micros(rng.below(START) as u64));
-            server.kill()?;
+            server.process.kill();
             totals.starts += 1;
         }
         let began = Instant::now();
-        server.again_here(&programs, &directives)?;
+        server.try_restart()?;
         totals.slowest = totals.slowest.max(began.elapsed());
-        let settled = ledger::settle_all(&mut ledgers, server.at());
-        settled.with_context(|| format!("round {round}; the server says:\n{}", server.tail()))?;
+        let settled = ledger::settle_all(&mut ledgers, server.address());
+        settled.with_context(|| {
+            format!("round {round}; the server says:\n{}", server.process.log_tail())
+        })?;
         if round % 100 == 0 {
             totals.print(round, &ledgers);
         }
@@ -79,22 +79,22 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn directives(round: u32, slow: &str) -> Vec<&str> {
+fn server_options(round: u32, slow: &str) -> ServerOptions {
     let fsync = ["everysec", "always", "no"][round as usize % 3];
     let [log, sync] = [["--appendonly", "yes"], ["--appendfsync", fsync]];
     let [size, slow] = [["--auto-aof-rewrite-min-size", "300kb"], ["--rdb-key-save-delay", slow]];
-    [log, sync, size, slow].concat()
+    server(Program::Holdfast).args(&[log, sync, size, slow].concat())
 }
 
 /// Clients write to the server until it is killed; `busy`: in the middle of what this command
 /// begins, to which each key adds so much.
 fn live(
-    server: &mut Member,
+    server: &mut Server,
     ledgers: &mut [Ledger],
     rng: &mut Rng,
     busy: Option<(&str, &str)>,
 ) -> Result<()> {
-    let at = server.at();
+    let at = server.address();
     let refused = ledger::write_all(ledgers, at, || {
         sleep(Duration::from_micros(rng.below(LIFE) as u64));
         if let Some((command, slow)) = busy {
@@ -102,7 +102,8 @@ fn live(
             let time = REWRITE + slow.parse::<usize>()? * KEYS;
             sleep(Duration::from_micros(rng.below(time) as u64));
         }
-        server.kill()
+        server.process.kill();
+        Ok(())
     })?;
     ensure!(refused.is_none(), "a write was refused: {refused:?}");
     Ok(())

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
+use testkit::{Program, Server};
 
 /// Each of them loads the same files, in turn.
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -18,7 +19,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let log = Folder(dir);
     log.write(options.keys)?;
     let ours = ours(options)?;
-    let valkey = cached_valkey(false)?.map(|path| Program::like_redis("valkey", path, None));
+    let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
     println!("{} mixed keys, seconds until they are served:", options.keys);
     println!("{:>10} {:>10} {:>10} {:>8}", "", "holdfast", "valkey", "ratio");
     for what in ["commands", "a base"] {
@@ -63,7 +64,7 @@ impl Folder {
     }
 
     /// Starts a server on it, and waits until it serves.
-    fn load(&self, program: &Program, keys: u64) -> Result<(Server, f64)> {
+    fn load(&self, program: &CommandLine, keys: u64) -> Result<(Server, f64)> {
         let began = Instant::now();
         let server = start(program, &self.0)?;
         let mut client = Connection::open(server.port)?;
@@ -77,7 +78,7 @@ impl Folder {
         Ok((server, took))
     }
 
-    fn rewrite(&self, program: &Program, keys: u64) -> Result<()> {
+    fn rewrite(&self, program: &CommandLine, keys: u64) -> Result<()> {
         let (server, _) = self.load(program, keys)?;
         let mut client = Connection::open(server.port)?;
         client.query("BGREWRITEAOF")?;
@@ -98,12 +99,12 @@ impl Drop for Folder {
     }
 }
 
-fn start(program: &Program, dir: &Path) -> Result<Server> {
+fn start(program: &CommandLine, dir: &Path) -> Result<Server> {
     let mut program = program.clone();
     let dir = dir.to_string_lossy();
     let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0", "--dir", &dir];
     program.command.extend(more.map(str::to_string));
-    Server::start(&program)
+    program.start()
 }
 
 /// Half of them strings, and as many small hashes as lists, sets and sorted sets.

@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
+use testkit::{Program, Server};
 
 /// Clients wait no longer, in microseconds.
 const LONGEST: u128 = 5000;
@@ -23,7 +24,7 @@ const VALUE: usize = 256;
 
 /// `--keys` keys are written to `--rate` times a second, at rest and while the file is rewritten.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let valkey = cached_valkey(false)?.map(|path| Program::like_redis("valkey", path, None));
+    let valkey = cached_valkey(false)?.map(|path| CommandLine::server(Program::Valkey, path));
     println!("{} keys of {VALUE} bytes, {} written a second", options.keys, options.rate);
     println!("longest wait in µs:");
     println!("{:>10} {:>8} {:>10} {:>8} {:>14}", "", "at rest", "rewriting", "seconds", "memory");
@@ -59,10 +60,10 @@ struct Cost {
     growth: u64,
 }
 
-fn measure(mut program: Program, options: &Options) -> Result<Cost> {
+fn measure(mut program: CommandLine, options: &Options) -> Result<Cost> {
     let more = ["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"];
     program.command.extend(more.map(str::to_string));
-    let server = Server::start(&program)?;
+    let server = program.start()?;
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port))?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;

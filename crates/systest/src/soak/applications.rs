@@ -12,7 +12,6 @@ mod rows;
 mod scripts;
 
 use super::Options;
-use super::member::Programs;
 use anyhow::{Context, Result, bail, ensure};
 use deployment::Deployment;
 use rows::{ALL, Application, FAULTS, NODE_PACKAGES, PYTHON_PACKAGES};
@@ -29,7 +28,7 @@ struct Packages {
 /// Plays all programs that the options want on servers of this kind, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let kind = options.server;
-    let servers = Programs::only(kind, &options.ours)?;
+    kind.locate()?;
     let cache = testkit::tree::target_dir().join("tmp");
     let node = npm::modules(&cache, &NODE_PACKAGES)?;
     let packages = Packages { node, python: pip::packages(&cache, &PYTHON_PACKAGES)? };
@@ -44,8 +43,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         if head.replace(program.metrics) != Some(program.metrics) {
             println!("{:<width$}{}", kind.name(), cells(program.metrics, str::to_string));
         }
-        let played = Deployment::start(&servers, kind, *in_cluster)
-            .and_then(|deployment| play(program, &packages, &servers, deployment));
+        let played = Deployment::start(kind, *in_cluster)
+            .and_then(|deployment| play(program, &packages, deployment));
         match played {
             Ok(said) => {
                 let show = |metric: &str| self::metric(&said, metric).unwrap_or_else(|| "-".into());
@@ -60,7 +59,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
     }
     if compares {
-        match scripts::compare(&servers, kind, &packages) {
+        match scripts::compare(kind, &packages) {
             Ok(said) => println!("{}: {said}", scripts::NAME),
             Err(error) => faults.push(format!("{}: {error:#}", scripts::NAME)),
         }
@@ -84,12 +83,7 @@ fn everywhere() -> impl Iterator<Item = (String, &'static Application, bool)> {
 }
 
 /// Runs a program while a primary dies; its line of figures.
-fn play(
-    program: &Application,
-    packages: &Packages,
-    servers: &Programs,
-    mut deployment: Deployment,
-) -> Result<String> {
+fn play(program: &Application, packages: &Packages, mut deployment: Deployment) -> Result<String> {
     let (file, more) = program.command.split_first().context("it has a file")?;
     let mut command = interpreter(file);
     command.env("NODE_PATH", &packages.node).env("PYTHONPATH", &packages.python);
@@ -97,9 +91,9 @@ fn play(
     command.args([&deployment.port().to_string(), deployment.name()]).args(more);
     let mut script = Script::start(&mut command)?;
     script.line("working")?;
-    deployment.kill()?;
+    deployment.kill();
     script.send_line("killed")?;
-    deployment.restart(servers)?;
+    deployment.restart()?;
     script.line("back")?;
     script.send_line("well")?;
     script.line("figures")

@@ -2,12 +2,11 @@
 //! writes: cuts, restarts, a promotion, a handover.
 
 use super::compare;
-use super::member::{BACKLOG, Kind, Member, Programs};
+use super::servers::{BACKLOG, FullSync, sync_obstacle};
 use super::writer::Writer;
 use anyhow::{Context, Result, bail};
-use testkit::Relay;
 use testkit::connection::Connection;
-use testkit::server::try_until;
+use testkit::{Program, Relay, Server, try_until};
 
 /// Full and partial syncs that a server gave.
 type Syncs = [u64; 2];
@@ -58,8 +57,8 @@ impl Step {
         Self { name, syncs, lenient: false, feeds: false, anew: [false; 2], run }
     }
 
-    fn allows(&self, got: [Syncs; 2], middle: Kind) -> bool {
-        let lenient = self.lenient && middle != Kind::Holdfast;
+    fn allows(&self, got: [Syncs; 2], middle: Program) -> bool {
+        let lenient = self.lenient && middle != Program::Holdfast;
         got == self.syncs || lenient && got[0] == self.syncs[0] && sum(got[1]) == sum(self.syncs[1])
     }
 }
@@ -93,10 +92,10 @@ enum Place {
 
 /// See the module's documentation.
 struct Chain {
-    programs: Programs,
-    top: Member,
-    middle: Member,
-    leaf: Member,
+    sync: FullSync,
+    top: Server,
+    middle: Server,
+    leaf: Server,
     upper: Relay,
     lower: Relay,
     writer: Writer,
@@ -105,19 +104,19 @@ struct Chain {
 }
 
 /// Plays a chain of these kinds. Its cells of the table, and what was wrong.
-pub(super) fn play(programs: &Programs, kinds: [Kind; 3]) -> (Vec<String>, Vec<String>) {
+pub(super) fn play(sync: FullSync, programs: [Program; 3]) -> (Vec<String>, Vec<String>) {
     let (mut cells, mut faults) = (Vec::new(), Vec::new());
-    let mut chain = match Chain::new(programs, kinds) {
+    let mut chain = match Chain::new(sync, programs) {
         Ok(chain) => chain,
         Err(error) => return (cells, vec![format!("{error:#}")]),
     };
     for step in STEPS {
-        if step.feeds && kinds[1].cannot_feed(kinds[0]).is_some() {
+        if step.feeds && sync_obstacle(programs[1], programs[0]).is_some() {
             cells.push(String::from("-"));
             continue;
         }
         match chain.step(step) {
-            Ok(got) if step.allows(got, chain.middle.kind) => cells.push(show(got)),
+            Ok(got) if step.allows(got, chain.middle.options.program) => cells.push(show(got)),
             Ok(got) => {
                 cells.push(format!("{} !", show(got)));
                 let wanted = show(step.syncs);
@@ -131,32 +130,31 @@ pub(super) fn play(programs: &Programs, kinds: [Kind; 3]) -> (Vec<String>, Vec<S
         }
     }
     cells.push(chain.keys.to_string());
-    for member in [&chain.top, &chain.middle, &chain.leaf] {
-        let log = member.log();
+    for server in [&chain.top, &chain.middle, &chain.leaf] {
+        let log = server.dir.log();
         let complaint = log.lines().find(|line| line.contains("CRITICAL"));
-        faults.extend(complaint.map(|line| format!("{}: {line}", member.kind.name())));
+        faults.extend(complaint.map(|line| format!("{}: {line}", server.options.program.name())));
     }
     (cells, faults)
 }
 
 impl Chain {
-    fn new(programs: &Programs, kinds: [Kind; 3]) -> Result<Self> {
-        let start = |kind| Member::start(programs, kind);
-        let [top, middle, leaf] = kinds.map(start);
+    fn new(sync: FullSync, programs: [Program; 3]) -> Result<Self> {
+        let start = |program| sync.server(program).try_start();
+        let [top, middle, leaf] = programs.map(start);
         let (top, middle, leaf) = (top?, middle?, leaf?);
         let (upper, lower) = (Relay::to(top.port)?, Relay::to(middle.port)?);
         let writer = Writer::start();
-        let programs = programs.clone();
-        let chain = Self { programs, top, middle, leaf, upper, lower, writer, keys: 0 };
+        let chain = Self { sync, top, middle, leaf, upper, lower, writer, keys: 0 };
         chain.aim(&chain.top);
         Ok(chain)
     }
 
     /// Lets the writer write to this member.
-    fn aim(&self, head: &Member) {
-        let members = [&self.top, &self.middle, &self.leaf];
-        let old = members.iter().any(|member| member.kind == Kind::Redis);
-        self.writer.aim(head.port, head.kind == Kind::Valkey && !old);
+    fn aim(&self, head: &Server) {
+        let servers = [&self.top, &self.middle, &self.leaf];
+        let old = servers.iter().any(|server| server.options.program == Program::Redis);
+        self.writer.aim(head.port, head.options.program == Program::Valkey && !old);
     }
 
     /// Does a step under load, waits until all are linked again, and compares the data.
@@ -188,27 +186,27 @@ impl Chain {
     fn compare(&mut self) -> Result<()> {
         let head = self.head()?.port;
         self.writer.rest();
-        let members = [&self.top, &self.middle, &self.leaf];
+        let servers = [&self.top, &self.middle, &self.leaf];
         let replicas: Vec<u16> =
-            members.iter().map(|member| member.port).filter(|port| *port != head).collect();
+            servers.iter().map(|server| server.port).filter(|port| *port != head).collect();
         self.keys = compare::check(head, &replicas)?;
         self.aim(self.head()?);
         Ok(())
     }
 
     /// Who is the primary.
-    fn head(&self) -> Result<&Member> {
-        for member in [&self.top, &self.middle] {
-            if member.connect()?.info("role")? == "master" {
-                return Ok(member);
+    fn head(&self) -> Result<&Server> {
+        for server in [&self.top, &self.middle] {
+            if server.connect()?.info("role")? == "master" {
+                return Ok(server);
             }
         }
         bail!("nobody is the primary")
     }
 
     fn syncs(&self) -> Result<[Syncs; 2]> {
-        let count = |member: &Member| -> Result<Syncs> {
-            let mut connection = member.connect()?;
+        let count = |server: &Server| -> Result<Syncs> {
+            let mut connection = server.connect()?;
             Ok([
                 connection.info("sync_full")?.parse()?,
                 connection.info("sync_partial_ok")?.parse()?,
@@ -218,8 +216,8 @@ impl Chain {
     }
 
     fn are_linked(&self) -> Result<bool> {
-        for member in [&self.top, &self.middle, &self.leaf] {
-            let mut connection = member.connect()?;
+        for server in [&self.top, &self.middle, &self.leaf] {
+            let mut connection = server.connect()?;
             if connection.info("role")? != "master"
                 && connection.info("master_link_status")? != "up"
             {
@@ -264,17 +262,17 @@ impl Chain {
     }
 
     fn restart_middle(&mut self) -> Result<()> {
-        self.middle.shut_down()?;
+        shut_down(&mut self.middle)?;
         self.writer.go_on()?;
         let port = self.upper.port.to_string();
-        self.middle.again(&self.programs, &["--replicaof", "127.0.0.1", &port])?;
+        restart(&mut self.middle, self.sync, &["--replicaof", "127.0.0.1", &port])?;
         self.lower.redirect(self.middle.port);
         Ok(())
     }
 
     fn restart_top(&mut self) -> Result<()> {
-        self.top.shut_down()?;
-        self.top.again(&self.programs, &[])?;
+        shut_down(&mut self.top)?;
+        restart(&mut self.top, self.sync, &[])?;
         self.upper.redirect(self.top.port);
         self.aim(&self.top);
         self.writer.go_on()
@@ -320,14 +318,25 @@ impl Chain {
     }
 }
 
-fn follow(replica: &Member, port: u16) -> Result<()> {
+fn shut_down(server: &mut Server) -> Result<()> {
+    server.shut_down(&mut server.connect()?, "SHUTDOWN SAVE")
+}
+
+/// Restarts a server with its data, on another port.
+fn restart(server: &mut Server, sync: FullSync, arguments: &[&str]) -> Result<()> {
+    server.port = testkit::ports::reserve();
+    server.options = sync.server(server.options.program).args(arguments);
+    server.try_restart()
+}
+
+fn follow(replica: &Server, port: u16) -> Result<()> {
     expect(replica, &format!("REPLICAOF 127.0.0.1 {port}"), "OK")
 }
 
-fn expect(member: &Member, line: &str, reply: &str) -> Result<()> {
-    let got = member.connect()?.ask(line)?;
+fn expect(server: &Server, line: &str, reply: &str) -> Result<()> {
+    let got = server.connect()?.ask(line)?;
     if got != reply {
-        bail!("{} at {line}: {got}", member.kind.name());
+        bail!("{} at {line}: {got}", server.options.program.name());
     }
     Ok(())
 }

@@ -9,7 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
-use testkit::measured::Server;
 
 /// The facts about the process come ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
@@ -21,7 +20,7 @@ const PIPELINE: usize = 16;
 /// A hash and a sorted set of as many members as `--keys` says are changed at random, `--rate`
 /// times a second, at rest and while a save runs, in each round.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let server = on_server_core(|| Server::start(&ours(options)?))?;
+    let server = on_server_core(|| ours(options)?.start())?;
     let mut load = Load::new(server.port, options)?;
     load.fill()?;
     let (stop, mut asking) = (AtomicBool::new(false), Connection::open(server.port)?);

@@ -4,7 +4,7 @@ use super::writer::{DATABASES, touches};
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use testkit::connection::{Address, Connection, text};
-use testkit::server::try_until;
+use testkit::try_until;
 use wire::value::Value;
 
 /// Type, value and expiry by database and key.

@@ -1,11 +1,11 @@
 //! A small disk for one server, in a mount namespace that nobody else sees.
 
-use super::member::dir_of;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
+use testkit::{Script, TIMEOUT};
 
 /// Where some of the programs are that root alone needs.
 const PATH: &str = "PATH=$PATH:/sbin:/usr/sbin";
@@ -13,41 +13,36 @@ const PATH: &str = "PATH=$PATH:/sbin:/usr/sbin";
 /// See the module's documentation. Gone when it is dropped.
 pub(super) struct Disk {
     /// The namespace lasts as long as it does.
-    holder: Child,
+    holder: Script,
     dir: PathBuf,
     image: PathBuf,
 }
 
 impl Disk {
-    /// One in memory, for the server of a port.
-    pub(super) fn small(port: u16) -> Result<Self> {
-        Self::new(port, "mount -t tmpfs -o size=4m none \"$0\"")
+    /// One in memory, mounted on `dir`.
+    pub(super) fn small(dir: &Path) -> Result<Self> {
+        Self::new(dir, "mount -t tmpfs -o size=4m none \"$0\"")
     }
 
     /// One that the system takes for a real one: it can fail.
-    pub(super) fn with_journal(port: u16) -> Result<Self> {
+    pub(super) fn with_journal(dir: &Path) -> Result<Self> {
         let script = "truncate -s 64m \"$1\" && mkfs.ext4 -q \"$1\" && \
                       mount -o loop,errors=remount-ro \"$1\" \"$0\"";
-        Self::new(port, script)
+        Self::new(dir, script)
     }
 
-    fn new(port: u16, mount: &str) -> Result<Self> {
-        let dir = dir_of(port);
-        let image = dir.with_extension("disk");
-        fs::create_dir_all(&dir)?;
+    fn new(dir: &Path, mount: &str) -> Result<Self> {
+        let (dir, image) = (dir.to_path_buf(), dir.with_extension("disk"));
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", &format!("{PATH}; {mount} && echo && exec cat")]);
-        command.args([&dir, &image]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let holder = command.spawn().context("starting unshare")?;
-        let mut disk = Disk { holder, dir, image };
-        let mounted = disk.holder.stdout.as_mut().map(|said| said.read(&mut [0]));
-        ensure!(matches!(mounted, Some(Ok(1))), "no disk could be mounted; it takes root");
-        Ok(disk)
+        let holder = Script::start(command.args([&dir, &image]))?;
+        ensure!(holder.next(TIMEOUT).is_some(), "cannot mount a disk; this test needs root");
+        Ok(Disk { holder, dir, image })
     }
 
     /// A process that sees it.
     pub(super) fn holder(&self) -> u32 {
-        self.holder.id()
+        self.holder.process.id()
     }
 
     /// Changes how it is mounted: `size=64m`; `ro`, if nobody writes to it; `abort`, as the system
@@ -116,14 +111,5 @@ impl Disk {
     fn seen(&self) -> PathBuf {
         let dir = self.dir.strip_prefix("/").unwrap_or(&self.dir);
         Path::new("/proc").join(self.holder().to_string()).join("root").join(dir)
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        // It may never have been mounted.
-        let _ = self.holder.kill();
-        let _ = self.holder.wait();
-        let _ = fs::remove_file(&self.image);
     }
 }

@@ -9,14 +9,14 @@
 use super::Options;
 use super::disk::Disk;
 use super::ledger::{Ledger, settle_all, write_all};
-use super::member::{Kind, Member, Programs};
 use super::rng::Rng;
+use super::servers::server;
 use anyhow::{Context, Result, ensure};
+use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 use testkit::connection::Connection;
-use testkit::ports;
-use testkit::server::try_until;
+use testkit::{Program, Server, TestDir, try_until};
 
 const FULL: &str = "-MISCONF Errors writing to the AOF file: No space left on device";
 /// What was being written when the disk failed, or came after that.
@@ -27,7 +27,7 @@ const READ_ONLY: [&str; 2] = [
 /// Writes nothing, and is refused where writes are.
 const PROBE: &str = "DEL probe";
 
-type Case = fn(&Options, &mut Rng) -> Result<()>;
+type Case = fn(&mut Rng) -> Result<()>;
 
 const CASES: [(&str, Case); 5] = [
     ("full", fill_up),
@@ -43,45 +43,26 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let cases = CASES.iter().filter(|(name, _)| name.contains(&options.only));
     for (name, case) in cases {
         for round in 1..=options.rounds {
-            case(options, &mut rng).with_context(|| format!("{name}, round {round}"))?;
+            case(&mut rng).with_context(|| format!("{name}, round {round}"))?;
         }
         println!("{name}: {} rounds, nothing lost", options.rounds);
     }
     Ok(())
 }
 
-/// A server with a disk of its own, and what it was started with.
+/// A server with a disk of its own.
 struct Fixture {
-    server: Member,
-    programs: Programs,
-    directives: Vec<&'static str>,
+    server: Server,
     disk: Disk,
 }
 
 impl Fixture {
-    /// None: there is no program of this kind.
-    fn new(
-        options: &Options,
-        kind: Kind,
-        directives: &[&'static str],
-        disk: impl FnOnce(u16) -> Result<Disk>,
-    ) -> Result<Option<Self>> {
-        let port = ports::reserve();
-        let disk = disk(port)?;
-        let programs = Programs::on_disks_of(&options.ours, disk.holder())?;
-        if !programs.has(kind) {
-            return Ok(None);
-        }
-        let server = Member::start_at(&programs, kind, port, directives)?;
-        Ok(Some(Fixture { server, programs, directives: directives.to_vec(), disk }))
-    }
-
-    fn ours(
-        options: &Options,
-        directives: &[&'static str],
-        disk: impl FnOnce(u16) -> Result<Disk>,
-    ) -> Result<Self> {
-        Self::new(options, Kind::Holdfast, directives, disk)?.context("ours is there")
+    fn new(program: Program, arguments: &[&str], disk: fn(&Path) -> Result<Disk>) -> Result<Self> {
+        let dir = TestDir::new();
+        let disk = disk(&dir.data())?;
+        let nsenter = ["nsenter", "--mount", "--target", &disk.holder().to_string()];
+        let server = server(program).wrapper(&nsenter).args(arguments).try_start_in(dir)?;
+        Ok(Fixture { server, disk })
     }
 
     fn ask(&self, line: &str) -> Result<String> {
@@ -103,23 +84,20 @@ impl Fixture {
             said = self.ask(PROBE).unwrap_or_default();
             Ok(replies.contains(&said.as_str()).then_some(()))
         });
-        answered.with_context(|| format!("it is {said}; the log:\n{}", self.server.tail()))
-    }
-
-    fn kill_and_start(&mut self) -> Result<()> {
-        self.server.kill()?;
-        self.server.again_here(&self.programs, &self.directives)
+        answered
+            .with_context(|| format!("it is {said}; the log:\n{}", self.server.process.log_tail()))
     }
 
     /// Clients write for a moment, and the server is killed.
     fn live(&mut self, ledgers: &mut [Ledger]) -> Result<()> {
-        let at = self.server.at();
+        let at = self.server.address();
         let refused = write_all(ledgers, at, || {
             sleep(Duration::from_millis(50));
-            self.server.kill()
+            self.server.process.kill();
+            Ok(())
         })?;
         ensure!(refused.is_none(), "a write was refused: {refused:?}");
-        self.server.again_here(&self.programs, &self.directives)?;
+        self.server.try_restart()?;
         settle_all(ledgers, at)
     }
 }
@@ -128,15 +106,15 @@ fn ledgers(rng: &mut Rng) -> Vec<Ledger> {
     (0..3).map(|writer| Ledger::new(format!("w{writer}"), rng.fork())).collect()
 }
 
-fn fill_up(options: &Options, rng: &mut Rng) -> Result<()> {
+fn fill_up(rng: &mut Rng) -> Result<()> {
     let all = ["everysec", "always", "no"];
-    all.iter().try_for_each(|fsync| fill_up_with(options, fsync, rng).context(*fsync))
+    all.iter().try_for_each(|fsync| fill_up_with(fsync, rng).context(*fsync))
 }
 
-fn fill_up_with(options: &Options, fsync: &'static str, rng: &mut Rng) -> Result<()> {
+fn fill_up_with(fsync: &'static str, rng: &mut Rng) -> Result<()> {
     let directives = ["--appendonly", "yes", "--appendfsync", fsync];
-    let mut fixture = Fixture::ours(options, &directives, Disk::small)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+    let mut fixture = Fixture::new(Program::Holdfast, &directives, Disk::small)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
     fixture.live(&mut ledgers)?;
     // Until all are refused, or hung up on.
     write_all(&mut ledgers, at, || Ok(()))?;
@@ -147,7 +125,7 @@ fn fill_up_with(options: &Options, fsync: &'static str, rng: &mut Rng) -> Result
     let reads = size.parse::<u64>().is_ok() || fsync == "always" && size == FULL;
     ensure!(reads, "DBSIZE: {size}");
     if rng.below(2) == 0 {
-        fixture.kill_and_start()?;
+        fixture.server.try_restart()?;
         settle_all(&mut ledgers, at).context("started on the full disk")?;
     }
     fixture.disk.remount("size=64m")?;
@@ -156,10 +134,10 @@ fn fill_up_with(options: &Options, fsync: &'static str, rng: &mut Rng) -> Result
     fixture.live(&mut ledgers).context("with room, and killed")
 }
 
-fn turn_read_only(options: &Options, rng: &mut Rng) -> Result<()> {
+fn turn_read_only(rng: &mut Rng) -> Result<()> {
     let directives = ["--appendonly", "yes", "--appendfsync", "always"];
-    let mut fixture = Fixture::ours(options, &directives, Disk::with_journal)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+    let mut fixture = Fixture::new(Program::Holdfast, &directives, Disk::with_journal)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
     write_all(&mut ledgers, at, || {
         sleep(Duration::from_millis(100));
         fixture.ask("CLIENT KILL TYPE normal")?;
@@ -171,22 +149,30 @@ fn turn_read_only(options: &Options, rng: &mut Rng) -> Result<()> {
     let said = fixture.ask("SET probe 1");
     ensure!(said.is_err(), "nobody knows what became of it, but: {said:?}");
     fixture.wait_for(&READ_ONLY)?;
-    fixture.server.kill()?;
+    fixture.server.process.kill();
     fixture.disk.repair()?;
     fixture.disk.remount("ro")?;
-    fixture.server.begin_again(&fixture.programs, &fixture.directives)?;
-    ensure!(!fixture.server.wait()?.success(), "it must not start where it may not write");
-    ensure!(fixture.server.tail().contains("Read-only file system"), "{}", fixture.server.tail());
+    fixture.server.respawn()?;
+    ensure!(
+        !fixture.server.process.try_wait()?.success(),
+        "it must not start where it may not write"
+    );
+    ensure!(
+        fixture.server.process.log_tail().contains("Read-only file system"),
+        "{}",
+        fixture.server.process.log_tail()
+    );
     fixture.disk.remount("rw")?;
-    fixture.server.again_here(&fixture.programs, &fixture.directives)?;
+    fixture.server.try_restart()?;
     settle_all(&mut ledgers, at)?;
     fixture.live(&mut ledgers)
 }
 
 /// While the disk does not answer, reads do.
-fn stall(options: &Options, rng: &mut Rng) -> Result<()> {
-    let mut fixture = Fixture::ours(options, &["--appendonly", "yes"], Disk::with_journal)?;
-    let (mut ledgers, at) = (ledgers(rng), fixture.server.at());
+fn stall(rng: &mut Rng) -> Result<()> {
+    let mut fixture =
+        Fixture::new(Program::Holdfast, &["--appendonly", "yes"], Disk::with_journal)?;
+    let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
     let refused = write_all(&mut ledgers, at, || {
         sleep(Duration::from_millis(50));
         fixture.disk.stall(|| {
@@ -197,16 +183,17 @@ fn stall(options: &Options, rng: &mut Rng) -> Result<()> {
             Ok(())
         })?;
         sleep(Duration::from_millis(50));
-        fixture.server.kill()
+        fixture.server.process.kill();
+        Ok(())
     })?;
     ensure!(refused.is_none(), "a write was refused: {refused:?}");
-    fixture.server.again_here(&fixture.programs, &fixture.directives)?;
+    fixture.server.try_restart()?;
     settle_all(&mut ledgers, at)
 }
 
 /// What fails leaves nothing that keeps the disk full.
-fn save_on_a_full_disk(options: &Options, _: &mut Rng) -> Result<()> {
-    let mut fixture = Fixture::ours(options, &["--appendonly", "yes"], Disk::small)?;
+fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
+    let mut fixture = Fixture::new(Program::Holdfast, &["--appendonly", "yes"], Disk::small)?;
     write(&mut fixture.server.connect()?, 10)?;
     for (begin, failed) in [
         (&["BGREWRITEAOF"][..], "aof_last_bgrewrite_status"),
@@ -228,14 +215,15 @@ fn save_on_a_full_disk(options: &Options, _: &mut Rng) -> Result<()> {
     }
     fixture.wait("aof_rewrite_scheduled", "0")?;
     fixture.wait("aof_rewrite_in_progress", "0")?;
-    fixture.kill_and_start()?;
+    fixture.server.try_restart()?;
     let size = fixture.ask("DBSIZE")?;
     ensure!(size == "10", "{size} keys of 10 are there");
     Ok(())
 }
 
-fn compare_words(options: &Options, _: &mut Rng) -> Result<()> {
-    let (ours, redis) = (refusals(options, Kind::Holdfast)?, refusals(options, Kind::Redis)?);
+fn compare_words(_: &mut Rng) -> Result<()> {
+    let ours = Some(refusals(Program::Holdfast)?);
+    let redis = Program::Redis.locate().ok().map(|_| refusals(Program::Redis)).transpose()?;
     if redis.is_none() {
         println!("there is no redis-server to compare with");
     }
@@ -243,13 +231,10 @@ fn compare_words(options: &Options, _: &mut Rng) -> Result<()> {
     Ok(())
 }
 
-/// What a server answers to writes when it cannot save, or write its append-only file; none if
-/// there is no such server.
-fn refusals(options: &Options, kind: Kind) -> Result<Option<[String; 4]>> {
+/// What a server answers to writes when it cannot save, or write its append-only file.
+fn refusals(program: Program) -> Result<[String; 4]> {
     let directives = ["--appendonly", "no", "--save", "3600 1"];
-    let Some(fixture) = Fixture::new(options, kind, &directives, Disk::small)? else {
-        return Ok(None);
-    };
+    let fixture = Fixture::new(program, &directives, Disk::small)?;
     write(&mut fixture.server.connect()?, 10)?;
     fixture.disk.fill()?;
     fixture.ask("BGSAVE")?;
@@ -269,7 +254,7 @@ fn refusals(options: &Options, kind: Kind) -> Result<Option<[String; 4]>> {
     })?;
     fixture.disk.empty()?;
     fixture.wait_for(&["0"])?;
-    Ok(Some([unsaved, saved, unwritten, fixture.ask("DBSIZE")?]))
+    Ok([unsaved, saved, unwritten, fixture.ask("DBSIZE")?])
 }
 
 /// Sets so many keys to large values; the last answer.

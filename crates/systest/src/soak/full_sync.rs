@@ -9,9 +9,9 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Server;
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
-use testkit::measured::Server;
 
 pub(crate) fn run(options: &Options) -> Result<()> {
     (0..options.rounds).try_for_each(|_| full_sync(options))
@@ -21,12 +21,10 @@ fn full_sync(options: &Options) -> Result<()> {
     let program = ours(options)?;
     // Each end gets a core; the writer shares that of the end which is not being measured.
     let (primary, replica) = match options.measured {
-        Measured::Primary => {
-            (on_server_core(|| Server::start(&program))?, Server::start(&program)?)
-        }
+        Measured::Primary => (on_server_core(|| program.start())?, program.start()?),
         Measured::Replica => {
-            let replica = on_server_core(|| Server::start(&program))?;
-            (Server::start(&program)?, replica)
+            let replica = on_server_core(|| program.start())?;
+            (program.start()?, replica)
         }
     };
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, primary.port))?;

@@ -13,10 +13,9 @@ mod deployment;
 pub(crate) mod isolated;
 
 use crate::lan::Host::{self, A, B, C};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use client::Client;
 use deployment::{Deployment, Role};
-use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -106,19 +105,18 @@ struct Outcome {
 
 /// Plays what has this in its name: faults first, then the address.
 pub(crate) fn run(options: &super::Options) -> Result<()> {
-    let (ours, only): (&Path, &str) = (&options.ours, &options.only);
-    let ours = std::fs::canonicalize(ours).context("the program is not there")?;
+    let only = options.only.as_str();
     if only != ADDRESS {
-        survive(&ours, only)?;
+        survive(only)?;
     }
     if ADDRESS.contains(only) {
-        address::run(&ours)?;
+        address::run()?;
     }
     Ok(())
 }
 
 /// Plays the faults, and prints a row for each.
-pub(crate) fn survive(ours: &Path, only: &str) -> Result<()> {
+pub(crate) fn survive(only: &str) -> Result<()> {
     let mut cases: Vec<(&'static Layout, Fault)> = Vec::new();
     for layout in &LAYOUTS {
         cases.extend(layout.faults().into_iter().map(|fault| (layout, fault)));
@@ -132,7 +130,7 @@ pub(crate) fn survive(ours: &Path, only: &str) -> Result<()> {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
                 while let Some((layout, fault)) = take(&next) {
-                    if !shown(ours, layout, *fault)
+                    if !shown(layout, *fault)
                         && let Ok(mut wrong) = wrong.lock()
                     {
                         *wrong += 1;
@@ -151,9 +149,9 @@ fn take<'a, T>(cases: &Mutex<std::slice::Iter<'a, T>>) -> Option<&'a T> {
 }
 
 /// Plays one and prints it; whether it went as it should.
-fn shown(ours: &Path, layout: &'static Layout, fault: Fault) -> bool {
+fn shown(layout: &'static Layout, fault: Fault) -> bool {
     let name = format!("{:<21} {:<24}", layout.name, fault.name());
-    match play(ours, layout, fault) {
+    match play(layout, fault) {
         Ok(Outcome { survived, gap, lost }) => {
             let as_said = survived != layout.fatal.contains(&fault);
             let word = if survived { "yes" } else { "no" };
@@ -170,8 +168,8 @@ fn shown(ours: &Path, layout: &'static Layout, fault: Fault) -> bool {
 }
 
 /// A fault from its beginning until all is well again.
-fn play(ours: &Path, layout: &'static Layout, fault: Fault) -> Result<Outcome> {
-    let mut deployment = Deployment::start(ours, layout, |_| Ok(()))?;
+fn play(layout: &'static Layout, fault: Fault) -> Result<Outcome> {
+    let mut deployment = Deployment::start(layout, |_| Ok(()))?;
     deployment.settle()?;
     let client = Client::begin(&deployment)?;
     let began = Instant::now();

@@ -9,7 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
-use testkit::measured::Server;
 
 /// No turn may take longer, in microseconds.
 const LONGEST: u64 = 5000;
@@ -46,7 +45,7 @@ fn round(options: &Options) -> Result<Vec<(&'static str, u64)>> {
     let mut program = ours(options)?;
     let limits = ["--maxclients", &most.to_string(), "--tcp-backlog", "4096"];
     program.command.extend(limits.map(str::to_string));
-    let server = on_server_core(|| Server::start(&program))?;
+    let server = on_server_core(|| program.start())?;
     let mut asking = Connection::open(server.port)?;
     let mut metrics = Vec::new();
 

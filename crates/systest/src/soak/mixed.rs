@@ -17,25 +17,26 @@ mod replace;
 mod rows;
 
 use super::Options;
-use super::member::{Kind, Programs};
+use super::servers::FullSync;
 use anyhow::{Result, bail};
 use load::Metrics;
 use rows::Row;
+use testkit::Program;
 
 /// Clusters of Holdfast nodes alone.
 pub(crate) fn failovers(options: &Options) -> Result<()> {
     let rows = (0..options.rounds).flat_map(|_| failovers::rows()).collect();
-    run(options, &Programs::only_ours(&options.ours)?, rows)
+    run(options, FullSync::Diskless, rows)
 }
 
 /// Clusters with Redis nodes, and clusters with Valkey nodes.
 pub(crate) fn with_peers(options: &Options) -> Result<()> {
-    let rows = [Kind::Redis, Kind::Valkey].into_iter().flat_map(rows::of).collect();
-    run(options, &Programs::find(&options.ours, options.by_file)?, rows)
+    let rows = [Program::Redis, Program::Valkey].into_iter().flat_map(rows::of).collect();
+    run(options, FullSync::for_interop(options)?, rows)
 }
 
 /// Runs the rows that the options select.
-fn run(options: &Options, programs: &Programs, rows: Vec<Row>) -> Result<()> {
+fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
     let wanted: Vec<Row> =
         rows.into_iter().filter(|row| row.name().contains(&options.only)).collect();
     if wanted.is_empty() {
@@ -45,7 +46,7 @@ fn run(options: &Options, programs: &Programs, rows: Vec<Row>) -> Result<()> {
     println!("{:<width$}  back within  at most  lost  no ack  errors  writes", "row");
     let mut faults = Vec::new();
     for row in &wanted {
-        let played = row.play(programs);
+        let played = row.play(sync);
         match &played {
             Ok(metrics) => println!("{:<width$}  {}", row.name(), cells(metrics, row.within)),
             Err(_) => println!("{:<width$}  failed", row.name()),

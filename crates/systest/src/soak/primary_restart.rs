@@ -4,13 +4,13 @@
 //! may not give up what it has, however much is written.
 
 use super::Options;
-use super::member::{Kind, Member, Programs};
+use super::servers::server;
 use anyhow::{Context, Result, ensure};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use testkit::connection::Connection;
-use testkit::server::try_until;
+use testkit::{Program, Server, try_until};
 
 /// A round kills within this time, in milliseconds.
 const LIFE: u64 = 900;
@@ -19,9 +19,8 @@ const STEADFAST: Duration = Duration::from_secs(4);
 
 /// Plays as many rounds as the options want.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let programs = Programs::only_ours(&options.ours)?;
-    let (mut primary, replica) =
-        (Member::start(&programs, Kind::Holdfast)?, Member::start(&programs, Kind::Holdfast)?);
+    let mut primary = server(Program::Holdfast).try_start()?;
+    let replica = server(Program::Holdfast).try_start()?;
     let (mut told, mut back) = (0, Duration::ZERO);
     follow(&replica, &primary)?;
     for round in 1..=options.rounds {
@@ -29,18 +28,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let life = Duration::from_millis(u64::from(round) * 619 % LIFE);
         told = told.max(count_for(&mut primary, life, round % 3 == 0)?);
         let killed = Instant::now();
-        primary.again_here(&programs, &[])?;
+        primary.try_restart()?;
         let count = try_until("it serves", || Ok(count(&primary)))?;
         back = back.max(killed.elapsed());
         ensure!(
             count >= told,
             "round {round}: {count} of {told} acknowledged writes are left; the primary says:\n{}\n\
              and its replica:\n{}",
-            primary.tail(),
-            replica.tail()
+            primary.process.log_tail(),
+            replica.process.log_tail()
         );
         if round % 2 == 0 {
-            keeps_what_it_has(&programs, &mut primary, &replica, count)
+            keeps_what_it_has(&mut primary, &replica, count)
                 .with_context(|| format!("round {round}"))?;
         }
     }
@@ -51,21 +50,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// The primary comes back with nothing while its replica does not answer, and is written to: the
 /// replica keeps its data, and gives it back when it is asked to.
-fn keeps_what_it_has(
-    programs: &Programs,
-    primary: &mut Member,
-    replica: &Member,
-    count: u64,
-) -> Result<()> {
+fn keeps_what_it_has(primary: &mut Server, replica: &Server, count: u64) -> Result<()> {
     try_until(
         "the replica has all",
         || Ok(self::count(replica).filter(|theirs| *theirs >= count)),
     )?;
-    replica.signal(rustix::process::Signal::STOP)?;
-    primary.kill()?;
-    primary.again_here(programs, &[])?;
+    replica.process.signal(rustix::process::Signal::STOP);
+    primary.process.kill();
+    primary.try_restart()?;
     try_until("it serves", || Ok(self::count(primary)))?;
-    replica.signal(rustix::process::Signal::CONT)?;
+    replica.process.signal(rustix::process::Signal::CONT);
     let end = Instant::now() + STEADFAST;
     let mut connection = primary.connect()?;
     let lines: Vec<String> =
@@ -79,14 +73,14 @@ fn keeps_what_it_has(
     follow_back(primary, replica)
 }
 
-fn follow_back(primary: &Member, replica: &Member) -> Result<()> {
+fn follow_back(primary: &Server, replica: &Server) -> Result<()> {
     replica.connect()?.ask("REPLICAOF NO ONE")?;
     follow(primary, replica)?;
     primary.connect()?.ask("REPLICAOF NO ONE")?;
     follow(replica, primary)
 }
 
-fn follow(replica: &Member, primary: &Member) -> Result<()> {
+fn follow(replica: &Server, primary: &Server) -> Result<()> {
     replica.connect()?.ask(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
     try_until("the link is up", || {
         Ok((replica.connect()?.info("master_link_status")? == "up").then_some(()))
@@ -94,18 +88,19 @@ fn follow(replica: &Member, primary: &Member) -> Result<()> {
     // A moment later the primary has noted that it has a replica.
     let id = primary.connect()?.info("master_replid")?;
     let mark = format!("replicas-{}.conf", primary.port);
-    try_until("it is noted", || Ok(primary.file(&mark).contains(&id).then_some(())))
+    let read = || std::fs::read_to_string(primary.dir.file(&mark));
+    try_until("it is noted", || Ok(read().ok().filter(|text| text.contains(&id)).map(drop)))
 }
 
 /// What the counter says, if it can be read.
-fn count(server: &Member) -> Option<u64> {
+fn count(server: &Server) -> Option<u64> {
     let reply = server.connect().and_then(|mut connection| connection.ask("GET count")).ok()?;
     if reply.starts_with('-') { None } else { Some(reply.parse().unwrap_or(0)) }
 }
 
 /// Counts up until the server is killed; the last answer.
-fn count_for(primary: &mut Member, life: Duration, saves: bool) -> Result<u64> {
-    let (at, stop) = (primary.at(), AtomicBool::new(false));
+fn count_for(primary: &mut Server, life: Duration, saves: bool) -> Result<u64> {
+    let (at, stop) = (primary.address(), AtomicBool::new(false));
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let mut last = 0;
@@ -122,7 +117,7 @@ fn count_for(primary: &mut Member, life: Duration, saves: bool) -> Result<u64> {
             primary.connect()?.ask("BGSAVE")?;
         }
         sleep(life / 2);
-        primary.kill()?;
+        primary.process.kill();
         stop.store(true, Relaxed);
         writer.join().map_err(|_| anyhow::anyhow!("the writer failed"))
     })

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use testkit::client::requests;
-use testkit::server::{Server, TIMEOUT, TestDir};
+use testkit::{Server, TIMEOUT, TestDir};
 
 const SERVERS: usize = 2;
 /// To all servers together.

@@ -6,28 +6,29 @@
 
 use super::Options;
 use super::chain::{expectations, names, play};
-use super::member::{Kind, Programs};
+use super::servers::{FullSync, sync_obstacle};
 use anyhow::{Result, bail};
+use testkit::Program;
 
 /// Plays all chains that the options want, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let programs = Programs::find(&options.ours, options.by_file)?;
+    let sync = FullSync::for_interop(options)?;
     let mut table = Table::new();
     let (mut faults, mut skipped) = (Vec::new(), Vec::new());
     println!("full+partial syncs given by the first, and by the second");
     table.print("first>second>third", &names());
     table.print("expected", &expectations());
-    for kinds in chains() {
-        let name = kinds.map(Kind::name).join(">");
+    for programs in chains() {
+        let name = programs.map(Program::name).join(">");
         if !name.contains(&options.only) {
             continue;
         }
-        let reason = kinds.windows(2).find_map(|pair| pair[0].cannot_feed(pair[1]));
+        let reason = programs.windows(2).find_map(|pair| sync_obstacle(pair[0], pair[1]));
         if let Some(reason) = reason {
             skipped.push(format!("{name}: skipped, {reason}"));
             continue;
         }
-        let (cells, wrong) = play(&programs, kinds);
+        let (cells, wrong) = play(sync, programs);
         table.print(&name, &cells);
         table.rows += 1;
         faults.extend(wrong.into_iter().map(|fault| format!("{name}: {fault}")));
@@ -43,8 +44,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn chains() -> impl Iterator<Item = [Kind; 3]> {
-    let all = Kind::ALL;
+fn chains() -> impl Iterator<Item = [Program; 3]> {
+    let all = Program::ALL;
     all.into_iter().flat_map(move |top| {
         all.into_iter().flat_map(move |middle| all.map(|leaf| [top, middle, leaf]))
     })

@@ -10,14 +10,15 @@ mod group;
 mod writers;
 
 use super::Options;
-use super::member::{Kind, Programs};
 use anyhow::{Context, Result, ensure};
 use group::Group;
 use rustix::process::Signal;
 use std::time::Duration;
+use testkit::Program;
 
 /// Whose servers and Sentinels are played, and how the table calls them.
-const MAKES: [(Kind, &str); 2] = [(Kind::Holdfast, "holdfast"), (Kind::Redis, "redis 7.0")];
+const PROGRAMS: [(Program, &str); 2] =
+    [(Program::Holdfast, "holdfast"), (Program::Redis, "redis 7.0")];
 /// Time enough for every client to find its pace.
 const WRITES: u64 = 200;
 
@@ -95,25 +96,23 @@ impl Metrics {
 
 /// Plays all faults, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let makes =
-        MAKES.map(|(kind, _)| Programs::only(kind, &options.ours).map(|found| (kind, found)));
-    let makes = makes.into_iter().collect::<Result<Vec<_>>>()?;
+    Program::Redis.locate()?;
     let faults: Vec<Fault> =
         Fault::ALL.into_iter().filter(|fault| fault.name().contains(&options.only)).collect();
     ensure!(!faults.is_empty(), "there is no such row");
-    let head: String = MAKES.iter().map(|(_, name)| format!("  {name:>25}")).collect();
+    let head: String = PROGRAMS.iter().map(|(_, name)| format!("  {name:>25}")).collect();
     println!("{:<17}{:>7}{head}", "", "");
-    let head = format!("  {:>9}{:>9}{:>7}", "median", "worst", "lost").repeat(MAKES.len());
+    let head = format!("  {:>9}{:>9}{:>7}", "median", "worst", "lost").repeat(PROGRAMS.len());
     println!("{:<17}{:>7}{head}", "no writes after", "times");
     let mut misses = Vec::new();
     for fault in faults {
         let rounds = fault.rounds(options.rounds);
         let mut row = format!("{:<17}{rounds:>7}", fault.name());
-        for (kind, programs) in &makes {
-            let metrics = play(programs, *kind, fault, rounds)
-                .with_context(|| format!("{} under {}", fault.name(), kind.name()))?;
+        for (program, _) in PROGRAMS {
+            let metrics = play(program, fault, rounds)
+                .with_context(|| format!("{} under {}", fault.name(), program.name()))?;
             row += &metrics.cells();
-            misses.extend(metrics.miss(fault).filter(|_| *kind == Kind::Holdfast));
+            misses.extend(metrics.miss(fault).filter(|_| program == Program::Holdfast));
         }
         println!("{row}");
     }
@@ -123,8 +122,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 }
 
 /// One fault, again and again, on a group of its own.
-fn play(programs: &Programs, kind: Kind, fault: Fault, rounds: u32) -> Result<Metrics> {
-    let mut group = Group::start(programs, kind)?;
+fn play(program: Program, fault: Fault, rounds: u32) -> Result<Metrics> {
+    let mut group = Group::start(program)?;
     let mut metrics = Metrics { gaps: Vec::new(), lost: 0 };
     for round in 1..=rounds {
         let (gap, lost) = once(&mut group, fault).with_context(|| format!("round {round}"))?;
@@ -142,15 +141,15 @@ fn once(group: &mut Group, fault: Fault) -> Result<(Duration, usize)> {
     let (mut seen, primary) = writers::during(&group.sentinels(), |writers| {
         writers.go_on(WRITES)?;
         match fault {
-            Fault::Kill => group.at(old)?.kill()?,
-            Fault::Stop => group.at(old)?.signal(Signal::STOP)?,
+            Fault::Kill => group.at(old)?.process.kill(),
+            Fault::Stop => group.at(old)?.process.signal(Signal::STOP),
             Fault::HandOver => group.hand_over()?,
         }
         group.replaced(old)?;
         writers.go_on(WRITES)?;
         match fault {
-            Fault::Kill => group.again(old)?,
-            Fault::Stop => group.at(old)?.signal(Signal::CONT)?,
+            Fault::Kill => group.at(old)?.try_restart()?,
+            Fault::Stop => group.at(old)?.process.signal(Signal::CONT),
             Fault::HandOver => {}
         }
         // Whoever still writes to the old primary learns of the new one by now.

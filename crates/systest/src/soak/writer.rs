@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::Duration;
 use testkit::connection::Connection;
-use testkit::server::try_until;
+use testkit::try_until;
 
 /// Between two rounds of commands.
 const PACE: Duration = Duration::from_millis(10);

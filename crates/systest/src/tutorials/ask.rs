@@ -1,9 +1,9 @@
 //! A slot moves by hand, and what clients are told at every step.
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, until};
+use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
-use testkit::Pty;
+use testkit::{Program, Pty};
 
 pub(crate) const TUTORIAL: Tutorial =
     Tutorial { name: "manual-migration", what: "ASK by hand", better: &[], compares: false, run };
@@ -63,8 +63,8 @@ fn open(sandbox: &mut Sandbox) -> Result<()> {
 /// A reader's client goes where it is asked to, and shows it.
 fn sessions(sandbox: &mut Sandbox) -> Result<()> {
     let clients = match sandbox.side {
-        Side::Ours => &[Side::Real, Side::Ours][..],
-        Side::Real => &[Side::Real],
+        Program::Holdfast => &[Program::Redis, Program::Holdfast][..],
+        _ => &[Program::Redis],
     };
     for client in clients {
         let mut command = sandbox.program(*client, "redis-cli");

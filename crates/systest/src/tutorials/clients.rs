@@ -12,7 +12,7 @@ mod libraries;
 mod runner;
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, covered, until};
+use super::sandbox::{PORTS, Sandbox, covered, until};
 use super::sentinels;
 use super::view::{linked, nodes, only_replica};
 use anyhow::{Context, Result, ensure};
@@ -20,6 +20,7 @@ use libraries::{LIBRARIES, Library, Mode};
 use runner::Runner;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "client-libraries",
@@ -53,7 +54,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     in_a_cluster(sandbox, &mut play).context("in a cluster")?;
     sandbox.fact("in a cluster", play.faults.join("; "));
     faults.append(&mut play.faults);
-    ensure!(sandbox.side == Side::Real || faults.is_empty(), "{}", faults.join("; "));
+    ensure!(sandbox.side == Program::Redis || faults.is_empty(), "{}", faults.join("; "));
     Ok(())
 }
 

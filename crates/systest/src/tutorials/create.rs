@@ -1,9 +1,10 @@
 //! A cluster on one host, made by the classic tool, its line continued on the next.
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, covered};
+use super::sandbox::{PORTS, Sandbox, covered};
 use super::view::{Node, nodes};
 use anyhow::{Result, ensure};
+use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "redis-trib-create",
@@ -18,10 +19,8 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut shell = sandbox.shell()?;
     // Debian's redis-trib.rb only says what to type instead.
     shell.enter(match sandbox.side {
-        Side::Ours => "redis-trib.rb create --replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\",
-        Side::Real => {
-            "redis-cli --cluster create --cluster-replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\"
-        }
+        Program::Holdfast => "redis-trib.rb create --replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\",
+        _ => "redis-cli --cluster create --cluster-replicas 1 127.0.0.1:7000 127.0.0.1:7001 \\",
     })?;
     shell.enter("127.0.0.1:7002 127.0.0.1:7003 127.0.0.1:7004 127.0.0.1:7005")?;
     shell.expect(">>> Performing hash slots allocation on 6 nodes...")?;
@@ -47,7 +46,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     let host = plan.contains("in the same host as their");
     ensure!(host, "nothing says that replicas share the host: {plan}");
     let advice = plan.contains("Losing that host loses a primary and its replica at once");
-    ensure!(advice || sandbox.side == Side::Real, "no advice: {plan}");
+    ensure!(advice || sandbox.side == Program::Redis, "no advice: {plan}");
     sandbox.fact("hint", format!("warning {host}, advice {advice}"));
     Ok(())
 }

@@ -1,9 +1,10 @@
 //! Clusters in folders: by create-cluster, and by hand from five lines of settings.
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, until};
+use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
+use testkit::Program;
 
 pub(crate) const CREATE_CLUSTER: Tutorial = Tutorial {
     name: "create-cluster-script",
@@ -144,7 +145,7 @@ fn cluster_test(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve_with(sandbox.side, 7003, Some("./redis.conf"), &[])?;
     until("it says who it is", || Ok(sandbox.log(7003)?.contains(old)))?;
     ensure!(id(&sandbox.log(7003)?, old)? == before, "it has another id after a restart");
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         ensure!(sandbox.query(7003, "cluster myid")? == before, "it says another id");
     }
     sandbox.fact("ids", "forty digits, kept");

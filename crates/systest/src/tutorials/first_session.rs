@@ -1,9 +1,9 @@
 //! The first session of a cluster's reader, with Redis's redis-cli and with ours.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side};
+use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
-use testkit::Pty;
+use testkit::{Program, Pty};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "cli-redirections",
@@ -24,8 +24,8 @@ const LINES: &[(&str, &str, &str, &str)] = &[
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let clients = match sandbox.side {
-        Side::Ours => &[Side::Real, Side::Ours][..],
-        Side::Real => &[Side::Real],
+        Program::Holdfast => &[Program::Redis, Program::Holdfast][..],
+        _ => &[Program::Redis],
     };
     let mut sessions = Vec::new();
     for client in clients {
@@ -39,7 +39,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 /// All that is shown from the redirections on.
-fn session(sandbox: &Sandbox, client: Side) -> Result<String> {
+fn session(sandbox: &Sandbox, client: Program) -> Result<String> {
     let mut command = sandbox.program(client, "redis-cli");
     command.args(["-c", "-p", "7000"]);
     let mut cli = Pty::spawn(command)?;

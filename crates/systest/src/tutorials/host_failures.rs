@@ -1,11 +1,12 @@
 //! When does it fail? Hosts and nodes of a cluster on two hosts are lost and come back.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::two_hosts::{EACH, NODE_TIMEOUT, PORTS, TwoHosts, at};
 use crate::lan::Host;
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
+use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "host-failures",
@@ -125,7 +126,7 @@ fn lose_a(hosts: &mut TwoHosts<'_>) -> Result<()> {
         keys_are_there(hosts, port)?;
     }
     let late = readable(hosts, 6379, "late", LATE)?;
-    ensure!(late == LATE || hosts.sandbox.side == Side::Real, "{late} of {LATE} are left");
+    ensure!(late == LATE || hosts.sandbox.side == Program::Redis, "{late} of {LATE} are left");
     hosts.sandbox.fact("written after the last save", late.to_string());
     Ok(())
 }
@@ -161,7 +162,7 @@ fn lose_pair(hosts: &mut TwoHosts<'_>) -> Result<()> {
     }
     hosts.sandbox.fact("a pair is lost", format!("{DOWN}; MOVED to the dead"));
     coverage(hosts, "yes")?;
-    if hosts.sandbox.side == Side::Ours {
+    if hosts.sandbox.side == Program::Holdfast {
         // Redis's looks again only when something else happens.
         down(hosts, &left)?;
     }

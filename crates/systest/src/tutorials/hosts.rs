@@ -2,13 +2,13 @@
 //! again, and the demonstration. The second host is another address of this one.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::two_hosts::{PORTS, host};
 use super::view::nodes;
 use crate::lan::Host;
 use anyhow::{Context, Result, ensure};
 use std::time::{Duration, Instant};
-use testkit::Pty;
+use testkit::{Program, Pty};
 
 pub(crate) const CREATE: Tutorial = Tutorial {
     name: "create-on-two-hosts",
@@ -108,12 +108,12 @@ fn create(sandbox: &mut Sandbox) -> Result<()> {
     shell.expect("rc-is-$?.")?;
     shell.expect("rc-is-")?;
     let code = shell.expect(".")?;
-    ensure!(code == "1." || sandbox.side == Side::Real, "'no' ends with success");
+    ensure!(code == "1." || sandbox.side == Program::Redis, "'no' ends with success");
     sandbox.fact("no", code);
     ensure!(views(sandbox)? == before, "'no' has changed something");
     let plan = make(sandbox)?;
     let warning = plan.contains("127.0.0.1 holds 2 of the 3 masters");
-    ensure!(warning || sandbox.side == Side::Real, "no warning about the majority: {plan}");
+    ensure!(warning || sandbox.side == Program::Redis, "no warning about the majority: {plan}");
     sandbox.fact("warning", warning.to_string());
 
     until("replicas are known", || {
@@ -154,15 +154,15 @@ fn fails(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.trib_fails(&line(), refused)?;
     sandbox.kill(6384);
     serve(sandbox, 6384, &[])?;
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         let said = sandbox.trib_fails(&line(), "The input ended before")?;
         ensure!(said.contains("Can I set"), "{said}");
     }
-    sandbox.fact("input", if sandbox.side == Side::Ours { "an error" } else { "none" });
+    sandbox.fact("input", if sandbox.side == Program::Holdfast { "an error" } else { "none" });
     let after = PORTS.filter(|port| *port != 6384).map(|port| sandbox.query(port, "cluster nodes"));
     ensure!(after.collect::<Result<Vec<_>>>()? == before, "something was changed");
 
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         // The others are told a bus port at which nobody listens.
         sandbox.kill(6384);
         sandbox.sh("rm -rf 6384/nodes.conf*")?;
@@ -179,7 +179,7 @@ fn fails(sandbox: &mut Sandbox) -> Result<()> {
         sandbox.sh("rm -rf 6384/nodes.conf*")?;
         serve(sandbox, 6384, &[])?;
     }
-    sandbox.fact("bus", if sandbox.side == Side::Ours { "named" } else { "dots for ever" });
+    sandbox.fact("bus", if sandbox.side == Program::Holdfast { "named" } else { "dots for ever" });
     make(sandbox)?;
     let empty = "[ERR] Node 127.0.0.1:6379 is not empty. Either the node already knows other nodes \
                  (check with CLUSTER NODES) or contains some key in database 0.";

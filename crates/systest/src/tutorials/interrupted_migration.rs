@@ -2,11 +2,12 @@
 //! the target dies. Whatever happens, every key is there once in the end.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::two_hosts::{NODE_TIMEOUT, TwoHosts, host};
 use anyhow::{Context, Result, bail, ensure};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
+use testkit::{Process, Program};
 use wire::slot::slot;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
@@ -25,7 +26,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     play.tool_killed().context("the tool is killed")?;
     play.cut_short().context("the hosts are cut off for a moment")?;
     play.cut_long().context("the hosts are cut off for longer than MIGRATE waits")?;
-    if play.hosts.sandbox.side == Side::Real {
+    if play.hosts.sandbox.side == Program::Redis {
         // Redis's importer does not see who took over from the source, and stays down until `fix`.
         return Ok(());
     }
@@ -42,18 +43,10 @@ struct Scenario<'s> {
 
 /// A tool at work, and between whom.
 struct Moving {
-    tool: Child,
+    tool: Process,
     line: String,
     from: u16,
     to: u16,
-}
-
-impl Drop for Moving {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.tool.kill();
-        let _ = self.tool.wait();
-    }
 }
 
 impl<'s> Scenario<'s> {
@@ -89,7 +82,7 @@ impl<'s> Scenario<'s> {
         );
         // On the source's host: when the hosts are cut off, it waits for MIGRATE and nothing else.
         let mut command = self.hosts.tool_command(host(from), &line)?;
-        let tool = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let tool = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
         let moving = Moving { tool, line, from, to };
         until("some keys have gone", || Ok(self.count(to)? > 0))?;
         Ok(moving)
@@ -106,12 +99,7 @@ impl<'s> Scenario<'s> {
 
     /// Waits for the tool's end; whether it is content.
     fn ends(&self, moving: &mut Moving) -> Result<bool> {
-        let mut status = None;
-        until("the tool ends", || {
-            status = moving.tool.try_wait()?;
-            Ok(status.is_some())
-        })?;
-        Ok(status.is_some_and(|status| status.success()))
+        Ok(moving.tool.try_wait()?.success())
     }
 
     fn check(&self) -> Result<(i32, String)> {
@@ -152,8 +140,7 @@ impl<'s> Scenario<'s> {
 
     fn tool_killed(&mut self) -> Result<()> {
         let mut moving = self.begin(60_000)?;
-        moving.tool.kill()?;
-        moving.tool.wait()?;
+        moving.tool.kill();
         self.half_way(&moving)?;
         self.mend(&moving.line, &["migrating", "importing"])?;
         self.hosts.sandbox.fact("the tool is killed", "open, refused, mended");

@@ -2,11 +2,11 @@
 
 use super::Tutorial;
 use super::replication::level;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::view::linked;
 use anyhow::{Result, ensure};
 use std::time::{Duration, Instant};
-use testkit::Relay;
+use testkit::{Program, Relay};
 
 pub(crate) const CUTS: Tutorial = Tutorial {
     name: "partial-resync",
@@ -53,7 +53,10 @@ fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     level(sandbox, &[PRIMARY, REPLICA])?;
     ensure!(syncs(sandbox)? == ["2", "1"], "after a long cut: {:?}", syncs(sandbox)?);
     let told = sandbox.log(PRIMARY)?.contains("A repl-backlog-size of ");
-    ensure!(told || sandbox.side == Side::Real, "the log does not say what would have sufficed");
+    ensure!(
+        told || sandbox.side == Program::Redis,
+        "the log does not say what would have sufficed"
+    );
     sandbox.fact("size", if told { "told" } else { "not told" });
 
     sandbox.query(PRIMARY, "shutdown save")?;
@@ -67,18 +70,21 @@ fn cuts(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
     linked(sandbox, REPLICA)?;
     let back = sandbox.query(PRIMARY, "get few")?;
-    ensure!(back == "1" || sandbox.side == Side::Real, "the primary did not take its data back");
+    ensure!(
+        back == "1" || sandbox.side == Program::Redis,
+        "the primary did not take its data back"
+    );
 
     // Nothing is left that says it had replicas.
     sandbox.kill(PRIMARY);
     sandbox.sh("rm -f 6379/dump.rdb 6379/replicas-6379.conf")?;
     sandbox.serve(sandbox.side, PRIMARY, &["--repl-backlog-size", "1mb"])?;
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         until("the primary has its data back", || Ok(sandbox.query(PRIMARY, "get few")? == "1"))?;
     }
     linked(sandbox, REPLICA)?;
     let kept = sandbox.query(REPLICA, "get few")?;
-    ensure!(kept == "1" || sandbox.side == Side::Real, "the replica has lost its data: {kept}");
+    ensure!(kept == "1" || sandbox.side == Program::Redis, "the replica has lost its data: {kept}");
     sandbox.fact("empty", kept);
     Ok(())
 }
@@ -148,17 +154,17 @@ fn beats(sandbox: &mut Sandbox) -> Result<()> {
     let quiet = Instant::now() + Duration::from_secs(6);
     while Instant::now() < quiet {
         let status = sandbox.field(REPLICA, "master_link_status")?;
-        ensure!(status == "up" || sandbox.side == Side::Real, "the link is {status}");
+        ensure!(status == "up" || sandbox.side == Program::Redis, "the link is {status}");
         std::thread::sleep(Duration::from_millis(200));
     }
     let [full, partial] = syncs(sandbox)?;
     let lost = full.parse::<u32>()? + partial.parse::<u32>()? - 1;
-    ensure!(lost == 0 || sandbox.side == Side::Real, "the link was lost {lost} times");
+    ensure!(lost == 0 || sandbox.side == Program::Redis, "the link was lost {lost} times");
     sandbox.fact("links lost", lost.to_string());
     let slow = ["--repl-ping-slave-period", "10", "--repl-timeout", "5", "--save", ""];
     sandbox.serve(sandbox.side, 6381, &slow)?;
     let warned = sandbox.log(6381)?.contains("repl-timeout (5) is not larger than");
-    ensure!(warned || sandbox.side == Side::Real, "no warning about the timeout");
+    ensure!(warned || sandbox.side == Program::Redis, "no warning about the timeout");
     sandbox.fact("warning", if warned { "given" } else { "none" });
     Ok(())
 }

@@ -1,9 +1,10 @@
 //! Nodes join a cluster and leave it.
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, until};
+use super::sandbox::{PORTS, Sandbox, until};
 use super::view::{nodes, replicas};
 use anyhow::{Result, ensure};
+use testkit::Program;
 
 pub(crate) const ADD: Tutorial =
     Tutorial { name: "add-primary", what: "add-node", better: &[], compares: false, run: add };
@@ -54,7 +55,7 @@ fn add(sandbox: &mut Sandbox) -> Result<()> {
     })?;
     let check = sandbox.trib_succeeds("check 127.0.0.1:7000", "(1000 slots)");
     // With three sources Redis's rounding loses one.
-    ensure!(check.is_ok() || sandbox.side == Side::Real, "{check:?}");
+    ensure!(check.is_ok() || sandbox.side == Program::Redis, "{check:?}");
     ensure!(sandbox.sh("redis-cli -c -p 7000 get hello")?.1.trim() == "world", "a key is lost");
     // A primary dies: three of the other voters are enough.
     sandbox.kill(7001);

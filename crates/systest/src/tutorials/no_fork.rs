@@ -2,13 +2,14 @@
 //! that may have 1.3 times what its data takes.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::Program;
 use testkit::connection::Connection;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
@@ -28,14 +29,14 @@ const LONGEST: Duration = Duration::from_millis(5);
 
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     let debug = ["--enable-debug-command", "yes", "--save", "", "--repl-diskless-sync-delay", "0"];
-    sandbox.serve(Side::Ours, PORT, &debug)?;
+    sandbox.serve(Program::Holdfast, PORT, &debug)?;
     let group = Group::new(sandbox.pid(PORT)?)?;
     sandbox.query(PORT, FILL)?;
     sandbox.query(PORT, "config set appendonly yes")?;
     rewritten(sandbox)?;
     let used: u64 = sandbox.field(PORT, "used_memory_rss")?.parse()?;
     group.limit(used * 13 / 10)?;
-    sandbox.serve(Side::Ours, REPLICA, &["--save", ""])?;
+    sandbox.serve(Program::Holdfast, REPLICA, &["--save", ""])?;
     let (mut saving, mut syncing) = (Duration::MAX, Duration::MAX);
     for round in 0..sandbox.rounds.max(1) {
         saving = saving.min(under_writes(|| save(sandbox))?);

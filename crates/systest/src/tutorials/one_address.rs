@@ -2,11 +2,12 @@
 //! proxy is ours on either side, and the client is Redis's.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, free, until};
+use super::sandbox::{Sandbox, free, until};
 use super::view::node;
 use anyhow::{Result, anyhow, ensure};
 use std::fs::{self, File};
 use std::thread;
+use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "proxy-during-reshard",
@@ -22,7 +23,7 @@ const COUNTERS: usize = 1000;
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     free(PROXY)?;
-    let mut proxy = sandbox.program(Side::Ours, "holdfast");
+    let mut proxy = sandbox.program(Program::Holdfast, "holdfast");
     proxy.args(["proxy", "--cluster", "127.0.0.1:7000"]);
     sandbox.launch(PROXY, proxy)?;
     until("the proxy serves", || Ok(sandbox.query(PROXY, "dbsize")? == "0"))?;
@@ -58,7 +59,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
 
 /// Raises every counter, and reads it beside an earlier one: all that is shown is the new value.
 fn raise(sandbox: &Sandbox, to: usize) -> Result<()> {
-    let mut cli = sandbox.program(Side::Real, "redis-cli");
+    let mut cli = sandbox.program(Program::Redis, "redis-cli");
     let output = cli.stdin(File::open(sandbox.path("typed"))?).output()?;
     let shown = String::from_utf8([output.stdout, output.stderr].concat())?;
     let other = shown.lines().find(|line| line.parse() != Ok(to));

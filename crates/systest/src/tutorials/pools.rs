@@ -2,13 +2,13 @@
 
 use super::Tutorial;
 use super::nutcracker::{STATS, stats_with};
-use super::sandbox::{Sandbox, Side, free, until};
+use super::sandbox::{Sandbox, free, until};
 use crate::twemproxy;
 use anyhow::{Context, Result, ensure};
 use std::fs;
-use std::net::{Ipv4Addr, TcpStream};
 use std::ops::Range;
 use std::time::{Duration, Instant};
+use testkit::Program;
 use testkit::client::{Client, requests};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
@@ -36,9 +36,11 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     );
     // nutcracker connects to the memcached servers of `gamma`: these must be nobody's.
     [11212, 11213].into_iter().try_for_each(free)?;
-    SERVERS.into_iter().try_for_each(|port| sandbox.serve(Side::Ours, port, &["--save", ""]))?;
+    SERVERS
+        .into_iter()
+        .try_for_each(|port| sandbox.serve(Program::Holdfast, port, &["--save", ""]))?;
     let mut seen = Vec::new();
-    for side in [Side::Real, Side::Ours] {
+    for side in [Program::Redis, Program::Holdfast] {
         let mut client = start(sandbox, side, &sample)?;
         let places = places(sandbox, &mut client)?;
         drop(client);
@@ -64,7 +66,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 /// Starts a proxy in place of the last one, with empty servers; its first client.
-fn start(sandbox: &mut Sandbox, side: Side, settings: &str) -> Result<Client> {
+fn start(sandbox: &mut Sandbox, side: Program, settings: &str) -> Result<Client> {
     sandbox.kill(BETA);
     [BETA, STATS].into_iter().try_for_each(free)?;
     SERVERS.into_iter().try_for_each(|port| sandbox.query(port, "flushall").map(drop))?;
@@ -72,10 +74,6 @@ fn start(sandbox: &mut Sandbox, side: Side, settings: &str) -> Result<Client> {
     let mut command = sandbox.program(side, "nutcracker");
     command.args(["-c", "../nutcracker.yml", "-o", "log", "-i", "10"]);
     sandbox.launch(BETA, command)?;
-    until("the proxy listens", || {
-        sandbox.runs(BETA)?;
-        Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, BETA)).is_ok())
-    })?;
     Ok(Client::connect(BETA))
 }
 
@@ -106,15 +104,15 @@ fn fragments(client: &mut Client) -> Result<()> {
     says(client, &format!("DEL {keys} none"), ":100")
 }
 
-/// What is told of `beta` when its client has left, as has whoever looked whether it listens.
+/// The statistics of `beta` once its only client has disconnected.
 fn counts() -> Result<String> {
-    let told = stats_with("\"client_eof\":2,")?;
+    let told = stats_with("\"client_eof\":1,")?;
     let (_, beta) = told.split_once("\"beta\"").context("no pool beta")?;
     Ok(beta.split("}}").next().unwrap_or_default().to_string())
 }
 
 /// nutcracker closes the connection; we answer.
-fn refusals(side: Side) -> Result<()> {
+fn refusals(side: Program) -> Result<()> {
     for (line, ours) in [
         ("KEYS 9999:*", "[9999:user]"),
         ("SELECT 1", "-ERR DB index is out of range"),
@@ -123,7 +121,10 @@ fn refusals(side: Side) -> Result<()> {
         let mut client = Client::connect(BETA);
         client.send(&requests([line]));
         let said = client.rest_or_reply();
-        ensure!(said == if side == Side::Ours { ours } else { "" }, "{side:?}, {line}: {said}");
+        ensure!(
+            said == if side == Program::Holdfast { ours } else { "" },
+            "{side:?}, {line}: {said}"
+        );
     }
     Ok(())
 }
@@ -140,7 +141,7 @@ fn ejection(sandbox: &mut Sandbox, client: &mut Client, key: &str) -> Result<u16
     says(client, &set, "+OK")?;
     stats_with("\"server_ejects\":1,")?;
     let heir = SERVERS.skip(1).find(|port| Client::connect(*port).line(&get) == "here");
-    sandbox.serve(Side::Ours, SERVERS.start, &["--save", ""])?;
+    sandbox.serve(Program::Holdfast, SERVERS.start, &["--save", ""])?;
     sandbox.query(SERVERS.start, &format!("set {key} back"))?;
     until("the server is asked again", || Ok(client.line(&get) == "back"))?;
     let took = began.elapsed();

@@ -2,11 +2,11 @@
 
 use super::Tutorial;
 use super::checker::Check;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::view::node;
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
-use testkit::Pty;
+use testkit::{Program, Pty};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "reshard-under-load",
@@ -51,7 +51,7 @@ fn reshard(sandbox: &mut Sandbox) -> Result<()> {
     let mut shell = sandbox.shell()?;
     shell.enter(&sandbox.trib("reshard 127.0.0.1:7000"))?;
     shell.expect("How many slots do you want to move (from 1 to 16384)? ")?;
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         for wrong in ["0", "16385", "many"] {
             shell.enter(wrong)?;
             shell.expect("How many slots do you want to move (from 1 to 16384)? ")?;
@@ -59,7 +59,7 @@ fn reshard(sandbox: &mut Sandbox) -> Result<()> {
     }
     shell.enter("1000")?;
     shell.expect("What is the receiving node ID? ")?;
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         shell.enter("nobody")?;
         shell.expect("is not known or not a master, please retry.")?;
         shell.expect("What is the receiving node ID? ")?;
@@ -74,7 +74,10 @@ fn reshard(sandbox: &mut Sandbox) -> Result<()> {
     let lines = plan.lines().filter(|line| line.trim().starts_with("Moving slot ")).count();
     ensure!(lines == 1000, "{lines} lines in the plan");
     sandbox.fact("plan", lines.to_string());
-    sandbox.fact("answers", if sandbox.side == Side::Ours { "asked again" } else { "one chance" });
+    sandbox.fact(
+        "answers",
+        if sandbox.side == Program::Holdfast { "asked again" } else { "one chance" },
+    );
     shell.enter("yes")?;
     shell.enter("echo rc=$?.")?;
     shell.expect("rc=0.")?;

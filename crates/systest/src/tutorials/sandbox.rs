@@ -7,9 +7,8 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use testkit::Pty;
-use testkit::connection::Connection;
-use testkit::server::{Process, try_until};
+use testkit::connection::{Connection, field};
+use testkit::{Process, Program, Pty, TestDir, try_until};
 
 /// The names by which readers call us.
 const NAMES: &[&str] = &[
@@ -26,48 +25,26 @@ const NAMES: &[&str] = &[
 /// The cluster of the tutorials.
 pub(crate) const PORTS: std::ops::Range<u16> = 7000..7006;
 
-/// Whose programs play.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Side {
-    Ours,
-    /// Debian's.
-    Real,
-}
-
-impl Side {
-    /// What tables call it.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Side::Ours => "holdfast",
-            Side::Real => "redis",
-        }
-    }
-}
-
 /// See the module's documentation. What it started ends with it.
 pub(crate) struct Sandbox {
-    pub(crate) side: Side,
+    pub(crate) side: Program,
     /// Our program itself.
     pub(crate) ours: PathBuf,
     /// How often to measure.
     pub(crate) rounds: usize,
     /// What the scene found, for the comparison.
     pub(crate) facts: Vec<(&'static str, String)>,
-    dir: PathBuf,
     servers: Vec<(u16, Process)>,
+    dir: TestDir,
 }
 
 impl Sandbox {
     /// An empty stage.
-    pub(crate) fn new(side: Side, ours: &Path, rounds: usize) -> Result<Self> {
-        let name = format!("holdfast-scenes-{}-{}", std::process::id(), side.name());
-        let dir = std::env::temp_dir().join(name);
-        fs::create_dir_all(dir.join("bin"))?;
+    pub(crate) fn new(side: Program, ours: &Path, rounds: usize) -> Result<Self> {
+        let dir = TestDir::new();
+        fs::create_dir(dir.file("bin"))?;
         for name in NAMES {
-            let link = dir.join("bin").join(name);
-            if !link.exists() {
-                std::os::unix::fs::symlink(ours, &link)?;
-            }
+            std::os::unix::fs::symlink(ours, dir.file("bin").join(name))?;
         }
         let (facts, servers) = (Vec::new(), Vec::new());
         Ok(Self { side, ours: ours.to_path_buf(), rounds, facts, dir, servers })
@@ -79,20 +56,20 @@ impl Sandbox {
     }
 
     /// A program by the name a reader types, of one side.
-    pub(crate) fn program(&self, side: Side, name: &str) -> Command {
+    pub(crate) fn program(&self, side: Program, name: &str) -> Command {
         let mut command = match side {
-            Side::Ours => Command::new(self.dir.join("bin").join(name)),
-            Side::Real => Command::new(name),
+            Program::Holdfast => Command::new(self.dir.file("bin").join(name)),
+            _ => Command::new(name),
         };
-        command.current_dir(&self.dir);
+        command.current_dir(self.dir.data());
         command
     }
 
     /// The `PATH` by which the names lead to the programs of this side.
     pub(crate) fn search_path(&self) -> OsString {
         let mut path = OsString::new();
-        if self.side == Side::Ours {
-            path.push(self.dir.join("bin"));
+        if self.side == Program::Holdfast {
+            path.push(self.dir.file("bin"));
             path.push(":");
         }
         path.push(std::env::var_os("PATH").unwrap_or_default());
@@ -102,7 +79,7 @@ impl Sandbox {
     /// A shell on a terminal, where the names lead to the programs of this side.
     pub(crate) fn shell(&self) -> Result<Pty> {
         let mut command = Command::new("sh");
-        command.current_dir(&self.dir).env("PS1", "$ ");
+        command.current_dir(self.dir.data()).env("PS1", "$ ");
         command.env("PATH", self.search_path());
         command.arg("-i");
         Pty::spawn(command)
@@ -119,13 +96,13 @@ impl Sandbox {
 
     /// A path in the scene's folder.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.join(name)
+        self.dir.file(name)
     }
 
     /// One line as typed at a shell in the scene's folder: its exit status, and what it printed.
     pub(crate) fn sh(&self, line: &str) -> Result<(i32, String)> {
         let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(&self.dir).stdin(Stdio::null());
+        command.args(["-c", line]).current_dir(self.dir.data()).stdin(Stdio::null());
         // Without colours.
         command.env("TERM", "dumb");
         command.env("PATH", self.search_path());
@@ -139,8 +116,8 @@ impl Sandbox {
     /// type instead.
     pub(crate) fn trib(&self, line: &str) -> String {
         match self.side {
-            Side::Ours => format!("redis-trib.rb {line}"),
-            Side::Real => format!("redis-cli --cluster {}", line.replace(" --", " --cluster-")),
+            Program::Holdfast => format!("redis-trib.rb {line}"),
+            _ => format!("redis-cli --cluster {}", line.replace(" --", " --cluster-")),
         }
     }
 
@@ -175,20 +152,20 @@ impl Sandbox {
             bail!("{command:?}: {}", String::from_utf8_lossy(&output.stderr));
         }
         let text = fs::read_to_string(self.path("prefix/share/redis.conf"))?;
-        let here = format!("{}/", self.dir.display());
+        let here = format!("{}/", self.dir.data().display());
         fs::write(self.path("redis.conf"), text.replace("/var/run/", &here))?;
         Ok(())
     }
 
     /// Starts a server of one side and waits until it answers.
-    pub(crate) fn serve(&mut self, side: Side, port: u16, arguments: &[&str]) -> Result<()> {
+    pub(crate) fn serve(&mut self, side: Program, port: u16, arguments: &[&str]) -> Result<()> {
         self.serve_with(side, port, None, arguments)
     }
 
     /// As [`Sandbox::serve`], with a file of settings.
     pub(crate) fn serve_with(
         &mut self,
-        side: Side,
+        side: Program,
         port: u16,
         file: Option<&str>,
         arguments: &[&str],
@@ -196,30 +173,21 @@ impl Sandbox {
         free(port)?;
         let mut command = self.program(side, "redis-server");
         command.args(file).args(["--port", &port.to_string()]).args(arguments);
-        self.launch(port, command)?;
-        until("the server answers", || {
-            self.runs(port)?;
-            Ok(Connection::open(port).is_ok_and(|mut client| client.query("PING").is_ok()))
-        })
+        self.spawn(port, command)?.wait_until_loaded(port)
     }
 
-    /// Starts a server for a port by this command, in a folder of its own, where its log is.
-    pub(crate) fn launch(&mut self, port: u16, mut command: Command) -> Result<()> {
-        let home = self.dir.join(port.to_string());
-        fs::create_dir_all(&home)?;
-        command.current_dir(&home);
-        self.servers.push((port, Process::spawn(command, &home.join("log"))?));
-        Ok(())
+    /// Starts a command, and waits until it listens on `port`.
+    pub(crate) fn launch(&mut self, port: u16, command: Command) -> Result<()> {
+        self.spawn(port, command)?.wait_until_listening(port)
     }
 
-    /// An error with its log, if the server that was started last has ended.
-    pub(crate) fn runs(&mut self, port: u16) -> Result<()> {
-        let (_, child) = self.servers.last_mut().context("it was started")?;
-        if let Some(status) = child.exit_status() {
-            let log = self.log(port).unwrap_or_default();
-            bail!("the server at port {port} ended ({status}):\n{log}");
-        }
-        Ok(())
+    /// Starts a command in the directory of `port`, which also holds its log.
+    pub(crate) fn spawn(&mut self, port: u16, mut command: Command) -> Result<&mut Process> {
+        let dir = self.path(&port.to_string());
+        fs::create_dir_all(&dir)?;
+        let process = Process::spawn_logged(command.current_dir(&dir), &dir.join("log"))?;
+        self.servers.push((port, process));
+        Ok(&mut self.servers.last_mut().expect("it was just added").1)
     }
 
     /// What redis-cli prints for a line at a port, its last newline left out.
@@ -231,8 +199,7 @@ impl Sandbox {
     /// A field of INFO at a port; empty: there is none.
     pub(crate) fn field(&self, port: u16, name: &str) -> Result<String> {
         let info = self.query(port, "info everything")?;
-        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        Ok(String::from(value.unwrap_or_default()))
+        Ok(field(&info, name).unwrap_or_default().into())
     }
 
     /// The process of the server at a port.
@@ -286,13 +253,6 @@ impl Sandbox {
             bail!("{command:?}: {}", String::from_utf8_lossy(&output.stderr));
         }
         covered()
-    }
-}
-
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        self.servers.clear();
-        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::Tutorial;
 use super::checker::Check;
-use super::sandbox::{Sandbox, Side, covered, until};
+use super::sandbox::{Sandbox, covered, until};
 use super::view::{linked, node, only_replica, replicas};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
-use testkit::Pty;
+use testkit::{Program, Pty};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "crash-under-check",
@@ -22,7 +22,7 @@ const ELSEWHERE: u16 = 21_001;
 
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     refused(sandbox)?;
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         clusters_of_ours(sandbox)?;
     }
     sandbox.cluster_with(&["--enable-debug-command", "local"])?;
@@ -109,7 +109,7 @@ fn prove(sandbox: &mut Sandbox, mut check: Check) -> Result<()> {
     ensure!(seen.lost == 0 && code == 0, "rc {code}: {seen:?}");
     ensure!(seen.errors() > 0, "nobody has noticed: {seen:?}");
     println!("  {} errors, away for {longest} s", seen.errors());
-    ensure!(longest < 1.0 || sandbox.side == Side::Real, "away for {longest} s: {seen:?}");
+    ensure!(longest < 1.0 || sandbox.side == Program::Redis, "away for {longest} s: {seen:?}");
     sandbox.fact("away", if longest < 1.0 { "less than a second" } else { "longer" });
     Ok(())
 }

@@ -19,21 +19,21 @@ pub(crate) const LAYOUTS: Tutorial = Tutorial {
     what: "four layouts under every fault",
     better: &[],
     compares: true,
-    run: |sandbox| layouts::survive(&sandbox.ours, ""),
+    run: |_| layouts::survive(""),
 };
 pub(crate) const ISOLATED: Tutorial = Tutorial {
     name: "partitioned-primary",
     what: "a primary cut off with its client",
     better: &[],
     compares: true,
-    run: |sandbox| layouts::isolated::run(&sandbox.ours),
+    run: |_| layouts::isolated::run(),
 };
 pub(crate) const ADDRESS: Tutorial = Tutorial {
     name: "virtual-ip",
     what: "an address that moves",
     better: &[],
     compares: true,
-    run: |sandbox| layouts::address::run(&sandbox.ours),
+    run: |_| layouts::address::run(),
 };
 
 const PRIMARY: u16 = 6379;
@@ -101,8 +101,7 @@ pub(super) fn group(sandbox: &mut Sandbox) -> Result<()> {
 fn watch(sandbox: &mut Sandbox, port: u16) -> Result<()> {
     let mut command = sandbox.program(sandbox.side, "redis-sentinel");
     command.arg(sandbox.path(&format!("sentinel-{port}.conf")));
-    sandbox.launch(port, command)?;
-    until("it answers", || Ok(sandbox.query(port, "ping")? == "PONG"))
+    sandbox.spawn(port, command)?.wait_until_loaded(port)
 }
 
 /// Whether a log has all events of a failover, in their order.

@@ -2,11 +2,12 @@
 //! background, start wrongly, start six from copies of one file, and reach a server from elsewhere.
 
 use super::Tutorial;
-use super::sandbox::{PORTS, Sandbox, Side, until};
+use super::sandbox::{PORTS, Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use testkit::Program;
 
 pub(crate) const INSTALL: Tutorial =
     Tutorial { name: "install", what: "install", better: &[], compares: false, run: install };
@@ -43,7 +44,7 @@ fn install(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.settings()?;
     let (code, version) = sandbox.sh("redis-server --version")?;
     ensure!(code == 0, "{version}");
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         ensure!(version.starts_with("Redis server v=7.2"), "{version}");
         let names = "redis-server redis-sentinel redis-cli redis-benchmark redis-check-rdb \
                      redis-check-aof redis-trib.rb redis-trib create-cluster nutcracker";
@@ -121,7 +122,7 @@ fn wrong(sandbox: &mut Sandbox) -> Result<()> {
         }
     }
     let all = hints == WRONG_LINES.len();
-    ensure!(all || sandbox.side == Side::Real, "{hints} of {} hints", WRONG_LINES.len());
+    ensure!(all || sandbox.side == Program::Redis, "{hints} of {} hints", WRONG_LINES.len());
     sandbox.fact("blocks", blocks);
     sandbox.fact("hints", hints.to_string());
     Ok(())
@@ -147,7 +148,7 @@ fn files(sandbox: &mut Sandbox) -> Result<()> {
         own += usize::from(sandbox.query(port, "get key")? == port.to_string());
     }
     stop(sandbox)?;
-    ensure!(own == PORTS.len() || sandbox.side == Side::Real, "{own} have their own data");
+    ensure!(own == PORTS.len() || sandbox.side == Program::Redis, "{own} have their own data");
     sandbox.fact("data of their own", if own == PORTS.len() { "all" } else { "mixed" });
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! A supervisor starts whatever is killed again, also a primary that keeps nothing on disk.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::process::Command;
-use testkit::tree;
+use testkit::{Program, tree};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "supervised-restarts",
@@ -26,11 +26,11 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut command = Command::new("/usr/bin/python3");
     command.args(["-m", "supervisor.supervisord", "-n", "-c"]);
     command.arg(sandbox.path("supervisord.conf")).env("PYTHONPATH", sandbox.path("supervisor"));
-    if sandbox.side == Side::Ours {
+    if sandbox.side == Program::Holdfast {
         let path = std::env::var("PATH").unwrap_or_default();
         command.env("PATH", format!("{}:{path}", sandbox.path("bin").display()));
     }
-    sandbox.launch(SUPERVISOR, command)?;
+    sandbox.spawn(SUPERVISOR, command)?;
     let played = play(sandbox);
     // It ends what it has started, which a killed one does not.
     signal(sandbox.pid(SUPERVISOR)?, Signal::TERM)?;
@@ -110,7 +110,7 @@ fn play(sandbox: &mut Sandbox) -> Result<()> {
     let last = primary(sandbox)?.context("it was there")?;
     let kept = sandbox.query(last, "get key")?;
     // Redis's replicas give their keys up for a primary that came back empty.
-    ensure!(sandbox.side == Side::Real || kept == "value", "the key is gone: {kept}");
+    ensure!(sandbox.side == Program::Redis || kept == "value", "the key is gone: {kept}");
     sandbox.fact("kept", kept);
     Ok(())
 }

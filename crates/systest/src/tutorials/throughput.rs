@@ -8,9 +8,10 @@
 //! figures of the tutorial must be reached with one of the generators.
 
 use super::Tutorial;
-use super::sandbox::{Sandbox, Side};
+use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
+use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "benchmark",
@@ -36,11 +37,11 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut metrics = Metrics::new();
     for round in 0..sandbox.rounds.max(1) {
         // Who comes first changes: nobody always has the warmer machine.
-        let mut servers = [Side::Real, Side::Ours];
+        let mut servers = [Program::Redis, Program::Holdfast];
         servers.rotate_left(round % 2);
         for server in servers {
             sandbox.serve(server, PORT, &[])?;
-            for generator in [Side::Real, Side::Ours] {
+            for generator in [Program::Redis, Program::Holdfast] {
                 let printed = type_line(sandbox, generator)?;
                 for (test, _) in SHOWN {
                     let key = (generator.name(), server.name(), *test);
@@ -54,7 +55,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
 }
 
 /// Runs the line; what it leaves on the screen.
-fn type_line(sandbox: &Sandbox, generator: Side) -> Result<String> {
+fn type_line(sandbox: &Sandbox, generator: Program) -> Result<String> {
     let mut command = sandbox.program(generator, "redis-benchmark");
     let output = command.args(LINE).output()?;
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -83,12 +84,13 @@ fn judge(metrics: &Metrics) -> Result<()> {
     let mut short = Vec::new();
     for (test, shown) in SHOWN {
         let mut best = 0.0_f64;
-        for (generator, least) in [(Side::Real.name(), CHANCE), (Side::Ours.name(), 1.0)] {
-            let of = |server: Side| {
+        for (generator, least) in [(Program::Redis.name(), CHANCE), (Program::Holdfast.name(), 1.0)]
+        {
+            let of = |server: Program| {
                 let found = metrics.get(&(generator, server.name(), *test));
                 found.map(|metrics| median(metrics)).context("a server was not measured")
             };
-            let (ours, theirs) = (of(Side::Ours)?, of(Side::Real)?);
+            let (ours, theirs) = (of(Program::Holdfast)?, of(Program::Redis)?);
             println!("{generator:<12} {test:<5} {ours:>12.0} {theirs:>12.0}");
             best = best.max(ours);
             if ours < theirs * least {

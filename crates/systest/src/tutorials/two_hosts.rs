@@ -1,12 +1,13 @@
 //! A cluster of six servers on two hosts, as the first tutorial makes it: each host has three, and
 //! host A two of the three primaries.
 
-use super::sandbox::{Sandbox, Side, until};
+use super::sandbox::{Sandbox, until};
 use super::view::{self, Node};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use std::time::Duration;
+use testkit::Program;
 
 pub(crate) const PORTS: std::ops::Range<u16> = 6379..6385;
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,7 +48,7 @@ impl<'s> TwoHosts<'s> {
         let mut program = self.sandbox.program(self.sandbox.side, "redis-server");
         program.args(["--port", &port.to_string(), "--protected-mode", "no"]);
         program.args(["--cluster-enabled", "yes", "--cluster-node-timeout", &timeout]);
-        if self.sandbox.side == Side::Real {
+        if self.sandbox.side == Program::Redis {
             // Its tool cannot compare values otherwise.
             program.args(["--enable-debug-command", "yes"]);
         }
@@ -56,10 +57,7 @@ impl<'s> TwoHosts<'s> {
         }
         let command = self.lan.command(host(port), &program);
         self.sandbox.launch(port, command)?;
-        until("the server answers", || {
-            self.sandbox.runs(port)?;
-            Ok(self.query(port, "cluster myid")?.len() == 40)
-        })
+        until("the server answers", || Ok(self.query(port, "cluster myid")?.len() == 40))
     }
 
     /// How a server is named to tools.

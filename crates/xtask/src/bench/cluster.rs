@@ -13,7 +13,7 @@ use super::peers;
 use super::report;
 use testkit::connection::Connection;
 use testkit::measured;
-use testkit::measured::Program;
+use testkit::measured::CommandLine;
 
 /// The most that cluster mode may use per command, as a multiple of what it uses without.
 const TARGET: f64 = 1.15;
@@ -21,7 +21,7 @@ const TARGET: f64 = 1.15;
 /// Measures both, prints them, and with `--gate` fails when the target is missed.
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let alone = peers::ours(options)?;
-    let mut clustered = Program { name: "in a cluster".into(), ..alone.clone() };
+    let mut clustered = CommandLine { name: "in a cluster".into(), ..alone.clone() };
     let more = ["--cluster-enabled", "yes", "--cluster-port", "{bus}"];
     clustered.command.extend(more.map(str::to_string));
     let mut servers = measured::start_all(&[alone, clustered])?;

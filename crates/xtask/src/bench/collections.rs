@@ -13,8 +13,8 @@ use anyhow::{Context, Result, bail};
 use super::options::Options;
 use super::{cpu, report};
 use testkit::connection::Connection;
-use testkit::measured;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
+use testkit::{Server, measured};
 
 /// A server that says nothing for so long has failed.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -311,7 +311,7 @@ fn whole(bytes: &[u8], at: usize) -> Result<Option<usize>> {
 }
 
 /// Rounds of all cases on all servers.
-pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
+pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let only = options.only.as_deref().unwrap_or_default();
     let cases: Vec<&Case> = CASES.iter().filter(|case| case.name.contains(only)).collect();
     let servers = measured::start_all(programs)?;
@@ -402,7 +402,7 @@ const FILLS: [(&str, &str, u64); 8] = [
 ];
 
 /// Bytes of memory for each key or element, by the kernel's account and by the server's own.
-pub(crate) fn memory(options: &Options, programs: &[Program]) -> Result<()> {
+pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let head = ["filled with", "server", "RSS B", "used B", "to valkey"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = Vec::new();

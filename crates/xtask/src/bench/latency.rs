@@ -11,11 +11,11 @@ use super::measure::preload;
 use super::options::{Case, Operation, Options};
 use super::report;
 use testkit::connection::Connection;
-use testkit::measured;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
+use testkit::{Server, measured};
 
 /// Prints p50, p99, p99.9 and the maximum of SET for every server.
-pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
+pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let head = ["server", "", "p50 µs", "p99 µs", "p99.9 µs", "max µs"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     for server in measured::start_all(programs)? {

@@ -10,7 +10,7 @@ use super::batch::{self, Keys};
 use super::cpu;
 use super::load::{Load, Work};
 use super::options::{Case, Operation, Options, Shape};
-use testkit::measured::Server;
+use testkit::Server;
 
 /// One case on one server, in one round.
 #[derive(Clone, Copy)]

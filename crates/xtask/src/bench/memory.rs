@@ -10,14 +10,14 @@ use super::measure::preload;
 use super::options::Options;
 use super::{cpu, report};
 use testkit::connection::Connection;
-use testkit::measured;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
+use testkit::{Server, measured};
 
 const KEYS: u64 = 1_000_000;
 const VALUE_BYTES: usize = 32;
 
 /// Loads a million keys of 16 + 32 bytes into every server and prints what each key takes.
-pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
+pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut rows = vec![["server", "RSS B/key", "used_memory B/key"].map(str::to_string).to_vec()];
     for server in measured::start_all(programs)? {
         let mut load = Load::connect(server.port, options.shape.connections)?;

@@ -14,8 +14,8 @@ use rustix::fd::OwnedFd;
 use super::cpu;
 use super::options::Options;
 use super::report;
-use testkit::measured;
-use testkit::measured::{Program, Server};
+use testkit::measured::CommandLine;
+use testkit::{Server, measured};
 
 /// How many listen, how many messages leave together, how often, and how many times a round the
 /// programs take turns at it: where a system call costs most of it, the host's unrest is more than
@@ -37,7 +37,7 @@ const SIZE: usize = 64;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Measures all programs, prints a line per case, and with `--gate` fails when a target is missed.
-pub(crate) fn run(options: &Options, programs: &[Program]) -> Result<()> {
+pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut programs = programs.to_vec();
     for program in &mut programs {
         program.command.extend(["--maxclients", "11000"].map(str::to_string));

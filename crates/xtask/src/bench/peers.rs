@@ -8,21 +8,22 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 
 use super::options::Options;
-use testkit::measured::Program;
+use testkit::Program;
+use testkit::measured::CommandLine;
 use testkit::peers::{cached_valkey, on_path};
 
 /// Ours first, then the peers that are there, then the floor.
-pub(crate) fn programs(options: &Options) -> Result<Vec<Program>> {
+pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     let mut programs = Vec::new();
     if !options.peers_only {
         programs.push(ours(options)?);
     }
     match valkey(options)? {
-        Some(path) => programs.push(Program::like_redis("valkey", path, None)),
+        Some(path) => programs.push(CommandLine::server(Program::Valkey, path)),
         None => eprintln!("no Valkey here: --build-peers builds it, --valkey names it"),
     }
     match on_path("redis-server") {
-        Some(path) => programs.push(Program::like_redis("redis", path, None)),
+        Some(path) => programs.push(CommandLine::server(Program::Redis, path)),
         None => eprintln!("no redis-server on the PATH"),
     }
     if let Some(line) = &options.floor {
@@ -30,18 +31,18 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<Program>> {
         if command.is_empty() {
             bail!("--floor is empty");
         }
-        programs.push(Program { name: "floor".into(), command, environment: Vec::new() });
+        programs.push(CommandLine { name: "floor".into(), command, environment: Vec::new() });
     }
     Ok(programs)
 }
 
 /// Our own server: the one named, or the release build of this tree.
-pub(crate) fn ours(options: &Options) -> Result<Program> {
+pub(crate) fn ours(options: &Options) -> Result<CommandLine> {
     let path = match &options.ours {
         Some(path) => path.canonicalize().with_context(|| format!("{}", path.display()))?,
         None => build_ours()?,
     };
-    Ok(Program::like_redis("holdfast", path, Some("server")))
+    Ok(CommandLine::server(Program::Holdfast, path))
 }
 
 fn build_ours() -> Result<PathBuf> {

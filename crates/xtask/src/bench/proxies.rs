@@ -8,7 +8,7 @@ use super::options::{Case, Options};
 use super::peers::ours;
 use super::report;
 use testkit::measured;
-use testkit::measured::Program;
+use testkit::measured::CommandLine;
 use testkit::peers::on_path;
 
 /// The most that our proxy may use, as a multiple of what nutcracker does: for requests one by one,
@@ -36,7 +36,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
 }
 
 /// A proxy that reads its file as nutcracker does, in its own folder.
-fn proxy(name: &str, command: &str, servers: [u16; 2]) -> Program {
+fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
     let [one, two] = servers;
     let script = format!(
         "cat > nutcracker.yml <<END\n\
@@ -45,7 +45,7 @@ fn proxy(name: &str, command: &str, servers: [u16; 2]) -> Program {
          END\nexec {command} nutcracker.yml"
     );
     let command = ["sh", "-c", &script].map(String::from).to_vec();
-    Program { name: name.into(), command, environment: Vec::new() }
+    CommandLine { name: name.into(), command, environment: Vec::new() }
 }
 
 /// Prints a line per case; how many missed their target.

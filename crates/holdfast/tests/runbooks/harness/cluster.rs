@@ -7,7 +7,7 @@ use super::node::Node;
 use super::{program, wait_for};
 use anyhow::{Context, Result, ensure};
 use std::process::{Command, Stdio};
-use testkit::server::{Program, holdfast};
+use testkit::{Program, holdfast};
 
 const ENABLED: &str = "cluster-enabled yes";
 

@@ -13,8 +13,8 @@ pub(crate) use connection::{NEW_PASSWORD, PASSWORD, connect};
 pub(crate) use dataset::tag;
 pub(crate) use deployment::{Deployment, Topology};
 
-use std::time::{Duration, Instant};
-use testkit::server::Program;
+use std::time::Duration;
+use testkit::{Program, retry};
 
 /// Only ends a test that hangs. Default timeouts add up to a minute in some procedures.
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -30,13 +30,6 @@ pub(crate) fn program() -> Program {
 
 /// Waits until `check` succeeds. Its last error explains a failure.
 #[track_caller]
-pub(crate) fn wait_for<T>(what: &str, mut check: impl FnMut() -> anyhow::Result<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match check() {
-            Ok(result) => return result,
-            Err(why) => assert!(Instant::now() < deadline, "waiting for {what}: {why:#}"),
-        }
-        std::thread::park_timeout(Duration::from_millis(50));
-    }
+pub(crate) fn wait_for<T>(what: &str, check: impl FnMut() -> anyhow::Result<T>) -> T {
+    retry(what, TIMEOUT, check)
 }

@@ -1,75 +1,50 @@
 //! A server or a Sentinel that keeps its port, directory and configuration file across restarts.
 
 use super::connection::{PASSWORD, connect, field};
-use super::{program, wait_for};
+use super::program;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-use std::fs;
-use testkit::ports;
-use testkit::server::{Process, TestDir};
+use testkit::{Server, ServerOptions};
 
 pub(crate) struct Node {
     pub(crate) port: u16,
-    pub(crate) dir: TestDir,
-    is_sentinel: bool,
-    process: Option<Process>,
+    pub(crate) server: Server,
 }
 
 impl Node {
     /// Starts a server with these directives.
     pub(crate) fn server(directives: &str) -> Self {
-        Node::new(&format!("masterauth {PASSWORD}\n{directives}"), false)
+        let config = format!("requirepass {PASSWORD}\nmasterauth {PASSWORD}\n{directives}");
+        Node::new(ServerOptions::new(program()).config(&config))
     }
 
     /// Starts a Sentinel with these directives.
     pub(crate) fn sentinel(directives: &str) -> Self {
-        Node::new(directives, true)
+        let config = format!("requirepass {PASSWORD}\n{directives}");
+        Node::new(ServerOptions::new(program()).sentinel(&config))
     }
 
-    fn new(directives: &str, is_sentinel: bool) -> Self {
-        let (port, dir) = (ports::reserve(), TestDir::new());
-        let config = format!(
-            "port {port}\nbind 127.0.0.1\ndir {}\nrequirepass {PASSWORD}\n{directives}\n",
-            dir.data().display()
-        );
-        fs::write(dir.path("redis.conf"), config).expect("a configuration file");
-        let mut node = Node { port, dir, is_sentinel, process: None };
-        node.start();
-        node
+    fn new(options: ServerOptions) -> Self {
+        let server = options.start();
+        Node { port: server.port, server }
     }
 
-    /// Starts the process and waits until it accepts connections. It may still be loading.
+    /// Starts a stopped node. It may still be loading, since it answers PING with `-NOAUTH`.
     pub(crate) fn start(&mut self) {
-        let mut command = program().command();
-        command.arg(self.dir.path("redis.conf")).args(self.is_sentinel.then_some("--sentinel"));
-        let process = self.process.insert(self.dir.spawn(command));
-        wait_for("a node to listen", || {
-            assert_eq!(process.exit_status(), None, "port {} has exited", self.port);
-            connect(self.port)
-        });
+        self.server.restart();
     }
 
     /// Stops it with SIGTERM, as a service manager does.
     pub(crate) fn stop(&mut self) {
-        self.signal(Signal::TERM);
-        self.wait_for_exit();
+        self.server.process.signal(Signal::TERM);
+        let status = self.server.process.wait();
+        assert!(status.success(), "port {}: {status}", self.port);
     }
 
     /// Stops it with SHUTDOWN SAVE.
     pub(crate) fn shut_down(&mut self) {
-        let reply = self.text("SHUTDOWN SAVE");
-        assert!(reply.is_err(), "port {}: {reply:?}", self.port);
-        self.wait_for_exit();
-    }
-
-    fn wait_for_exit(&mut self) {
-        let status = self.process.take().expect("it runs").wait();
-        assert!(status.success(), "port {}: {status}", self.port);
-    }
-
-    /// Ends it with SIGKILL.
-    pub(crate) fn kill(&mut self) {
-        self.process = None;
+        let mut connection = connect(self.port).expect("a connection");
+        self.server.shut_down(&mut connection, "SHUTDOWN SAVE").expect("it exits");
     }
 
     pub(crate) fn restart(&mut self) {
@@ -77,12 +52,8 @@ impl Node {
         self.start();
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
-        self.process.as_ref().expect("it runs").signal(signal);
-    }
-
     pub(crate) fn is_running(&self) -> bool {
-        self.process.is_some()
+        self.server.process.is_running()
     }
 
     pub(crate) fn address(&self) -> String {
@@ -112,16 +83,5 @@ impl Node {
         let found = self.info(name)?;
         ensure!(found == expected, "port {} has {name}:{found}, not {expected}", self.port);
         Ok(())
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let log = self.dir.log();
-            let lines: Vec<&str> = log.lines().collect();
-            let tail = lines[lines.len().saturating_sub(30)..].join("\n");
-            eprintln!("--- the log of port {} ends:\n{tail}", self.port);
-        }
     }
 }

@@ -5,8 +5,8 @@ use super::deployment::{Deployment, Shard};
 use super::node::Node;
 use super::{program, wait_for};
 use anyhow::{Context, Result, ensure};
+use testkit::Program;
 use testkit::client::show;
-use testkit::server::Program;
 use wire::value::Value;
 
 /// Starts three for a primary.

@@ -1,29 +1,29 @@
 //! Where a program does its work: on one server or on a cluster, whose first primary dies.
 
-use super::super::member::{Kind, Member, Programs};
 use super::super::mixed::cluster::Cluster;
+use super::super::servers::server;
 use anyhow::{Context, Result};
-use testkit::ports;
+use testkit::{Program, Server};
 
 /// What a single server keeps its data by: most programs rely on them after a kill.
 const KEPT: [&str; 2] = ["--appendonly", "yes"];
 
 /// See the module's documentation.
 pub(super) enum Deployment {
-    Single(Member),
+    Single(Box<Server>),
     /// With the replica of its first primary: it may have taken over before anybody asks who it is.
     Cluster(Cluster, usize),
 }
 
 impl Deployment {
     /// Starts servers without data.
-    pub(super) fn start(servers: &Programs, kind: Kind, in_cluster: bool) -> Result<Self> {
+    pub(super) fn start(program: Program, in_cluster: bool) -> Result<Self> {
         if in_cluster {
-            let cluster = Cluster::create(servers, kind)?;
+            let cluster = Cluster::create(program)?;
             let heir = heir(&cluster)?;
             return Ok(Deployment::Cluster(cluster, heir));
         }
-        Ok(Deployment::Single(Member::start_at(servers, kind, ports::reserve(), &KEPT)?))
+        Ok(Deployment::Single(server(program).args(&KEPT).try_start()?.into()))
     }
 
     /// What programs are told that it is.
@@ -43,21 +43,21 @@ impl Deployment {
     }
 
     /// The first primary dies.
-    pub(super) fn kill(&mut self) -> Result<()> {
+    pub(super) fn kill(&mut self) {
         match self {
-            Deployment::Single(server) => server.kill(),
-            Deployment::Cluster(cluster, _) => cluster.nodes[0].member.kill(),
+            Deployment::Single(server) => server.process.kill(),
+            Deployment::Cluster(cluster, _) => cluster.nodes[0].server.process.kill(),
         }
     }
 
     /// Starts it again: a single server at once, one of a cluster when it has been replaced, since
     /// Redis's would come back as an empty primary before. Returns when all is well.
-    pub(super) fn restart(&mut self, servers: &Programs) -> Result<()> {
+    pub(super) fn restart(&mut self) -> Result<()> {
         match self {
-            Deployment::Single(server) => server.again_here(servers, &KEPT),
+            Deployment::Single(server) => server.try_restart(),
             Deployment::Cluster(cluster, heir) => {
                 cluster.promoted(*heir)?;
-                cluster.again(0)?;
+                cluster.restart(0)?;
                 cluster.settle()
             }
         }

@@ -1,10 +1,10 @@
 //! The scripts that packages bring run beside Redis's server: scripts.py finds them, calls them on
 //! both servers, and tells where these differ.
 
-use super::super::member::{Kind, Member, Programs};
+use super::super::servers::server;
 use super::{Packages, python};
 use anyhow::{Context, Result, ensure};
-use std::path::Path;
+use testkit::Program;
 
 /// What the row is called.
 pub(super) const NAME: &str = "scripts of packages";
@@ -12,9 +12,9 @@ pub(super) const NAME: &str = "scripts of packages";
 const INSTALLED: [&str; 2] = ["/usr/share/rubygems-integration/all/gems", "/usr/lib/php"];
 
 /// Compares a server of this kind with Redis's; the line of figures.
-pub(super) fn compare(servers: &Programs, kind: Kind, packages: &Packages) -> Result<String> {
-    let redis = Member::start(&Programs::only(Kind::Redis, Path::new(""))?, Kind::Redis)?;
-    let other = Member::start(servers, kind)?;
+pub(super) fn compare(program: Program, packages: &Packages) -> Result<String> {
+    let redis = server(Program::Redis).try_start()?;
+    let other = server(program).try_start()?;
     let mut command = python();
     command.arg(testkit::tree::root().join("crates/systest/src/soak/applications/scripts.py"));
     command.args([&redis, &other].map(|server| server.port.to_string()));

@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::server::try_until;
+use testkit::{holdfast, try_until};
 
 const ADDRESS: &str = "10.0.0.100";
 const SCRIPT: &str = include_str!("../../../../holdfast/src/share/holdfast-vip");
@@ -23,9 +23,9 @@ const TARGET: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Plays the three, and prints a row for each.
-pub(crate) fn run(ours: &Path) -> Result<()> {
+pub(crate) fn run() -> Result<()> {
     println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
-    let mut deployment = Deployment::start(ours, &LAYOUTS[3], |dir| prepare(dir, ours))?;
+    let mut deployment = Deployment::start(&LAYOUTS[3], prepare)?;
     deployment.settle()?;
     let mut slow = 0;
     for what in ["its host is cut off", "its server is killed", "SENTINEL FAILOVER"] {
@@ -54,11 +54,11 @@ pub(crate) fn run(ours: &Path) -> Result<()> {
 }
 
 /// The script and its settings for all hosts.
-fn prepare(dir: &Path, ours: &Path) -> Result<()> {
+fn prepare(dir: &Path) -> Result<()> {
     let script = dir.join("holdfast-vip");
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
-    symlink(ours, dir.join("holdfast"))?;
+    symlink(holdfast(), dir.join("holdfast"))?;
     // Sentinels give scripts their own surroundings: the settings are named in a line of its own.
     let settings = dir.join("vip.conf");
     fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use testkit::connection::{Connection, text};
-use testkit::server::try_until;
+use testkit::try_until;
 use wire::value::Value;
 
 /// Between two writes, and after an error.

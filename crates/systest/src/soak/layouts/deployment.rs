@@ -4,15 +4,14 @@ use super::{Fault, Layout};
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use testkit::connection::{Address, Connection, text};
-use testkit::server::try_until;
-use testkit::tree;
+use testkit::{Process, TestDir, holdfast, tree, try_until};
 
 /// The ports of servers and Sentinels.
 pub(super) const SERVER: u16 = 6379;
@@ -42,35 +41,32 @@ impl Role {
 
 /// See the module's documentation. What runs ends when it is dropped.
 pub(super) struct Deployment {
+    running: BTreeMap<(Host, Role), Process>,
     pub(super) lan: Arc<Lan>,
     pub(super) layout: &'static Layout,
-    ours: PathBuf,
-    dir: PathBuf,
-    running: BTreeMap<(Host, Role), Child>,
+    dir: TestDir,
 }
 
 impl Deployment {
     /// Starts all that a layout has; `prepare` may change the copy of its files before.
     pub(super) fn start(
-        ours: &Path,
         layout: &'static Layout,
         prepare: impl FnOnce(&Path) -> Result<()>,
     ) -> Result<Self> {
         let lan = Arc::new(Lan::of(&[Host::A, Host::B, Host::C, Host::D])?);
-        let dir = std::env::temp_dir().join(format!("holdfast-layout-{}", lan.name()));
-        let running = BTreeMap::new();
-        let mut deployment = Deployment { lan, layout, ours: ours.into(), dir, running };
+        let mut deployment =
+            Deployment { running: BTreeMap::new(), lan, layout, dir: TestDir::new() };
         let hosts = layout.servers.iter().chain(layout.sentinels);
         let examples = tree::root().join("examples/sentinel").join(layout.name);
         for host in hosts.copied() {
-            let (from, to) = (examples.join(dir_of(host)), deployment.dir.join(dir_of(host)));
+            let (from, to) = (examples.join(dir_of(host)), deployment.dir.file(&dir_of(host)));
             fs::create_dir_all(&to)?;
             for file in fs::read_dir(&from).with_context(|| from.display().to_string())? {
                 let file = file?;
                 fs::copy(file.path(), to.join(file.file_name()))?;
             }
         }
-        prepare(&deployment.dir)?;
+        prepare(&deployment.dir.data())?;
         for (hosts, kind) in [(layout.servers, Role::Server), (layout.sentinels, Role::Sentinel)] {
             for host in hosts {
                 deployment.run(*host, kind)?;
@@ -80,13 +76,12 @@ impl Deployment {
     }
 
     fn run(&mut self, host: Host, kind: Role) -> Result<()> {
-        let dir = self.dir.join(dir_of(host));
-        let mut program = Command::new(&self.ours);
+        let dir = self.dir.file(&dir_of(host));
+        let mut program = Command::new(holdfast());
         program.args([kind.name(), &format!("{}.conf", kind.name())]);
-        let log = File::options().create(true).append(true).open(dir.join("log"))?;
         let mut command = self.lan.command(host, &program);
-        command.current_dir(&dir).stdout(log.try_clone()?).stderr(log);
-        self.running.insert((host, kind), command.spawn()?);
+        let process = Process::spawn_logged(command.current_dir(&dir), &dir.join("log"))?;
+        self.running.insert((host, kind), process);
         Ok(())
     }
 
@@ -94,10 +89,7 @@ impl Deployment {
     pub(super) fn inject(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::Killed(host, kind) => {
-                let mut child = self.running.remove(&(host, kind)).context("it does not run")?;
-                child.kill()?;
-                child.wait()?;
-                Ok(())
+                self.running.remove(&(host, kind)).map(drop).context("it does not run")
             }
             Fault::CutOff(host) => self.lan.unplug(host),
             Fault::Apart(hosts) => self.lan.part(hosts),
@@ -149,17 +141,6 @@ impl Deployment {
         let (replicas, sentinels) = (self.layout.servers.len() - 1, self.layout.sentinels.len());
         let known = format!("address={address}:{SERVER},slaves={replicas},sentinels={sentinels}");
         Ok(line == format!("name={NAME},status=ok,{known}"))
-    }
-}
-
-impl Drop for Deployment {
-    fn drop(&mut self) {
-        for child in self.running.values_mut() {
-            // It may have ended by itself.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 

@@ -3,18 +3,17 @@
 use super::deployment::{Deployment, SERVER, connect};
 use super::{Fault, LAYOUTS};
 use anyhow::{Result, ensure};
-use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
-use testkit::server::try_until;
+use testkit::try_until;
 
 /// The examples' `min-replicas-max-lag`, and what the count of replicas may lie behind.
 const LAG: Duration = Duration::from_secs(12);
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Plays it, and says for how long there were writes, and how many are lost.
-pub(crate) fn run(ours: &Path) -> Result<()> {
-    let mut deployment = Deployment::start(ours, &LAYOUTS[3], |_| Ok(()))?;
+pub(crate) fn run() -> Result<()> {
+    let mut deployment = Deployment::start(&LAYOUTS[3], |_| Ok(()))?;
     let old = deployment.settle()?;
     let address = format!("{}:{SERVER}", deployment.lan.address(old));
     deployment.inject(Fault::CutOff(old))?;

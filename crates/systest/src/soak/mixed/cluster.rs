@@ -1,22 +1,21 @@
 //! A cluster of several makes on this host.
 
 use super::super::compare;
-use super::super::member::{Kind, Member, Programs};
+use super::super::servers::FullSync;
 use crate::lan::{Host, Lan};
 use anyhow::{Context, Result, bail, ensure};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use testkit::connection::Address;
-use testkit::ports;
-use testkit::server::try_until;
+use testkit::{Program, Server, ports, try_until};
 
 /// `cluster-node-timeout` of clusters of several makes, in milliseconds.
 pub(super) const NODE_TIMEOUT: u16 = 3000;
 
 /// One node of it.
 pub(in super::super) struct Node {
-    pub(in super::super) member: Member,
+    pub(in super::super) server: Server,
     pub(in super::super) id: String,
 }
 
@@ -30,7 +29,7 @@ pub(super) enum Hosts {
 
 /// Its nodes, in the order in which they were started.
 pub(in super::super) struct Cluster {
-    pub(super) programs: Programs,
+    sync: FullSync,
     pub(in super::super) nodes: Vec<Node>,
     /// The port of the next node.
     next: u16,
@@ -52,36 +51,42 @@ struct Seen {
 impl Cluster {
     /// Primaries that share the slots, then replicas, each with the index of its primary.
     pub(super) fn start(
-        programs: &Programs,
-        primaries: &[Kind],
-        replicas: &[(Kind, usize)],
+        sync: FullSync,
+        primaries: &[Program],
+        replicas: &[(Program, usize)],
     ) -> Result<Self> {
-        Self::start_with(programs, NODE_TIMEOUT, primaries, replicas)
+        Self::start_with(sync, NODE_TIMEOUT, primaries, replicas)
     }
 
-    /// The same with another node-timeout.
+    /// Three Holdfast primaries, each with a replica.
+    pub(super) fn of_holdfast(timeout: u16) -> Result<Self> {
+        let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
+        Self::start_with(FullSync::Diskless, timeout, &[Program::Holdfast; 3], &replicas)
+    }
+
+    /// Like [`Cluster::start`], with another node timeout.
     pub(super) fn start_with(
-        programs: &Programs,
+        sync: FullSync,
         timeout: u16,
-        primaries: &[Kind],
-        replicas: &[(Kind, usize)],
+        primaries: &[Program],
+        replicas: &[(Program, usize)],
     ) -> Result<Self> {
-        Self::start_on(programs, timeout, primaries, replicas, Hosts::This)
+        Self::start_on(sync, timeout, primaries, replicas, Hosts::This)
     }
 
     /// The same with nodes on these hosts.
     pub(super) fn start_on(
-        programs: &Programs,
+        sync: FullSync,
         timeout: u16,
-        primaries: &[Kind],
-        replicas: &[(Kind, usize)],
+        primaries: &[Program],
+        replicas: &[(Program, usize)],
         hosts: Hosts,
     ) -> Result<Self> {
         let nodes = primaries.len() + replicas.len();
-        let mut cluster = Self::empty(programs, timeout, primaries.len(), nodes, hosts)?;
-        let kinds = primaries.iter().chain(replicas.iter().map(|(kind, _)| kind));
-        for kind in kinds {
-            cluster.add(*kind)?;
+        let mut cluster = Self::empty(sync, timeout, primaries.len(), nodes, hosts)?;
+        let programs = primaries.iter().chain(replicas.iter().map(|(program, _)| program));
+        for program in programs {
+            cluster.add(*program)?;
         }
         let share = 16384 / primaries.len();
         for index in 0..primaries.len() {
@@ -91,7 +96,7 @@ impl Cluster {
             cluster.must(index, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1))?;
         }
         for index in 1..cluster.nodes.len() {
-            let Address(at) = cluster.nodes[index].member.at();
+            let Address(at) = cluster.nodes[index].server.address();
             cluster.must(0, &format!("CLUSTER MEET {} {}", at.ip(), at.port()))?;
         }
         cluster.settle()?;
@@ -104,10 +109,10 @@ impl Cluster {
     }
 
     /// Three primaries, each with a replica, as `redis-cli --cluster create` makes them.
-    pub(in super::super) fn create(programs: &Programs, kind: Kind) -> Result<Self> {
-        let mut cluster = Self::empty(programs, NODE_TIMEOUT, 3, 6, Hosts::This)?;
+    pub(in super::super) fn create(program: Program) -> Result<Self> {
+        let mut cluster = Self::empty(FullSync::Diskless, NODE_TIMEOUT, 3, 6, Hosts::This)?;
         for _ in 0..6 {
-            cluster.add(kind)?;
+            cluster.add(program)?;
         }
         let others = (1..6).map(|node| format!("127.0.0.1:{}", cluster.port(node)));
         let options = ["--cluster-replicas", "1", "--cluster-yes"].map(String::from);
@@ -120,49 +125,47 @@ impl Cluster {
 
     /// One that will have so many nodes, with room for a few more.
     fn empty(
-        programs: &Programs,
+        sync: FullSync,
         timeout: u16,
         shards: usize,
         nodes: usize,
         hosts: Hosts,
     ) -> Result<Self> {
-        let (programs, next) = (programs.clone(), ports::reserve_range(nodes as u16 + 6));
-        Ok(Self { programs, nodes: Vec::new(), next, timeout, hosts, shards })
+        let next = ports::reserve_range(nodes as u16 + 6);
+        Ok(Self { sync, nodes: Vec::new(), next, timeout, hosts, shards })
     }
 
     /// Starts one more node, which knows nobody; its index.
-    pub(super) fn add(&mut self, kind: Kind) -> Result<usize> {
-        let timeout = self.timeout.to_string();
-        let (programs, port, more) = (&self.programs, self.next, directives(&timeout));
-        let member = match &self.hosts {
-            Hosts::This => Member::start_at(programs, kind, port, &more),
+    pub(super) fn add(&mut self, program: Program) -> Result<usize> {
+        let options = self.sync.server(program).port(self.next).cluster_node(self.timeout.into());
+        let options = options.args(&["--repl-ping-replica-period", "10"]);
+        let server = match &self.hosts {
+            Hosts::This => options.try_start(),
             Hosts::Lan(lan, places) => {
                 let host = places.get(self.nodes.len()).copied().unwrap_or(Host::A);
-                let at = (lan.address(host).parse()?, port);
-                lan.inside(host, || Member::start_on(programs, kind, at, &more))
+                let options = options.bind(lan.address(host).parse()?);
+                lan.inside(host, || options.try_start())
             }
         }?;
         self.next += 1;
-        let id = try_until("it knows its name", || {
-            Ok(Some(member.connect()?.ask("CLUSTER MYID")?).filter(|id| id.len() == 40))
-        })?;
-        self.nodes.push(Node { member, id });
+        let id = server.connect()?.query("CLUSTER MYID")?;
+        self.nodes.push(Node { server, id });
         Ok(self.nodes.len() - 1)
     }
 
     /// Where a node listens.
     pub(in super::super) fn port(&self, node: usize) -> u16 {
-        self.nodes[node].member.port
+        self.nodes[node].server.port
     }
 
     /// Where all of them listen.
     pub(super) fn addresses(&self) -> Vec<Address> {
-        self.nodes.iter().map(|node| node.member.at()).collect()
+        self.nodes.iter().map(|node| node.server.address()).collect()
     }
 
     /// What a node answers.
     pub(in super::super) fn ask(&self, node: usize, line: &str) -> Result<String> {
-        self.nodes[node].member.connect()?.ask(line)
+        self.nodes[node].server.connect()?.ask(line)
     }
 
     /// What a node must answer with OK.
@@ -173,14 +176,13 @@ impl Cluster {
     }
 
     /// Starts a node that was killed again, with the data it has.
-    pub(in super::super) fn again(&mut self, node: usize) -> Result<()> {
-        let (programs, timeout) = (self.programs.clone(), self.timeout.to_string());
-        self.nodes[node].member.again_here(&programs, &directives(&timeout))
+    pub(in super::super) fn restart(&mut self, node: usize) -> Result<()> {
+        self.nodes[node].server.try_restart()
     }
 
     /// `master` or `slave`.
     pub(super) fn role(&self, node: usize) -> Result<String> {
-        self.nodes[node].member.connect()?.info("role")
+        self.nodes[node].server.connect()?.info("role")
     }
 
     /// Waits until a node is a primary.
@@ -246,7 +248,7 @@ impl Cluster {
     /// was loaded.
     pub(super) fn streaming(&self) -> Result<()> {
         for node in 0..self.nodes.len() {
-            let mut connection = self.nodes[node].member.connect()?;
+            let mut connection = self.nodes[node].server.connect()?;
             if connection.info("role")? == "master" {
                 continue;
             }
@@ -262,7 +264,7 @@ impl Cluster {
         let text = self.ask(0, "CLUSTER NODES")?;
         let at = |id: &str| -> Result<Address> {
             let node = self.nodes.iter().find(|node| node.id == id).context("an unknown node")?;
-            Ok(node.member.at())
+            Ok(node.server.address())
         };
         let mut shards: BTreeMap<Address, Vec<Address>> = BTreeMap::new();
         for line in text.lines() {
@@ -310,16 +312,4 @@ impl Cluster {
     pub(super) fn drop_node(&mut self, id: &str) {
         self.nodes.retain(|node| node.id != id);
     }
-}
-
-/// What all nodes are told besides.
-fn directives(timeout: &str) -> [&str; 6] {
-    [
-        "--cluster-enabled",
-        "yes",
-        "--cluster-node-timeout",
-        timeout,
-        "--repl-ping-replica-period",
-        "10",
-    ]
 }

@@ -8,7 +8,6 @@
 //! processes make of them does not.
 
 use super::super::Options;
-use super::super::member::{Kind, Programs};
 use super::super::rng::Rng;
 use super::cluster::Cluster;
 use super::counters::{Counts, KEYS, SLOTS};
@@ -18,7 +17,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use testkit::server::try_until;
+use testkit::{holdfast, try_until};
 
 /// `cluster-node-timeout`, in milliseconds.
 const NODE_TIMEOUT: u16 = 2000;
@@ -52,11 +51,8 @@ struct Totals {
 
 /// Plays as many rounds as the options want.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let programs = Programs::only_ours(&options.ours)?;
     let mut rng = Rng::new(options.seed);
-    let replicas = [(Kind::Holdfast, 0), (Kind::Holdfast, 1), (Kind::Holdfast, 2)];
-    let mut cluster =
-        Cluster::start_with(&programs, NODE_TIMEOUT, &[Kind::Holdfast; 3], &replicas)?;
+    let mut cluster = Cluster::of_holdfast(NODE_TIMEOUT)?;
     let counts = Counts::default();
     let nodes = cluster.addresses();
     let all_totals =
@@ -134,8 +130,8 @@ fn play(
                 cluster.ask(node, "CLIENT KILL TYPE normal SKIPME yes")?;
             }
         }
-        Fault::Source => cluster.nodes[source].member.kill()?,
-        Fault::Target => cluster.nodes[target].member.kill()?,
+        Fault::Source => cluster.nodes[source].server.process.kill(),
+        Fault::Target => cluster.nodes[target].server.process.kill(),
     }
     tool.wait()?;
     if fault == Fault::Forgotten {
@@ -160,7 +156,7 @@ fn play(
         let killed = [(source, Fault::Source), (target, Fault::Target)];
         let killed = killed.into_iter().find(|(_, killed)| fault == *killed);
         if let Some((node, _)) = killed.filter(|_| !back && began.elapsed() > AWAY) {
-            cluster.again(node)?;
+            cluster.restart(node)?;
             back = true;
         }
         Ok((output.status.success() && (back || killed.is_none())).then_some(()))
@@ -209,7 +205,7 @@ fn ends(cluster: &Cluster) -> Result<(usize, usize, Vec<usize>)> {
 
 /// `holdfast cluster` with a node.
 fn tool(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Child> {
-    let mut command = Command::new(&cluster.programs.holdfast);
+    let mut command = Command::new(holdfast());
     command.args(["cluster", words[0], &format!("127.0.0.1:{}", cluster.port(node))]);
     command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().context("holdfast cluster")

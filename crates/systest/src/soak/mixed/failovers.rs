@@ -1,6 +1,6 @@
 //! Clusters of our nodes alone, and how soon they are whole again.
 
-use super::super::member::{Kind, Programs};
+use super::super::servers::FullSync;
 use super::cluster::{Cluster, Hosts};
 use super::load::Metrics;
 use super::rows::{Row, load};
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
+use testkit::Program;
 use testkit::connection::{Address, Connection};
 
 /// `cluster-node-timeout` as it is by default, and a short one, in milliseconds.
@@ -24,18 +25,14 @@ const AT_ONCE: Duration = Duration::from_millis(100);
 /// All rows.
 pub(super) fn rows() -> Vec<Row> {
     vec![
-        Row::of_ours("kill -9 (15 s)", 1.0, |programs, _| died(programs, Life::Over)),
-        Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, |programs, _| {
-            died(programs, Life::Again)
+        Row::of_ours("kill -9 (15 s)", 1.0, |sync, _| died(sync, Life::Over)),
+        Row::of_ours("kill -9, back without data after 100 ms (15 s)", 1.0, |sync, _| {
+            died(sync, Life::Again)
         }),
-        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, |programs, _| hung(programs)),
-        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, |programs, _| {
-            cut_off(programs)
-        }),
-        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, |programs, _| four(programs)),
-        Row::of_ours("50 handovers, slowest write (15 s)", 0.05, |programs, _| {
-            handed_over(programs)
-        }),
+        Row::of_ours("SIGSTOP, then SIGCONT (2 s)", 3.0, |sync, _| hung(sync)),
+        Row::of_ours("host cut off in network namespaces (2 s)", 3.5, |sync, _| cut_off(sync)),
+        Row::of_ours("4 of 10 primaries killed at once (15 s)", 3.0, |sync, _| four(sync)),
+        Row::of_ours("50 handovers, slowest write (15 s)", 0.05, |sync, _| handed_over(sync)),
     ]
 }
 
@@ -47,9 +44,9 @@ enum Life {
 }
 
 /// So many primaries, each with a replica.
-fn start(programs: &Programs, timeout: u16, shards: usize) -> Result<Cluster> {
-    let replicas: Vec<_> = (0..shards).map(|primary| (Kind::Holdfast, primary)).collect();
-    Cluster::start_with(programs, timeout, &vec![Kind::Holdfast; shards], &replicas)
+fn start(sync: FullSync, timeout: u16, shards: usize) -> Result<Cluster> {
+    let replicas: Vec<_> = (0..shards).map(|primary| (Program::Holdfast, primary)).collect();
+    Cluster::start_with(sync, timeout, &vec![Program::Holdfast; shards], &replicas)
 }
 
 /// Nothing is lost where a replica was left, whatever the load counted.
@@ -64,47 +61,47 @@ fn ended(cluster: &Cluster, load: super::load::Load, former: &[usize]) -> Result
     Ok(metrics)
 }
 
-fn died(programs: &Programs, life: Life) -> Result<Metrics> {
-    let mut cluster = start(programs, USUAL, 3)?;
+fn died(sync: FullSync, life: Life) -> Result<Metrics> {
+    let mut cluster = start(sync, USUAL, 3)?;
     let load = load(&cluster)?;
-    cluster.nodes[0].member.kill()?;
+    cluster.nodes[0].server.process.kill();
     if life == Life::Again {
         sleep(AT_ONCE);
-        cluster.again(0)?;
+        cluster.restart(0)?;
     }
     cluster.promoted(3)?;
     if life == Life::Over {
-        cluster.again(0)?;
+        cluster.restart(0)?;
     }
     ended(&cluster, load, &[0])
 }
 
-fn hung(programs: &Programs) -> Result<Metrics> {
-    let cluster = start(programs, SHORT, 3)?;
+fn hung(sync: FullSync) -> Result<Metrics> {
+    let cluster = start(sync, SHORT, 3)?;
     let load = load(&cluster)?;
-    cluster.nodes[0].member.signal(Signal::STOP)?;
+    cluster.nodes[0].server.process.signal(Signal::STOP);
     cluster.promoted(3)?;
-    cluster.nodes[0].member.signal(Signal::CONT)?;
+    cluster.nodes[0].server.process.signal(Signal::CONT);
     ended(&cluster, load, &[0])
 }
 
-fn four(programs: &Programs) -> Result<Metrics> {
-    let mut cluster = start(programs, USUAL, 10)?;
+fn four(sync: FullSync) -> Result<Metrics> {
+    let mut cluster = start(sync, USUAL, 10)?;
     let load = load(&cluster)?;
     for node in 0..4 {
-        cluster.nodes[node].member.signal(Signal::KILL)?;
+        cluster.nodes[node].server.process.signal(Signal::KILL);
     }
     for node in 0..4 {
         cluster.promoted(10 + node)?;
-        cluster.nodes[node].member.kill()?;
-        cluster.again(node)?;
+        cluster.nodes[node].server.process.kill();
+        cluster.restart(node)?;
     }
     ended(&cluster, load, &[0, 1, 2, 3])
 }
 
 /// Nobody is refused meanwhile: writers wait. So what counts is how long.
-fn handed_over(programs: &Programs) -> Result<Metrics> {
-    let cluster = start(programs, USUAL, 3)?;
+fn handed_over(sync: FullSync) -> Result<Metrics> {
+    let cluster = start(sync, USUAL, 3)?;
     let load = load(&cluster)?;
     for successor in [3, 0].into_iter().cycle().take(HANDOVERS) {
         cluster.must(successor, "CLUSTER FAILOVER")?;
@@ -122,15 +119,15 @@ const LEASE: Duration = Duration::from_millis(SHORT as u64);
 const CUT: Duration = Duration::from_secs(6);
 
 /// A cable is pulled: one side has two of three primaries, and all replicas that count.
-fn cut_off(programs: &Programs) -> Result<Metrics> {
+fn cut_off(sync: FullSync) -> Result<Metrics> {
     let lan = Arc::new(Lan::new());
     ensure!(lan.is_wired(), "this takes network namespaces");
     // Whoever asks and checks is on the side of the majority.
     lan.inside(Host::A, || {
         let hosts = [Host::B, Host::A, Host::A, Host::A, Host::B, Host::A];
-        let replicas = [0, 1, 2].map(|primary| (Kind::Holdfast, primary));
+        let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
         let hosts = Hosts::Lan(lan.clone(), hosts.to_vec());
-        let cluster = Cluster::start_on(programs, SHORT, &[Kind::Holdfast; 3], &replicas, hosts)?;
+        let cluster = Cluster::start_on(sync, SHORT, &[Program::Holdfast; 3], &replicas, hosts)?;
         let load = load(&cluster)?;
         let last = pull(&cluster, &lan)?;
         println!("  the host that was cut off acknowledged its last write after {last:.2?}");
@@ -143,7 +140,7 @@ fn cut_off(programs: &Programs) -> Result<Metrics> {
 /// Pulls the cable of the first primary's host, and plugs it in when that has been replaced; how
 /// long after the cut it acknowledged its last write.
 fn pull(cluster: &Cluster, lan: &Lan) -> Result<Duration> {
-    let (at, stop) = (cluster.nodes[0].member.at(), AtomicBool::new(false));
+    let (at, stop) = (cluster.nodes[0].server.address(), AtomicBool::new(false));
     let (cut, writes) = thread::scope(|scope| {
         let writer = scope.spawn(|| lan.inside(Host::B, || last_write(at, &stop)));
         let cut = Instant::now();

@@ -1,16 +1,13 @@
 //! `holdfast check` beside a cluster, and what it counts.
 
-use super::super::member::Programs;
 use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
-use std::io::Read;
-use std::process::{Child, Command, Stdio};
+use rustix::process::Signal;
+use std::process::{Command, Stdio};
 use testkit::connection::Address;
+use testkit::{Process, holdfast};
 
 /// A check that runs; killed when dropped.
-pub(super) struct Load {
-    child: Child,
-}
+pub(super) struct Load(Process);
 
 /// What a check counted.
 pub(super) struct Metrics {
@@ -32,22 +29,19 @@ pub(super) struct Metrics {
 
 impl Load {
     /// Starts it with these nodes to begin with.
-    pub(super) fn start(programs: &Programs, nodes: &[Address]) -> Result<Self> {
-        let mut command = Command::new(&programs.holdfast);
+    pub(super) fn start(nodes: &[Address]) -> Result<Self> {
+        let mut command = Command::new(holdfast());
         command.args(["check", "--json"]);
         for Address(at) in nodes {
             command.args([at.ip().to_string(), at.port().to_string()]);
         }
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
-        Ok(Self { child: child.context("starting the check")? })
+        Ok(Self(Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?))
     }
 
     /// Ends it; what it counted.
-    pub(super) fn end(mut self) -> Result<Metrics> {
-        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
-        let mut text = String::new();
-        self.child.stdout.take().context("it is piped")?.read_to_string(&mut text)?;
-        self.child.wait()?;
+    pub(super) fn end(self) -> Result<Metrics> {
+        self.0.signal(Signal::TERM);
+        let text = String::from_utf8(self.0.try_output()?.stdout)?;
         let report: serde_json::Value = serde_json::from_str(&text).context(text)?;
         let metric = |name: &str| report[name].as_f64().with_context(|| format!("no {name}"));
         let count = |name: &str| metric(name).map(|n| n as u64);
@@ -64,13 +58,5 @@ impl Load {
             bail!("only {} writes: that proves nothing", metrics.writes);
         }
         Ok(metrics)
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

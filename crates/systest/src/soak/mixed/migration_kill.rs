@@ -6,7 +6,6 @@
 //! when it has been replaced.
 
 use super::super::Options;
-use super::super::member::{Kind, Programs};
 use super::super::rng::Rng;
 use super::cluster::Cluster;
 use super::counters::{Counts, KEYS, SLOTS};
@@ -14,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
-use testkit::server::try_until;
+use testkit::try_until;
 
 /// `cluster-node-timeout`, in milliseconds.
 const NODE_TIMEOUT: u16 = 2000;
@@ -34,11 +33,8 @@ struct Totals {
 
 /// Plays as many rounds with each end as the options want.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let programs = Programs::only_ours(&options.ours)?;
     let mut rng = Rng::new(options.seed);
-    let replicas = [(Kind::Holdfast, 0), (Kind::Holdfast, 1), (Kind::Holdfast, 2)];
-    let mut cluster =
-        Cluster::start_with(&programs, NODE_TIMEOUT, &[Kind::Holdfast; 3], &replicas)?;
+    let mut cluster = Cluster::of_holdfast(NODE_TIMEOUT)?;
     let (counts, nodes) = (Counts::default(), cluster.addresses());
     println!("killed   rounds  cut short  lost");
     let ends = ["source", "target"].into_iter().filter(|end| end.contains(&options.only));
@@ -74,7 +70,7 @@ fn play(
     let target = others[rng.below(others.len())];
     let after = Duration::from_micros(rng.below(MOVE) as u64);
     let victim = if source_dies { source } else { target };
-    let pid = cluster.nodes[victim].member.pid();
+    let pid = cluster.nodes[victim].server.process.pid();
     let moved = scope(|scope| {
         let killer = scope.spawn(move || {
             sleep(after);
@@ -84,11 +80,11 @@ fn play(
         killer.join().map(|_| moved)
     });
     let moved = moved.map_err(|_| anyhow::anyhow!("nobody was killed"))?;
-    cluster.nodes[victim].member.kill()?;
+    cluster.nodes[victim].server.process.kill();
     if rng.below(2) == 0 {
         sleep(AWAY);
     }
-    cluster.again(victim)?;
+    cluster.restart(victim)?;
     totals.rounds += 1;
     totals.cut += u32::from(moved.is_err());
     // Whoever moves the slot tries again, with those that have taken over.
@@ -154,7 +150,7 @@ fn views(cluster: &Cluster) -> String {
         let mine = nodes.lines().find(|line| line.contains("myself")).unwrap_or("nothing");
         let info = cluster.ask(node, "CLUSTER INFO").unwrap_or_default();
         let state = info.lines().next().unwrap_or_default();
-        let log = cluster.nodes[node].member.log();
+        let log = cluster.nodes[node].server.dir.log();
         let lines: Vec<&str> = log.lines().collect();
         let end = lines[lines.len().saturating_sub(30)..].join("\n  ");
         text.push_str(&format!("\n{mine} {state}\n  {end}"));
@@ -165,7 +161,7 @@ fn views(cluster: &Cluster) -> String {
 /// Ten keys of a slot.
 fn keys(cluster: &Cluster, node: usize, slot: u16) -> Result<Vec<String>> {
     let line = format!("CLUSTER GETKEYSINSLOT {slot} 10");
-    let reply = cluster.nodes[node].member.connect()?.pipeline(&[line])?.pop();
+    let reply = cluster.nodes[node].server.connect()?.pipeline(&[line])?.pop();
     match reply {
         Some(wire::value::Value::Array(keys)) => {
             Ok(keys.iter().map(testkit::connection::text).collect())

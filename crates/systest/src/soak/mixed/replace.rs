@@ -1,17 +1,17 @@
 //! A cluster of one make becomes one of another, node by node, while clients write: what
 //! `docs/migrate.md` tells operators to do, and how they go back.
 
-use super::super::member::{Kind, Programs};
+use super::super::servers::FullSync;
 use super::cluster::Cluster;
 use super::load::Metrics;
 use super::rows::load;
 use anyhow::{Result, ensure};
-use testkit::server::try_until;
+use testkit::{Program, try_until};
 
 /// Three primaries, a replica each.
-pub(super) fn play(programs: &Programs, old: Kind, new: Kind) -> Result<Metrics> {
+pub(super) fn play(sync: FullSync, old: Program, new: Program) -> Result<Metrics> {
     let replicas = [(old, 0), (old, 1), (old, 2)];
-    let mut cluster = Cluster::start(programs, &[old; 3], &replicas)?;
+    let mut cluster = Cluster::start(sync, &[old; 3], &replicas)?;
     let leaving: Vec<[String; 2]> =
         (0..3).map(|shard| [0, 3].map(|first| cluster.nodes[first + shard].id.clone())).collect();
     let load = load(&cluster)?;
@@ -42,8 +42,8 @@ fn index(cluster: &Cluster, id: &str) -> usize {
 }
 
 /// A new node follows this primary, and has its data; its id.
-fn join(cluster: &mut Cluster, kind: Kind, primary: &str) -> Result<String> {
-    let node = cluster.add(kind)?;
+fn join(cluster: &mut Cluster, program: Program, primary: &str) -> Result<String> {
+    let node = cluster.add(program)?;
     let new = format!("127.0.0.1:{}", cluster.port(node));
     let known = index(cluster, primary);
     let words = [&new, "--cluster-slave", "--cluster-master-id", primary];

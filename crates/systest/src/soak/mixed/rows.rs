@@ -1,24 +1,24 @@
 //! The rows: what happens to a cluster, and how long a slot may go unserved.
 
-use super::super::member::{Kind, Programs};
+use super::super::servers::FullSync;
 use super::cluster::{Cluster, NODE_TIMEOUT};
 use super::load::{Load, Metrics};
 use super::replace;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use testkit::connection::Address;
-use testkit::server::try_until;
+use testkit::{Program, try_until};
 
 /// See the module's documentation.
 pub(super) struct Row {
     /// `THEIRS` stands for the other make.
     title: &'static str,
-    theirs: Kind,
+    theirs: Program,
     /// A slot may be unserved for so many seconds.
     pub(super) within: f64,
     /// So many acknowledged writes may be lost.
     may_lose: u64,
-    run: fn(&Programs, Kind) -> Result<Metrics>,
+    run: fn(FullSync, Program) -> Result<Metrics>,
 }
 
 /// What a process that is gone may take, with another of our nodes to confirm it.
@@ -37,7 +37,7 @@ const LAST_WORDS: u64 = 4;
 const BEFORE_IT_HEARS: u64 = 50;
 
 /// All rows with this other make.
-pub(super) fn of(theirs: Kind) -> Vec<Row> {
+pub(super) fn of(theirs: Program) -> Vec<Row> {
     let row = |title: &'static str, within, run| {
         let may_lose = match title {
             _ if title.starts_with("ours replaces a killed") => LAST_WORDS,
@@ -47,41 +47,41 @@ pub(super) fn of(theirs: Kind) -> Vec<Row> {
         Row { title, theirs, within, may_lose, run }
     };
     vec![
-        row("ours replaces a killed THEIRS", AT_ONCE, |programs, theirs| {
-            replaced(programs, [theirs, Kind::Holdfast, theirs], Kind::Holdfast, Signal::KILL)
+        row("ours replaces a killed THEIRS", AT_ONCE, |sync, theirs| {
+            replaced(sync, [theirs, Program::Holdfast, theirs], Program::Holdfast, Signal::KILL)
         }),
-        row("ours replaces a killed THEIRS, all others THEIRS", SILENCE, |programs, theirs| {
-            replaced(programs, [theirs; 3], Kind::Holdfast, Signal::KILL)
+        row("ours replaces a killed THEIRS, all others THEIRS", SILENCE, |sync, theirs| {
+            replaced(sync, [theirs; 3], Program::Holdfast, Signal::KILL)
         }),
-        row("ours replaces a hung THEIRS", SILENCE, |programs, theirs| {
-            replaced(programs, [theirs, Kind::Holdfast, theirs], Kind::Holdfast, Signal::STOP)
+        row("ours replaces a hung THEIRS", SILENCE, |sync, theirs| {
+            replaced(sync, [theirs, Program::Holdfast, theirs], Program::Holdfast, Signal::STOP)
         }),
-        row("THEIRS replaces a killed one of ours", SILENCE, |programs, theirs| {
-            replaced(programs, [Kind::Holdfast, theirs, Kind::Holdfast], theirs, Signal::KILL)
+        row("THEIRS replaces a killed one of ours", SILENCE, |sync, theirs| {
+            replaced(sync, [Program::Holdfast, theirs, Program::Holdfast], theirs, Signal::KILL)
         }),
-        row("THEIRS replaces the only one of ours, killed", SILENCE, |programs, theirs| {
-            replaced(programs, [Kind::Holdfast, theirs, theirs], theirs, Signal::KILL)
+        row("THEIRS replaces the only one of ours, killed", SILENCE, |sync, theirs| {
+            replaced(sync, [Program::Holdfast, theirs, theirs], theirs, Signal::KILL)
         }),
-        row("THEIRS replaces a hung one of ours", SILENCE, |programs, theirs| {
-            replaced(programs, [Kind::Holdfast, theirs, Kind::Holdfast], theirs, Signal::STOP)
+        row("THEIRS replaces a hung one of ours", SILENCE, |sync, theirs| {
+            replaced(sync, [Program::Holdfast, theirs, Program::Holdfast], theirs, Signal::STOP)
         }),
-        row("THEIRS hands over to ours", HANDOVER, |programs, theirs| {
-            handed_over(programs, [theirs, Kind::Holdfast, theirs], Kind::Holdfast)
+        row("THEIRS hands over to ours", HANDOVER, |sync, theirs| {
+            handed_over(sync, [theirs, Program::Holdfast, theirs], Program::Holdfast)
         }),
-        row("ours hands over to THEIRS", HANDOVER, |programs, theirs| {
-            handed_over(programs, [Kind::Holdfast, theirs, Kind::Holdfast], theirs)
+        row("ours hands over to THEIRS", HANDOVER, |sync, theirs| {
+            handed_over(sync, [Program::Holdfast, theirs, Program::Holdfast], theirs)
         }),
-        row("slots go from THEIRS to ours", MOVE, |programs, theirs| {
-            moved(programs, [theirs, Kind::Holdfast, theirs])
+        row("slots go from THEIRS to ours", MOVE, |sync, theirs| {
+            moved(sync, [theirs, Program::Holdfast, theirs])
         }),
-        row("slots go from ours to THEIRS", MOVE, |programs, theirs| {
-            moved(programs, [Kind::Holdfast, theirs, Kind::Holdfast])
+        row("slots go from ours to THEIRS", MOVE, |sync, theirs| {
+            moved(sync, [Program::Holdfast, theirs, Program::Holdfast])
         }),
-        row("a cluster of THEIRS becomes ours", HANDOVER, |programs, theirs| {
-            replace::play(programs, theirs, Kind::Holdfast)
+        row("a cluster of THEIRS becomes ours", HANDOVER, |sync, theirs| {
+            replace::play(sync, theirs, Program::Holdfast)
         }),
-        row("a cluster of ours becomes THEIRS", HANDOVER, |programs, theirs| {
-            replace::play(programs, Kind::Holdfast, theirs)
+        row("a cluster of ours becomes THEIRS", HANDOVER, |sync, theirs| {
+            replace::play(sync, Program::Holdfast, theirs)
         }),
     ]
 }
@@ -91,9 +91,9 @@ impl Row {
     pub(super) fn of_ours(
         title: &'static str,
         within: f64,
-        run: fn(&Programs, Kind) -> Result<Metrics>,
+        run: fn(FullSync, Program) -> Result<Metrics>,
     ) -> Self {
-        Row { title, theirs: Kind::Holdfast, within, may_lose: 0, run }
+        Row { title, theirs: Program::Holdfast, within, may_lose: 0, run }
     }
 
     /// What the table calls it.
@@ -102,8 +102,8 @@ impl Row {
     }
 
     /// Plays it.
-    pub(super) fn play(&self, programs: &Programs) -> Result<Metrics> {
-        (self.run)(programs, self.theirs)
+    pub(super) fn play(&self, sync: FullSync) -> Result<Metrics> {
+        (self.run)(sync, self.theirs)
     }
 
     /// Whether the figures are what they must be.
@@ -116,8 +116,8 @@ impl Row {
 }
 
 /// Three primaries, and a replica of the first one.
-fn start(programs: &Programs, primaries: [Kind; 3], replica: Kind) -> Result<Cluster> {
-    Cluster::start(programs, &primaries, &[(replica, 0)])
+fn start(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Cluster> {
+    Cluster::start(sync, &primaries, &[(replica, 0)])
 }
 
 /// The nodes of [`start`].
@@ -126,8 +126,8 @@ const REPLICA: usize = 3;
 
 /// The load, once it writes everywhere and its writes reach the replicas.
 pub(super) fn load(cluster: &Cluster) -> Result<Load> {
-    let nodes: Vec<Address> = cluster.nodes.iter().map(|node| node.member.at()).collect();
-    let load = Load::start(&cluster.programs, &nodes)?;
+    let nodes: Vec<Address> = cluster.nodes.iter().map(|node| node.server.address()).collect();
+    let load = Load::start(&nodes)?;
     try_until("the check writes", || {
         let mut keys = 0;
         for node in 0..cluster.shards {
@@ -141,20 +141,20 @@ pub(super) fn load(cluster: &Cluster) -> Result<Load> {
 
 /// The first primary is killed, or stopped until it has been replaced. It comes back as a replica.
 fn replaced(
-    programs: &Programs,
-    primaries: [Kind; 3],
-    replica: Kind,
+    sync: FullSync,
+    primaries: [Program; 3],
+    replica: Program,
     signal: Signal,
 ) -> Result<Metrics> {
-    let mut cluster = start(programs, primaries, replica)?;
+    let mut cluster = start(sync, primaries, replica)?;
     let load = load(&cluster)?;
-    cluster.nodes[PRIMARY].member.signal(signal)?;
+    cluster.nodes[PRIMARY].server.process.signal(signal);
     cluster.promoted(REPLICA)?;
     if signal == Signal::KILL {
-        cluster.nodes[PRIMARY].member.kill()?;
-        cluster.again(PRIMARY)?;
+        cluster.nodes[PRIMARY].server.process.kill();
+        cluster.restart(PRIMARY)?;
     } else {
-        cluster.nodes[PRIMARY].member.signal(Signal::CONT)?;
+        cluster.nodes[PRIMARY].server.process.signal(Signal::CONT);
     }
     cluster.settle()?;
     let metrics = load.end()?;
@@ -166,8 +166,8 @@ fn replaced(
 }
 
 /// The replica asks its primary for its place.
-fn handed_over(programs: &Programs, primaries: [Kind; 3], replica: Kind) -> Result<Metrics> {
-    let cluster = start(programs, primaries, replica)?;
+fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Metrics> {
+    let cluster = start(sync, primaries, replica)?;
     let load = load(&cluster)?;
     cluster.must(REPLICA, "CLUSTER FAILOVER")?;
     cluster.promoted(REPLICA)?;
@@ -179,8 +179,8 @@ fn handed_over(programs: &Programs, primaries: [Kind; 3], replica: Kind) -> Resu
 }
 
 /// Some slots of the first primary go to the second one.
-fn moved(programs: &Programs, primaries: [Kind; 3]) -> Result<Metrics> {
-    let cluster = Cluster::start(programs, &primaries, &[(primaries[1], 0), (primaries[0], 1)])?;
+fn moved(sync: FullSync, primaries: [Program; 3]) -> Result<Metrics> {
+    let cluster = Cluster::start(sync, &primaries, &[(primaries[1], 0), (primaries[0], 1)])?;
     let load = load(&cluster)?;
     let (from, to) = (&cluster.nodes[0].id, &cluster.nodes[1].id);
     let words =

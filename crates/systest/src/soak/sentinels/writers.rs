@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 use testkit::connection::{Connection, text};
-use testkit::server::try_until;
+use testkit::try_until;
 
 /// How many write at the same time.
 const WRITERS: usize = 4;

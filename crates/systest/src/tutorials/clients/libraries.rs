@@ -4,8 +4,7 @@ use crate::tutorials::sandbox::Sandbox;
 use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use testkit::npm;
-use testkit::tree;
+use testkit::{npm, tree};
 
 /// How programs find the primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,19 +2,19 @@
 
 use std::process::Command;
 use testkit::client::Client;
-use testkit::server::{self, Program, TestDir};
+use testkit::{Program, TestDir};
 use wire::value::Value;
 
 /// A running server and a connection to it; stopped when dropped.
 pub(crate) struct Server {
-    server: server::Server,
+    server: testkit::Server,
     client: Client,
 }
 
 impl Server {
     pub(crate) fn start() -> Self {
         let directives = ["--save", "", "--enable-debug-command", "yes"];
-        let server = server::Server::of(Program::Redis, TestDir::new(), &directives);
+        let server = testkit::Server::of(Program::Redis, TestDir::new(), &directives);
         Server { client: server.client(), server }
     }
 

@@ -1,0 +1,62 @@
+//! The temporary directory of a test.
+
+use crate::process::{Process, read_log};
+use crate::wait::or_panic;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A temporary directory with a data directory and a log. It is removed when dropped.
+pub struct TestDir(TempDir);
+
+impl Default for TestDir {
+    fn default() -> Self {
+        TestDir::new()
+    }
+}
+
+impl TestDir {
+    /// Creates an empty one.
+    pub fn new() -> Self {
+        let dir = TestDir(tempfile::tempdir().expect("a temporary directory"));
+        fs::create_dir(dir.data()).expect("a data directory");
+        dir
+    }
+
+    /// The data directory, for `--dir`.
+    pub fn data(&self) -> PathBuf {
+        self.path("data")
+    }
+
+    /// A path in the data directory.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.data().join(name)
+    }
+
+    /// The names in the data directory, except hidden files such as locks.
+    pub fn file_names(&self) -> Vec<String> {
+        let entries = fs::read_dir(self.data()).expect("the data directory").flatten();
+        let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+        names.filter(|name| !name.starts_with('.')).collect()
+    }
+
+    /// A path outside the data directory.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// The output of all processes that were started in this directory.
+    pub fn log(&self) -> String {
+        read_log(&self.log_path(), 0)
+    }
+
+    /// Starts a process that appends its output to the log.
+    pub fn spawn(&self, mut command: Command) -> Process {
+        or_panic(Process::spawn_logged(&mut command, &self.log_path()))
+    }
+
+    pub(crate) fn log_path(&self) -> PathBuf {
+        self.path("output.log")
+    }
+}

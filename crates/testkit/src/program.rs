@@ -1,0 +1,79 @@
+//! The server programs that tests run.
+
+use crate::peers::{cached_valkey, on_path};
+use crate::wait::or_panic;
+use anyhow::{Context, Result};
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+static HOLDFAST: OnceLock<String> = OnceLock::new();
+
+/// A server program.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Program {
+    /// The binary that [`holdfast`] names.
+    Holdfast,
+    /// The `redis-server` in `PATH`.
+    Redis,
+    /// The Valkey that is built from Debian's source package on first use.
+    Valkey,
+}
+
+impl Program {
+    /// All programs.
+    pub const ALL: [Program; 3] = [Program::Holdfast, Program::Redis, Program::Valkey];
+
+    /// The name in tables and options.
+    pub fn name(self) -> &'static str {
+        match self {
+            Program::Holdfast => "holdfast",
+            Program::Redis => "redis",
+            Program::Valkey => "valkey",
+        }
+    }
+
+    /// The executable, or an error if it is not available.
+    pub fn locate(self) -> Result<PathBuf> {
+        match self {
+            Program::Holdfast => Ok(holdfast().into()),
+            Program::Redis => {
+                on_path("redis-server").context("redis-server is not in PATH")?;
+                Ok("redis-server".into())
+            }
+            Program::Valkey => cached_valkey(true)?.context("Valkey was not built"),
+        }
+    }
+
+    /// The command that starts a server, without directives.
+    pub fn command(self) -> Command {
+        let mut command = Command::new(or_panic(self.locate()));
+        command.args(self.subcommand());
+        command
+    }
+
+    pub(crate) fn subcommand(self) -> Option<&'static str> {
+        (self == Program::Holdfast).then_some("server")
+    }
+}
+
+/// The binary under test: the one given to [`set_holdfast`], the one in the variable `HOLDFAST`,
+/// or the one that Cargo built with the tests.
+pub fn holdfast() -> &'static str {
+    HOLDFAST.get_or_init(|| {
+        // A test binary is PROFILE/deps/NAME.
+        let built = || env::current_exe().expect("the test's path").with_file_name("../holdfast");
+        absolute(&env::var_os("HOLDFAST").map_or_else(built, PathBuf::from))
+    })
+}
+
+/// Selects the binary under test. It must be called before [`holdfast`].
+pub fn set_holdfast(path: &Path) {
+    HOLDFAST.set(absolute(path)).expect("no binary is selected yet");
+}
+
+fn absolute(path: &Path) -> String {
+    let path = or_panic(path.canonicalize().with_context(|| path.display().to_string()));
+    path.into_os_string().into_string().expect("a UTF-8 path")
+}
