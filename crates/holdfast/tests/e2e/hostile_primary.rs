@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use std::time::{Duration, Instant};
 use testkit::client::request;
-use testkit::{Server, until};
+use testkit::{Server, TIMEOUT, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
@@ -165,33 +164,26 @@ fn survives(rdb: &[u8], load: &str) {
     });
 }
 
-/// Redis does not take an acknowledgement for the beginning of the stream while the process that
-/// wrote the snapshot has not ended: whoever then waits a second lets it write alone for a second.
-#[test]
-fn a_primary_that_overhears_us_is_told_again_soon() {
+/// Counts the `REPLCONF ACK`s that a replica sends between a full sync, followed by `stream`, and
+/// its `repl-timeout` of three seconds. At the usual one per second, there are at most six.
+fn count_acks(stream: &[u8]) -> usize {
     let rdb = snapshot();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("its address").port();
-    let replica = Server::with(&["--save", ""]);
+    let replica = Server::with(&["--save", "", "--repl-timeout", "3"]);
     assert_eq!(replica.client().line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
-    let (mut stream, _) = listener.accept().expect("it comes");
+    let (link, _) = listener.accept().expect("the replica connects");
+    link.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let full = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", rdb.len());
-    let manner = Manner { name: "", instead: None, answer: [full.as_bytes(), &rdb].concat() };
-    speak(&stream, &manner).expect("it is asked for the stream");
-    let mut lines = BufReader::new(stream.try_clone().expect("the same")).lines();
-    let mut ack = || {
-        let ack = lines.by_ref().map_while(Result::ok).find(|line| line == "ACK");
-        assert!(ack.is_some(), "it has left");
-        Instant::now()
-    };
-    let first = ack();
-    let fifth = (0..4).map(|_| ack()).last().expect("some");
-    assert!(fifth - first < Duration::from_millis(900), "{:?}", fifth - first);
-    // Whoever has begun is not bothered.
-    stream.write_all(&request(&["PING"])).expect("it reads");
-    let mut last = ack();
-    until("it waits for a second", || {
-        let gap = ack() - std::mem::replace(&mut last, Instant::now());
-        (gap > Duration::from_millis(700)).then_some(())
-    });
+    let answer = [full.as_bytes(), &rdb, stream].concat();
+    speak(&link, &Manner { name: "", instead: None, answer }).expect("the replica sends PSYNC");
+    BufReader::new(link).lines().map_while(Result::ok).filter(|line| line == "ACK").count()
+}
+
+/// Redis ignores the ACK that starts its replication stream until the process that wrote the
+/// snapshot has exited. If the replica waited a second to repeat it, writes would go unreplicated.
+#[test]
+fn a_replica_repeats_its_ack_until_the_replication_stream_starts() {
+    let (silent, started) = (count_acks(b""), count_acks(&request(&["PING"])));
+    assert!(silent > 6 && (1..=6).contains(&started), "{silent} and {started} ACKs");
 }

@@ -1,57 +1,51 @@
 //! Clients that know nothing of us go on when a primary of a cluster is killed.
+//!
+//! With [`LONG_NODE_TIMEOUT_MS`], a client recovers only if no step waits for the node timeout.
 
-use crate::support::cluster::Up;
+use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up};
 use crate::support::failover::{benchmark, total};
 use rustix::process::{Signal, kill_process};
 use std::process::Command;
-use std::time::{Duration, Instant};
-use testkit::{Process, Script};
+use std::time::Duration;
+use testkit::{Process, Script, TIMEOUT, until};
 
-/// From the crash until a client works again: the cluster's own time and what clients add to it.
-const BACK: Duration = Duration::from_secs(15);
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/redis_py.py");
 
 #[test]
 fn redis_py_goes_on() {
-    let up = Up::start();
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let mut command = Command::new("/usr/bin/python3");
     command.args([SCRIPT, &up.port.to_string()]);
     let mut client = Script::start(&mut command).expect("it starts");
     client.line("working").expect("it works");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let killed = Instant::now();
     client.send_line("killed").expect("it reads");
+    // The script prints this after 200 consecutive rounds without an error.
     client.line("back").expect("it works again");
-    assert!(killed.elapsed() < BACK, "back after {:?}", killed.elapsed());
     client.close();
     let metrics = client.line("figures").expect("it ends");
     let words: Vec<f64> =
         metrics.split(' ').skip(1).map(|word| word.parse().expect("a number")).collect();
     // Whether it noticed anything depends on when it was in whose slots.
     assert!(words[0] >= 400.0, "{metrics}");
-    assert!(words[2] < BACK.as_secs_f64(), "errors for too long: {metrics}");
     assert!(client.process.wait().success());
 }
 
 #[test]
 fn redis_cli_goes_on() {
-    let up = Up::start();
+    let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let mut command = Command::new("redis-cli");
     command.args(["-c", "-p", &up.port.to_string()]);
     let mut cli = Script::start(&mut command).expect("it starts");
     // In the slots of the first primary.
     cli.send_line("set hello 1").expect("it reads");
-    assert_eq!(cli.next(BACK).as_deref(), Some("OK"));
+    assert_eq!(cli.next(TIMEOUT).as_deref(), Some("OK"));
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    let killed = Instant::now();
     // What it cannot send it tells on its standard error; no line of output answers then.
-    loop {
+    until("redis-cli writes again", || {
         cli.send_line("set hello 2").expect("it reads");
-        if cli.next(Duration::from_millis(200)).is_some_and(|line| line == "OK") {
-            break;
-        }
-        assert!(killed.elapsed() < BACK, "it does not come back");
-    }
+        cli.next(Duration::from_millis(200)).filter(|line| line == "OK")
+    });
     cli.send_line("set hello done\nget hello").expect("it reads");
     cli.line("done").expect("an answer");
     cli.send_line("set foo bar").expect("it reads");

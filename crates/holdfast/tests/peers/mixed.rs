@@ -1,20 +1,15 @@
 //! Clusters of our nodes and those of `redis-server`: each takes over from the other, is handed its
 //! role and its slots, and nothing that was acknowledged is lost.
 
-use crate::support::cluster::{metric, stop_check};
+use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, metric, stop_check, wait_for_increments};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 use testkit::client::{requests, show};
 use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
 
-/// `cluster-node-timeout` of most nodes, in milliseconds.
-const NODE_TIMEOUT: u32 = 3000;
-/// Sooner than silence could be noticed, in seconds.
-const AT_ONCE: f64 = 2.5;
-/// Until silence is noticed and an election is over, with room for a busy machine.
-const SILENCE: f64 = 8.0;
+/// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
+const NODE_TIMEOUT_MS: u32 = 3000;
 
 /// Three primaries; the fourth node follows the first one, the fifth the second one.
 struct Mixed {
@@ -106,6 +101,18 @@ impl Mixed {
         load
     }
 
+    /// Stops the check once it writes to each of these primaries. No write may be lost.
+    fn stop_load(&self, load: Process, primaries: [usize; 3]) {
+        for primary in primaries {
+            wait_for_increments(self.nodes[primary].port, 100);
+        }
+        assert!(metric(&stop_check(load, Signal::TERM), "writes") > 300.0);
+    }
+
+    fn has_logged(&self, index: usize, text: &str) -> bool {
+        self.nodes[index].dir.log().contains(text)
+    }
+
     /// Kills a primary, whose replica takes its place; it comes back as the replica.
     fn replace(&mut self, primary: usize, replica: usize) {
         self.nodes[primary].process.kill();
@@ -175,27 +182,27 @@ impl Mixed {
     }
 }
 
-/// Stops the check, which must have written and lost nothing.
-fn end(load: Process) -> Output {
-    let output = stop_check(load, Signal::TERM);
-    assert!(metric(&output, "writes") > 300.0);
-    output
+#[test]
+fn a_holdfast_replica_replaces_a_redis_primary_before_the_node_timeout() {
+    let mut mixed = Mixed::start(LONG_NODE_TIMEOUT_MS);
+    // Redis writes to a replica before it writes to the client that changed something, but after
+    // it has answered clients that came later in the same event-loop iteration: killed in between,
+    // it loses their acknowledged writes. A single client is safe.
+    let load = mixed.load(1);
+    mixed.replace(0, 3);
+    mixed.stop_load(load, [3, 1, 2]);
+    mixed.prove([(3, 0), (1, 4)]);
 }
 
 #[test]
-fn nodes_of_either_make_replace_those_of_the_other() {
-    let mut mixed = Mixed::start(NODE_TIMEOUT);
-    // Redis writes to a replica before it writes to the client that changed something, but after
-    // it has answered clients that came later in the same turn: killed in between, it loses what
-    // those were told. A client alone is safe.
+fn a_redis_replica_replaces_a_holdfast_primary() {
+    let mut mixed = Mixed::start(NODE_TIMEOUT_MS);
     let load = mixed.load(1);
     mixed.replace(0, 3);
-    let output = end(load);
-    assert!(metric(&output, "longest_unavailability_s") < AT_ONCE, "{output:?}");
+    mixed.stop_load(load, [3, 1, 2]);
     let load = mixed.load(4);
     mixed.replace(1, 4);
-    let output = end(load);
-    assert!(metric(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
+    mixed.stop_load(load, [3, 4, 2]);
     mixed.prove([(3, 0), (4, 1)]);
 }
 
@@ -204,7 +211,7 @@ fn nodes_of_either_make_replace_those_of_the_other() {
 fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
     let (redis, holdfast) = (Program::Redis, Program::Holdfast);
     let mut mixed =
-        Mixed::of([redis, holdfast, holdfast, holdfast, redis], [(3, 0), (4, 0)], NODE_TIMEOUT);
+        Mixed::of([redis, holdfast, holdfast, holdfast, redis], [(3, 0), (4, 0)], NODE_TIMEOUT_MS);
     let mut writer = mixed.nodes[0].client();
     assert_eq!(writer.line("SET bar old"), "+OK");
     assert_eq!(writer.line("WAIT 2 0"), ":2");
@@ -220,7 +227,7 @@ fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
 
 #[test]
 fn roles_and_slots_go_from_make_to_make_and_back() {
-    let mixed = Mixed::start(NODE_TIMEOUT);
+    let mixed = Mixed::start(LONG_NODE_TIMEOUT_MS);
     let load = mixed.load(4);
     mixed.reshard(0, 1);
     mixed.reshard(1, 0);
@@ -230,8 +237,9 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
     for former in [0, 1] {
         mixed.manual_failover(former);
     }
-    let output = end(load);
-    assert!(metric(&output, "longest_unavailability_s") < SILENCE, "{output:?}");
+    mixed.stop_load(load, [0, 1, 2]);
+    // No primary has paused its writers until the end of a failover's time limit.
+    assert!(!(0..5).any(|node| mixed.has_logged(node, "Manual failover timed out.")));
     mixed.prove([(0, 3), (1, 4)]);
     // Who has nothing yet can take over nothing: the primary is not asked to hold writers back.
     assert_eq!(mixed.query(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
@@ -243,22 +251,20 @@ fn roles_and_slots_go_from_make_to_make_and_back() {
     });
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
     until("it has given up", || {
-        let began = Instant::now();
         assert_eq!(mixed.query(2, "SET foo 1"), "+OK");
-        assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
-        mixed.nodes[3].dir.log().contains("Manual failover timed out.").then_some(())
+        mixed.has_logged(3, "Manual failover timed out.").then_some(())
     });
+    // Redis logs this when it pauses its writers, as node 0 did above.
+    let paused = |node| mixed.has_logged(node, "Manual failover requested by replica");
+    assert!(paused(0) && !paused(2));
 }
 
-/// The other voter of ours must hear from the former primary that it has conceded, which says so
-/// only when it is asked.
+/// The other Holdfast voter withholds the new primary's lease until the node timeout, unless it
+/// learns that the Redis node has stepped down. `cargo systest interop/cluster` limits the downtime
+/// of this failover to one second.
 #[test]
-fn a_role_that_redis_hands_over_is_used_at_once() {
-    // Nobody asks it by himself before long.
-    let mixed = Mixed::start(30_000);
-    let began = Instant::now();
+fn a_manual_failover_from_redis_does_not_wait_for_the_node_timeout() {
+    let mixed = Mixed::start(LONG_NODE_TIMEOUT_MS);
     assert_eq!(mixed.query(3, "CLUSTER FAILOVER"), "+OK");
     until("a write", || (mixed.query(3, "SET bar 1") == "+OK").then_some(()));
-    let took = began.elapsed();
-    assert!(took < Duration::from_millis(1000), "{took:?}");
 }

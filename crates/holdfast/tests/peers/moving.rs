@@ -4,9 +4,8 @@ use crate::support::moving::Pair;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
 use testkit::client::Client;
-use testkit::{Program, Server, TIMEOUT, TestDir, until};
+use testkit::{Program, Server, TestDir, until};
 use wire::slot::slot;
 
 /// A client that follows redirections as `redis-cli -c` does, and counts.
@@ -135,12 +134,10 @@ fn slots_are_resharded_under_writes() {
         let pair = Pair::start(programs);
         let stop = Arc::new(AtomicBool::new(false));
         let load: Vec<_> = (0..3).map(|who| raise(pair.ports, Arc::clone(&stop), who)).collect();
-        let began = Instant::now();
         // The lowest ones first: those of the counters go there and back.
         pair.reshard(0, 1, SLOTS);
         pair.reshard(1, 0, SLOTS);
         pair.check();
-        assert!(began.elapsed() < TIMEOUT, "it took {:?}", began.elapsed());
         stop.store(true, Ordering::Relaxed);
         let metrics: Vec<_> = load.into_iter().map(|load| load.join().expect("no error")).collect();
         assert!(metrics.iter().all(|(total, _)| *total >= 40), "{metrics:?}");

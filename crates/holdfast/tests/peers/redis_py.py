@@ -51,7 +51,6 @@ def main():
     threading.Thread(target=listen, daemon=True).start()
     client = RedisCluster(host="127.0.0.1", port=int(sys.argv[1]), socket_timeout=1)
     state, streak, good, bad, n = "new", 0, 0, 0, 0
-    first = last = 0.0
     while not over.is_set():
         n += 1
         if told.is_set() and state == "working":
@@ -63,13 +62,11 @@ def main():
             # Anything else than an error of the library is a failure of this script. The second is
             # what 4.3 makes of a node that refuses five connections: it cannot copy its settings.
             bad, streak = bad + 1, 0
-            last = time.monotonic()
-            first = first or last
             time.sleep(0.02)
         if streak == STREAK and state in ("new", "told"):
             state = {"new": "working", "told": "back"}[state]
             say(state)
-    say("figures", good, bad, "%.3f" % (last - first))
+    say("figures", good, bad)
 
 
 main()

@@ -1,8 +1,8 @@
 //! Fixtures for the tests in the modules named `moving`.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 use testkit::client::Client;
-use testkit::{Program, Server, ServerOptions, until};
+use testkit::{Process, Program, Server, ServerOptions, until};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
@@ -55,11 +55,10 @@ impl Pair {
 
     /// `redis-cli --cluster` with the first node; what it printed, and whether it succeeded.
     pub(crate) fn tool(&self, words: &[&str]) -> (bool, String) {
-        let output = Command::new("redis-cli")
-            .args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])])
-            .args(&words[1..])
-            .output()
-            .expect("redis-cli runs");
+        let mut command = Command::new("redis-cli");
+        command.args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])]);
+        // A migration that stalls at every slot runs into the general timeout.
+        let output = Process::capture(command.args(&words[1..]).stdin(Stdio::null())).output();
         (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
