@@ -1,12 +1,56 @@
 //! Slots and their keys move between our nodes and those of `redis-server`, both ways.
 
 use crate::support::moving::Pair;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use testkit::client::Client;
-use testkit::{Program, Server, TestDir, until};
+use testkit::{Process, Program, Server, TestDir, until};
 use wire::slot::slot;
+
+impl Pair {
+    /// The slots that a node says it has, and those it says are open, names as numbers.
+    fn slots(&self, index: usize) -> String {
+        let text = self.query(index, "CLUSTER NODES");
+        let line = text.lines().find(|line| line.contains("myself")).expect("itself");
+        let slots: Vec<&str> = line.split(' ').skip(8).collect();
+        slots.join(" ").replace(&self.names[0], "0").replace(&self.names[1], "1")
+    }
+
+    /// `redis-cli --cluster` with the first node; what it printed, and whether it succeeded.
+    fn tool(&self, words: &[&str]) -> (bool, String) {
+        let mut command = Command::new("redis-cli");
+        command.args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])]);
+        // A migration that stalls at every slot runs into the general timeout.
+        let output = Process::capture(command.args(&words[1..]).stdin(Stdio::null())).output();
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn reshard(&self, from: usize, to: usize, slots: u32) {
+        let (from, to) = (&self.names[from], &self.names[to]);
+        let slots = slots.to_string();
+        let words = [
+            "--cluster-from",
+            from,
+            "--cluster-to",
+            to,
+            "--cluster-slots",
+            &slots,
+            "--cluster-yes",
+        ];
+        let (done, printed) = self.tool(&[&["reshard"], &words[..]].concat());
+        assert!(done, "{printed}");
+    }
+
+    fn check(&self) {
+        until("the nodes agree", || self.tool(&["check"]).0.then_some(()));
+        let (_, printed) = self.tool(&["check"]);
+        assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
+        assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
+        assert!(!printed.contains("WARNING"), "{printed}");
+    }
+}
 
 /// A client that follows redirections as `redis-cli -c` does, and counts.
 struct Follower {

@@ -13,6 +13,13 @@ fn query(port: u16, request: &[u8]) -> String {
     client.rest_or_reply()
 }
 
+impl SentinelGroup {
+    /// Waits until all Sentinels name a primary other than `old`.
+    pub(crate) fn wait_for_new_primary(&self, old: usize) -> usize {
+        until("all name another", || self.primary().filter(|new| *new != old))
+    }
+}
+
 /// Who knows nothing of Sentinels finds the primary at one port, also after a failover.
 fn follows_one_port(sentinels: &[Server; 3]) {
     let fixed = ports::reserve();
@@ -45,7 +52,7 @@ fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
         until("it has the key", || (replica.client().line("GET key") == "value").then_some(()));
     }
     group.servers[0].process.signal(Signal::STOP);
-    let new = group.other(0);
+    let new = group.wait_for_new_primary(0);
     assert_eq!(group.servers[new].client().line("SET key other"), "+OK");
     // The old one comes back, and takes itself for the primary.
     group.servers[0].process.signal(Signal::CONT);
@@ -54,7 +61,7 @@ fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
     until("it follows", || (query(old, b"GET key\r\n") == "other").then_some(()));
 
     follows_one_port(&group.sentinels);
-    let new = &group.servers[group.other(new)];
+    let new = &group.servers[group.wait_for_new_primary(new)];
 
     let [mut one, mut two, three] = group.sentinels;
     one.process.kill();

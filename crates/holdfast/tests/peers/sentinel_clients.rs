@@ -84,6 +84,6 @@ fn clients_of_four_libraries_follow_a_failover_and_a_death() {
         assert!(metrics.get("counter") >= metrics.get("writes"), "{}", metrics.0);
     }
     group.servers[new].process.signal(Signal::KILL);
-    group.other(new);
+    group.wait_for_new_primary(new);
     all_go_on("after a death");
 }

@@ -1,5 +1,4 @@
 //! Fixtures that the tests with and without other programs share.
-#![allow(dead_code, reason = "each test binary uses some of the fields and methods")]
 
 pub(crate) mod admin;
 pub(crate) mod aof;

@@ -1,8 +1,7 @@
 //! Fixtures for the tests in the modules named `moving`.
 
-use std::process::{Command, Stdio};
 use testkit::client::Client;
-use testkit::{Process, Program, Server, ServerOptions, until};
+use testkit::{Program, Server, ServerOptions, until};
 
 /// Two primaries in one cluster: the first has the lower half of the slots.
 pub(crate) struct Pair {
@@ -43,46 +42,5 @@ impl Pair {
 
     pub(crate) fn query(&self, index: usize, words: &str) -> String {
         self.nodes[index].client().line(words)
-    }
-
-    /// The slots that a node says it has, and those it says are open, names as numbers.
-    pub(crate) fn slots(&self, index: usize) -> String {
-        let text = self.query(index, "CLUSTER NODES");
-        let line = text.lines().find(|line| line.contains("myself")).expect("itself");
-        let slots: Vec<&str> = line.split(' ').skip(8).collect();
-        slots.join(" ").replace(&self.names[0], "0").replace(&self.names[1], "1")
-    }
-
-    /// `redis-cli --cluster` with the first node; what it printed, and whether it succeeded.
-    pub(crate) fn tool(&self, words: &[&str]) -> (bool, String) {
-        let mut command = Command::new("redis-cli");
-        command.args(["--cluster", words[0], &format!("127.0.0.1:{}", self.ports[0])]);
-        // A migration that stalls at every slot runs into the general timeout.
-        let output = Process::capture(command.args(&words[1..]).stdin(Stdio::null())).output();
-        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
-    }
-
-    pub(crate) fn reshard(&self, from: usize, to: usize, slots: u32) {
-        let (from, to) = (&self.names[from], &self.names[to]);
-        let slots = slots.to_string();
-        let words = [
-            "--cluster-from",
-            from,
-            "--cluster-to",
-            to,
-            "--cluster-slots",
-            &slots,
-            "--cluster-yes",
-        ];
-        let (done, printed) = self.tool(&[&["reshard"], &words[..]].concat());
-        assert!(done, "{printed}");
-    }
-
-    pub(crate) fn check(&self) {
-        until("the nodes agree", || self.tool(&["check"]).0.then_some(()));
-        let (_, printed) = self.tool(&["check"]);
-        assert!(printed.contains("[OK] All nodes agree about slots configuration."), "{printed}");
-        assert!(printed.contains("[OK] All 16384 slots covered."), "{printed}");
-        assert!(!printed.contains("WARNING"), "{printed}");
     }
 }

@@ -52,11 +52,6 @@ impl SentinelGroup {
             self.primary().filter(|new| *new != old)
         })
     }
-
-    /// Waits until another than this one is the primary.
-    pub(crate) fn other(&self, old: usize) -> usize {
-        until("all name another", || self.primary().filter(|new| *new != old))
-    }
 }
 
 /// Where a Sentinel sends clients.
