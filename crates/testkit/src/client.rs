@@ -1,4 +1,4 @@
-//! A client that can also misbehave: it sends any bytes and shows replies as text.
+//! A client that can send arbitrary bytes, and formats replies as text.
 
 use crate::TIMEOUT;
 use crate::connection::{Connection, field};
@@ -26,17 +26,17 @@ impl DerefMut for Client {
 }
 
 impl Client {
-    /// Connects to a port of this machine.
+    /// Connects to a loopback port.
     pub fn connect(port: u16) -> Self {
         Self::from_stream(TcpStream::connect(("127.0.0.1", port)).expect("a connection"))
     }
 
-    /// Uses a connection that exists.
+    /// Wraps an open socket.
     pub fn from_stream(stream: TcpStream) -> Self {
         Client(Connection::from_stream(stream, TIMEOUT).expect("socket options"))
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     pub fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).expect("the server reads");
     }
@@ -47,17 +47,17 @@ impl Client {
         self.read()
     }
 
-    /// The same, with the reply as [`show`] writes it.
+    /// Sends one request, and returns its reply formatted by [`show`].
     pub fn call<A: AsRef<[u8]>>(&mut self, args: &[A]) -> String {
         show(&self.ask(args))
     }
 
-    /// The same, with the request in words separated by spaces.
+    /// Like [`Client::call`], with arguments separated by spaces.
     pub fn line(&mut self, words: &str) -> String {
         self.call(&words.split(' ').collect::<Vec<_>>())
     }
 
-    /// The same for an integer.
+    /// Like [`Client::line`], for an integer reply.
     pub fn integer(&mut self, words: &str) -> i64 {
         match self.ask(&words.split(' ').collect::<Vec<_>>()) {
             Value::Integer(n) => n,
@@ -71,7 +71,7 @@ impl Client {
         value
     }
 
-    /// Fields of INFO as of one moment.
+    /// Several fields of one INFO reply.
     pub fn infos<const N: usize>(&mut self, fields: [&str; N]) -> [String; N] {
         let text = self.call(&["INFO", "everything"]);
         fields.map(|name| {
@@ -89,17 +89,17 @@ impl Client {
         self.0.try_reply().expect("a reply")
     }
 
-    /// Reads one reply, as it was sent.
+    /// Reads one reply without decoding it.
     pub fn read_raw(&mut self) -> Vec<u8> {
         self.0.raw_reply().expect("a reply").expect("an open connection").to_vec()
     }
 
-    /// The next reply, or nothing if the server has closed.
+    /// The next reply; empty if the server has closed the connection.
     pub fn rest_or_reply(&mut self) -> String {
         self.try_read().map_or_else(String::new, |value| show(&value))
     }
 
-    /// All that the server sends until it closes.
+    /// Everything that the server sends until it closes the connection, escaped.
     pub fn rest(&mut self) -> String {
         let mut bytes = self.0.take_unread();
         if let Err(error) = self.stream.read_to_end(&mut bytes) {
@@ -108,7 +108,7 @@ impl Client {
         escape(&bytes)
     }
 
-    /// Says that nothing more will be sent.
+    /// Half-closes the connection.
     pub fn finish(&mut self) {
         // The server may have closed first.
         let _ = self.stream.shutdown(Shutdown::Write);
@@ -122,7 +122,7 @@ impl Client {
     }
 }
 
-/// A request as clients send it.
+/// Encodes a request in RESP.
 pub fn request<A: AsRef<[u8]>>(args: &[A]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", args.len()).into_bytes();
     for arg in args {
@@ -134,13 +134,13 @@ pub fn request<A: AsRef<[u8]>>(args: &[A]) -> Vec<u8> {
     bytes
 }
 
-/// Many requests in a row, each in words separated by spaces.
+/// Encodes a pipeline. The arguments of each request are separated by spaces.
 pub fn requests<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<u8> {
     let words = |line: &'a str| request(&line.split(' ').collect::<Vec<_>>());
     lines.into_iter().flat_map(words).collect()
 }
 
-/// A reply as a line: `+OK`, `-ERR …`, `:1`, `(null)`, `[a b]`, `{a: b}`, or the text itself.
+/// Formats a reply: `+OK`, `-ERR …`, `:1`, `(null)`, `[a b]`, `{a: b}`, or the text itself.
 pub fn show(value: &Value) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let list = |items: &[Value]| items.iter().map(show).collect::<Vec<_>>().join(" ");
@@ -165,7 +165,7 @@ pub fn show(value: &Value) -> String {
     }
 }
 
-/// Bytes as readable text.
+/// Escapes bytes as printable ASCII.
 pub fn escape(bytes: &[u8]) -> String {
     bytes.escape_ascii().to_string()
 }

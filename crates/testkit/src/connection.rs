@@ -1,4 +1,4 @@
-//! The blocking RESP connection of all tests. Its failures are errors, since servers come and go.
+//! The blocking RESP connection of all tests. It returns errors, since tests stop servers.
 //!
 //! [`Client`](crate::client::Client) wraps it for tests in which any failure is a bug.
 
@@ -23,7 +23,7 @@ impl From<u16> for Address {
 
 /// One connection. A line is a command whose arguments are separated by single spaces.
 pub struct Connection {
-    /// The socket, for tests that work on it.
+    /// The socket, for tests that use it directly.
     pub stream: TcpStream,
     input: Vec<u8>,
     /// How much of the input has been returned.
@@ -66,17 +66,17 @@ impl Connection {
         self.reply()
     }
 
-    /// The reply to a line, as [`show`] writes it.
+    /// The reply to a line, formatted by [`show`].
     pub fn show(&mut self, line: &str) -> Result<String> {
         Ok(show(&self.call(line)?))
     }
 
-    /// The reply to a line, as [`text`] writes it.
+    /// The reply to a line, formatted by [`text`].
     pub fn ask(&mut self, line: &str) -> Result<String> {
         Ok(text(&self.call(line)?))
     }
 
-    /// As [`Connection::ask`], but an error reply is an error.
+    /// Like [`Connection::ask`], but an error reply is an error.
     pub fn query(&mut self, line: &str) -> Result<String> {
         let reply = self.call(line)?;
         ensure!(!matches!(reply, Value::Error(_)), "{line}: {}", text(&reply));
@@ -104,7 +104,7 @@ impl Connection {
         Ok(Some(decode(bytes).ok().flatten().context("the reply is not RESP")?.0))
     }
 
-    /// The same as it was sent.
+    /// Like [`Connection::try_reply`], without decoding.
     pub fn raw_reply(&mut self) -> Result<Option<&[u8]>> {
         let mut extent = Extent::default();
         loop {
@@ -133,7 +133,7 @@ impl Connection {
     }
 }
 
-/// A string or an integer as it is, and an error with a leading `-`.
+/// Formats a string or an integer without a prefix, and an error with a leading `-`.
 pub fn text(value: &Value) -> String {
     match value {
         Value::Integer(n) => n.to_string(),

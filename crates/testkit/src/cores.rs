@@ -1,4 +1,4 @@
-//! Which core does what.
+//! CPU affinity for measurements: the server has core 0, the load generator core 1.
 //!
 //! A child inherits the affinity of the thread that starts it, so a server is started by a thread
 //! that has moved to the server's core for that moment.
@@ -9,9 +9,9 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 const SERVER: usize = 0;
 const GENERATOR: usize = 1;
 
-/// Complains if the two cores are not there to be used.
+/// Fails unless this process may use both cores.
 pub fn check() -> Result<()> {
-    let allowed = sched_getaffinity(None).context("asking for the usable cores")?;
+    let allowed = sched_getaffinity(None).context("reading the CPU affinity")?;
     if !allowed.is_set(SERVER) || !allowed.is_set(GENERATOR) {
         bail!("the benchmark needs cores {SERVER} and {GENERATOR} to itself");
     }

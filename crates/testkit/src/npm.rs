@@ -1,18 +1,17 @@
-//! Packages of npm for programs that tests run.
+//! npm packages for the client programs that tests run.
 
 use crate::package_cache::cached;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What `NODE_PATH` must say to find these packages, each with its version. They are kept in this
-/// folder.
+/// Installs packages with pinned versions in `cache`, and returns the value for `NODE_PATH`.
 pub fn modules(cache: &Path, packages: &[&str]) -> Result<PathBuf> {
-    let home = cached(cache, packages, |folder| {
+    let installed = cached(cache, packages, |dir| {
         let mut npm = Command::new("timeout");
         npm.args(["120", "npm", "install", "--no-audit", "--no-fund"]).args(packages);
-        npm.arg("--prefix").arg(folder);
+        npm.arg("--prefix").arg(dir);
         npm
     })?;
-    Ok(home.join("node_modules"))
+    Ok(installed.join("node_modules"))
 }

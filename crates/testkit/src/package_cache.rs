@@ -1,4 +1,4 @@
-//! Folders of packages for programs that tests run: fetched the first time, never committed.
+//! A cache of third-party packages, which are downloaded on first use.
 
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -6,27 +6,26 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A folder in this one with these packages, each with its version; `install` gives what puts them
-/// there.
+/// The subdirectory of `cache` with these packages. `install` returns the command that fills it.
 pub(crate) fn cached(
     cache: &Path,
     packages: &[&str],
     install: impl FnOnce(&Path) -> Command,
 ) -> Result<PathBuf> {
-    // All their names together are longer than that of a folder may be.
+    // The package names together would be too long for a directory name.
     let digest = BuildHasherDefault::<DefaultHasher>::default().hash_one(packages);
-    let home = cache.join(format!("packages-{digest:016x}"));
-    if !home.exists() {
+    let installed = cache.join(format!("packages-{digest:016x}"));
+    if !installed.exists() {
         fs::create_dir_all(cache)?;
-        // It gets its name when it is complete.
-        let folder = tempfile::tempdir_in(cache)?;
-        let mut command = install(folder.path());
-        let output = command.output().context("no coreutils")?;
-        let (status, said) = (output.status, String::from_utf8_lossy(&output.stderr));
-        ensure!(status.success(), "this needs {command:?} and its registry: {status}: {said}");
-        let renamed = fs::rename(folder.path(), &home);
+        // The directory is renamed once it is complete.
+        let dir = tempfile::tempdir_in(cache)?;
+        let mut command = install(dir.path());
+        let output = command.output().context("running `timeout`")?;
+        let (status, stderr) = (output.status, String::from_utf8_lossy(&output.stderr));
+        ensure!(status.success(), "this needs {command:?} and its registry: {status}: {stderr}");
+        let renamed = fs::rename(dir.path(), &installed);
         // Another test may have been quicker.
-        ensure!(home.exists(), "a folder for packages: {renamed:?}");
+        ensure!(installed.exists(), "creating the package directory: {renamed:?}");
     }
-    Ok(home)
+    Ok(installed)
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 const BUILD_VALKEY: &str = include_str!("valkey.sh");
 
-/// The Valkey that was built here, or is now if `build` says so.
+/// The Valkey in the user's cache. If it is missing and `build` is set, it is built first.
 pub fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
     let home = std::env::var_os("HOME").context("HOME is not set")?;
     let cache = Path::new(&home).join(".cache/holdfast-peers");
@@ -21,8 +21,8 @@ pub fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
     Ok(path.exists().then_some(path))
 }
 
-/// A program that the shell would find.
+/// Looks up a program in `PATH`.
 pub fn on_path(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file())
+    std::env::split_paths(&path).map(|dir| dir.join(program)).find(|file| file.is_file())
 }

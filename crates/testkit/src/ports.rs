@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 const DERIVED: [u16; 4] = [0, 500, 20_000, 10_000];
 /// Ports in a block, and the most in one reservation.
 pub const BLOCK: u16 = 100;
-/// A process that has so many blocks uses them again.
+/// A process with this many blocks reuses them.
 const MAX_BLOCKS: usize = 30;
 
 static POOL: Mutex<Pool> = Mutex::new(Pool { blocks: Vec::new(), current: 0, used: BLOCK });

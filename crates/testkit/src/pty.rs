@@ -1,4 +1,4 @@
-//! A program on a terminal: typed at, and watched, every wait bounded.
+//! An interactive program on a pseudo-terminal.
 
 use crate::Process;
 use anyhow::{Context, Result, bail};
@@ -12,15 +12,15 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-/// The most time that anything may take to show, or to end.
+/// The timeout for expected output and for the exit.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// See the module's documentation.
+/// A process and its terminal. The process is killed when this is dropped.
 pub struct Pty {
     process: Process,
     master: File,
     output: Receiver<Vec<u8>>,
-    /// What was shown and not yet looked at, without the terminal's control sequences.
+    /// Output that has not been consumed, without the terminal's control sequences.
     shown: String,
     raw: Vec<u8>,
 }
@@ -42,7 +42,7 @@ impl Pty {
         let master = File::from(master);
         let mut reader = master.try_clone()?;
         let (sender, output) = channel();
-        // It ends when the last program on the terminal has.
+        // The thread ends when the last process closes the terminal.
         std::thread::spawn(move || {
             let mut buffer = [0; 4096];
             while let Ok(n @ 1..) = reader.read(&mut buffer) {
@@ -55,13 +55,13 @@ impl Pty {
         Ok(Self { process, master, output, shown: String::new(), raw: Vec::new() })
     }
 
-    /// Types a line and the key that ends it.
+    /// Types a line and presses Enter.
     pub fn enter(&mut self, line: &str) -> Result<()> {
         self.master.write_all(format!("{line}\r").as_bytes())?;
         Ok(())
     }
 
-    /// Waits until this text is shown; all that was shown before it, and itself.
+    /// Waits for `text`, and returns the output up to and including it.
     pub fn expect(&mut self, text: &str) -> Result<String> {
         let end = Instant::now() + TIMEOUT;
         loop {
@@ -88,25 +88,25 @@ impl Pty {
         self.raw.drain(..self.raw.len() - rest);
     }
 
-    /// Asks it to end, as Ctrl-C does.
+    /// Sends SIGINT, as Ctrl-C does.
     pub fn interrupt(&self) -> Result<()> {
         rustix::process::kill_process(self.process.pid(), rustix::process::Signal::INT)?;
         Ok(())
     }
 
-    /// Waits for the end of what it shows, and takes the rest of it.
+    /// Waits until the terminal is closed, and returns the remaining output.
     pub fn rest(&mut self) -> Result<String> {
         let end = Instant::now() + TIMEOUT;
         loop {
             match self.output.recv_timeout(end.saturating_duration_since(Instant::now())) {
                 Ok(bytes) => self.take(&bytes),
                 Err(RecvTimeoutError::Disconnected) => return Ok(std::mem::take(&mut self.shown)),
-                Err(RecvTimeoutError::Timeout) => bail!("it goes on after {TIMEOUT:?}"),
+                Err(RecvTimeoutError::Timeout) => bail!("still running after {TIMEOUT:?}"),
             }
         }
     }
 
-    /// Waits for its end; its exit status.
+    /// Waits for the exit, and returns the exit code.
     pub fn finish(mut self) -> Result<i32> {
         let end = Instant::now() + TIMEOUT;
         loop {

@@ -1,4 +1,4 @@
-//! A wire between two servers that can be cut for a time.
+//! A TCP relay that simulates a network partition between two servers.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -6,75 +6,75 @@ use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-/// A port of this host that leads to another. Ends with the process.
+/// Forwards one loopback port to another, until the test process exits.
 pub struct Relay {
-    /// Where it begins.
+    /// The port that it listens on.
     pub port: u16,
-    wire: Arc<Wire>,
+    state: Arc<State>,
 }
 
 #[derive(Default)]
-struct Wire {
+struct State {
     cut: AtomicBool,
-    /// The port that it leads to.
+    /// The port that it forwards to.
     target: AtomicU16,
-    ends: Mutex<Vec<TcpStream>>,
+    sockets: Mutex<Vec<TcpStream>>,
 }
 
 impl Relay {
-    /// A wire to a port.
+    /// Starts a relay to a port.
     pub fn to(target: u16) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let port = listener.local_addr()?.port();
-        let wire = Arc::new(Wire { target: target.into(), ..Wire::default() });
-        let held = Arc::clone(&wire);
+        let state = Arc::new(State { target: target.into(), ..State::default() });
+        let held = Arc::clone(&state);
         thread::spawn(move || {
             for near in listener.incoming().flatten() {
                 if !held.cut.load(Ordering::Relaxed) {
-                    // Whoever cannot be reached is as good as cut off.
-                    let _ = held.lead(near);
+                    // An unreachable target looks like a partition.
+                    let _ = held.forward(near);
                 }
             }
         });
-        Ok(Relay { port, wire })
+        Ok(Relay { port, state })
     }
 
-    /// Ends what goes over it, and lets nothing through from now on.
+    /// Closes all connections, and rejects new ones.
     pub fn cut(&self) {
-        self.wire.cut.store(true, Ordering::Relaxed);
+        self.state.cut.store(true, Ordering::Relaxed);
         self.interrupt();
     }
 
-    /// Ends what goes over it; new connections are let through.
+    /// Closes all connections, but accepts new ones.
     pub fn interrupt(&self) {
-        let mut ends = self.wire.ends.lock().unwrap_or_else(PoisonError::into_inner);
-        for end in ends.drain(..) {
-            // It may have ended by itself.
-            let _ = end.shutdown(Shutdown::Both);
+        let mut sockets = self.state.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+        for socket in sockets.drain(..) {
+            // The socket may be closed already.
+            let _ = socket.shutdown(Shutdown::Both);
         }
     }
 
-    /// Lets it lead to another port from now on.
+    /// Forwards new connections to another port.
     pub fn redirect(&self, target: u16) {
-        self.wire.target.store(target, Ordering::Relaxed);
+        self.state.target.store(target, Ordering::Relaxed);
     }
 
-    /// Lets everything through again.
+    /// Accepts connections again after [`Relay::cut`].
     pub fn restore(&self) {
-        self.wire.cut.store(false, Ordering::Relaxed);
+        self.state.cut.store(false, Ordering::Relaxed);
     }
 }
 
-impl Wire {
-    fn lead(&self, near: TcpStream) -> io::Result<()> {
+impl State {
+    fn forward(&self, near: TcpStream) -> io::Result<()> {
         let target = self.target.load(Ordering::Relaxed);
         let far = TcpStream::connect(("127.0.0.1", target))?;
-        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
-        // It may have been cut meanwhile: who is not among the ends would never be told.
+        let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+        // After a concurrent cut, nothing would close these sockets.
         if self.cut.load(Ordering::Relaxed) {
             return Ok(());
         }
-        ends.extend([near.try_clone()?, far.try_clone()?]);
+        sockets.extend([near.try_clone()?, far.try_clone()?]);
         let (back, forth) = (far.try_clone()?, near.try_clone()?);
         thread::spawn(move || pass(near, far));
         thread::spawn(move || pass(back, forth));

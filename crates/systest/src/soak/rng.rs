@@ -1,4 +1,4 @@
-//! Chance that can be played again.
+//! A seeded random number generator, so that a run can be repeated.
 
 /// Draws that follow from a seed.
 pub(super) struct Rng(u64);

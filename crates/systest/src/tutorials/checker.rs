@@ -1,11 +1,11 @@
-//! `holdfast check`, run beside a scene and read: the same program on either side.
+//! `holdfast check`, run beside a tutorial and read: the same program on either side.
 
 use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use testkit::Pty;
 
-/// How long it runs at most, in seconds: no wait of a scene is longer.
+/// How long it runs at most, in seconds: no wait of a tutorial is longer.
 const LONGEST: &str = "170";
 
 /// A check that runs.

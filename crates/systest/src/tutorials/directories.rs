@@ -119,7 +119,7 @@ fn play(sandbox: &mut Sandbox, first: u16) -> Result<()> {
 fn cluster_test(sandbox: &mut Sandbox) -> Result<()> {
     for port in PORTS {
         fs::create_dir(sandbox.path(&port.to_string()))?;
-        // The tutorial's fifth line turns the append-only file on, which is another scene's.
+        // The tutorial's fifth line turns the append-only file on, which is another tutorial's.
         let text = format!(
             "port {port}\ncluster-enabled yes\ncluster-config-file nodes.conf\n\
              cluster-node-timeout 5000\n"

@@ -1,5 +1,5 @@
-//! Where a scene plays: a folder, the programs by their classic names, servers at the tutorials'
-//! ports.
+//! The environment of a tutorial: a directory, the programs under their Redis names, and servers
+//! on the tutorial's ports.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::ffi::OsString;
@@ -32,14 +32,14 @@ pub(crate) struct Sandbox {
     pub(crate) ours: PathBuf,
     /// How often to measure.
     pub(crate) rounds: usize,
-    /// What the scene found, for the comparison.
+    /// What the tutorial found, for the comparison.
     pub(crate) facts: Vec<(&'static str, String)>,
     servers: Vec<(u16, Process)>,
     dir: TestDir,
 }
 
 impl Sandbox {
-    /// An empty stage.
+    /// An empty sandbox.
     pub(crate) fn new(side: Program, ours: &Path, rounds: usize) -> Result<Self> {
         let dir = TestDir::new();
         fs::create_dir(dir.file("bin"))?;
@@ -50,7 +50,7 @@ impl Sandbox {
         Ok(Self { side, ours: ours.to_path_buf(), rounds, facts, dir, servers })
     }
 
-    /// States a fact; it must be so on either side, unless the scene says otherwise.
+    /// States a fact; it must be so on either side, unless the tutorial says otherwise.
     pub(crate) fn fact(&mut self, name: &'static str, value: impl Into<String>) {
         self.facts.push((name, value.into()));
     }
@@ -85,7 +85,7 @@ impl Sandbox {
         Pty::spawn(command)
     }
 
-    /// Copies what the scene left in its folder; what was there from the last time goes.
+    /// Copies what the tutorial left in its folder; what was there from the last time goes.
     pub(crate) fn keep(&self, to: &Path) -> Result<()> {
         let _ = fs::remove_dir_all(to);
         fs::create_dir_all(to)?;
@@ -94,12 +94,12 @@ impl Sandbox {
         Ok(())
     }
 
-    /// A path in the scene's folder.
+    /// A path in the tutorial's folder.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.file(name)
     }
 
-    /// One line as typed at a shell in the scene's folder: its exit status, and what it printed.
+    /// One line as typed at a shell in the tutorial's folder: its exit status, and what it printed.
     pub(crate) fn sh(&self, line: &str) -> Result<(i32, String)> {
         let mut command = Command::new("sh");
         command.args(["-c", line]).current_dir(self.dir.data()).stdin(Stdio::null());
@@ -268,7 +268,7 @@ pub(crate) fn covered() -> Result<()> {
     })
 }
 
-/// The scenes are played at the tutorials' ports; whoever has one must let go of it first.
+/// The tutorials are played at the tutorials' ports; whoever has one must let go of it first.
 pub(crate) fn free(port: u16) -> Result<()> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .with_context(|| format!("port {port}, which the tutorial uses, is not free"))?;
