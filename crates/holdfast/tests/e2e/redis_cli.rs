@@ -52,14 +52,19 @@ fn a_new_connection_goes_on_where_the_last_one_broke() {
     assert!(ends.iter().any(|end| said == format!("Error: {end}\n")), "{said}");
 }
 
+/// Starts the CLI on a terminal, with a home directory of its own, and waits for its prompt.
+fn prompt(server: &Server) -> (TestDir, Pty) {
+    let (home, mut command) = (TestDir::new(), ours(server));
+    command.env("HOME", home.data());
+    let mut terminal = Pty::spawn(command).expect("a terminal");
+    terminal.expect("> ").expect("a prompt");
+    (home, terminal)
+}
+
 #[test]
 fn the_prompt_outlives_a_command_that_is_given_up() {
     let server = Server::start();
-    let dir = TestDir::new();
-    let mut command = ours(&server);
-    command.env("HOME", dir.data());
-    let mut terminal = Pty::spawn(command).expect("a terminal");
-    terminal.expect("> ").expect("a prompt");
+    let (_home, mut terminal) = prompt(&server);
     terminal.enter("select 2").expect("it is typed");
     terminal.expect("[2]> ").expect("a prompt");
     terminal.enter("blpop none 0").expect("it is typed");
@@ -74,11 +79,7 @@ fn the_prompt_outlives_a_command_that_is_given_up() {
 #[test]
 fn lines_that_are_pasted_run_one_by_one() {
     let server = Server::start();
-    let dir = TestDir::new();
-    let mut command = ours(&server);
-    command.env("HOME", dir.data());
-    let mut terminal = Pty::spawn(command).expect("a terminal");
-    terminal.expect("> ").expect("a prompt");
+    let (_home, mut terminal) = prompt(&server);
     let lines: Vec<String> = (0..300).map(|n| format!("set key:{n} value")).collect();
     terminal.enter(&lines.join("\r")).expect("they are pasted");
     until("all have run", || (server.client().integer("DBSIZE") == 300).then_some(()));
