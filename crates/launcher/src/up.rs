@@ -36,6 +36,8 @@ const LEFTOVER: Duration = Duration::from_secs(65);
 const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const PASSWORD_DIRECTIVES: &[&str] = &["requirepass", "masterauth"];
+const PASSWORD_HINT: &str = "Clients need the password: set REDISCLI_AUTH, or pass -a.";
 
 /// Options of the command.
 #[derive(clap::Args, Debug)]
@@ -65,7 +67,7 @@ pub struct Options {
     #[arg(long)]
     no_restart: bool,
     /// Directives for every server: --directive value ... With --requirepass, or a password among
-    /// the connection options, the cluster requires that password
+    /// the connection options, the servers require that password
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     directives: Vec<String>,
     #[command(flatten)]
@@ -200,9 +202,7 @@ impl Cluster {
         // Whoever has them may keep them: few need these.
         let proxies = ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
-        let credentials = credentials(options)?;
-        let password = credentials.as_ref().map(|it| String::from_utf8_lossy(&it.password));
-        let connector = Connector::new(credentials.clone(), TIMEOUT);
+        let connector = Connector::new(credentials(options)?, TIMEOUT);
         let mut cluster = Cluster { nodes: Vec::new(), proxy, connector, unfinished: false };
         for port in options.port..options.port + count {
             let dir = options.dir.join(port.to_string());
@@ -225,13 +225,9 @@ impl Cluster {
             if proxies {
                 args.extend(["--cluster-proxy-port".into(), (port + PROXIES).to_string()]);
             }
-            if let Some(password) = password.as_deref() {
-                args.extend(
-                    ["--requirepass", password, "--masterauth", password].map(String::from),
-                );
-            }
             args.extend(options.directives.iter().cloned());
-            let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?;
+            let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?
+                .with_password(PASSWORD_DIRECTIVES, &cluster.connector);
             if let Err(error) = process.spawn() {
                 process::stop(&mut cluster.nodes);
                 return Err(format!("cannot start a node: {error}"));
@@ -376,7 +372,7 @@ impl Cluster {
             );
         }
         if self.connector.credentials.is_some() {
-            println!("Clients need the password: set REDISCLI_AUTH, or pass -a.");
+            println!("{PASSWORD_HINT}");
         }
         println!("Ctrl-C stops all nodes.");
         println!();

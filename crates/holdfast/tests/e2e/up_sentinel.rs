@@ -18,6 +18,8 @@ const OFFSET: u16 = 20_000;
 
 /// On a busy machine, a live server may be silent for a long time.
 const OPTIONS: [&str; 3] = ["--sentinel", "--node-timeout", "30000"];
+/// Needs quoting in a configuration file.
+const PASSWORD: &str = "s3 \"cr#t";
 
 impl Up {
     fn sentinel(&self, index: u16) -> u16 {
@@ -95,6 +97,44 @@ fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again(
     bad_input_is_explained(&group, &sentinels[0]);
 }
 
+#[test]
+fn a_group_with_a_password_fails_over_and_restarts_only_with_it() {
+    let options = [&OPTIONS[..], &["-a", PASSWORD]].concat();
+    let group = Up::with(&options);
+    let old = group.port;
+    let query = |port, words: &[&str]| cli(port, &[&["-a", PASSWORD], words].concat());
+    assert!(cli(old, &["SET", "kept", "no"]).starts_with("NOAUTH"));
+    assert_eq!(query(old, &["SET", "kept", "yes"]), "OK\n");
+    let new = until("a failover", || {
+        let new = group.primary().filter(|new| *new != old);
+        new.or_else(|| {
+            cli(group.sentinel(0), &["SENTINEL", "FAILOVER", "mymaster"]);
+            None
+        })
+    });
+    until("the old primary replicates", || {
+        query(old, &["ROLE"]).contains("connected").then_some(())
+    });
+    let Up { process, dir, .. } = group;
+    process.signal(Signal::TERM);
+    process.output();
+    assert!(refused(&dir.data(), old, &[]).contains("sets a password"));
+    let _group = Up::spawn(dir, old, &options).ready();
+    assert_eq!(query(new, &["GET", "kept"]), "yes\n");
+}
+
+#[test]
+fn the_password_is_not_on_the_command_line_of_any_server() {
+    for (mode, last) in [(&[][..], 5), (&OPTIONS, OFFSET)] {
+        let up = Up::with(&[mode, &["-a", PASSWORD]].concat());
+        for index in [0, last] {
+            let path = format!("/proc/{}/cmdline", up.pid(index).as_raw_nonzero());
+            let line = fs::read_to_string(path).expect("it runs");
+            assert!(line.contains("node.log") && !line.contains("s3"), "{line}");
+        }
+    }
+}
+
 /// An address where nobody listens, for as long as the socket is held.
 fn deaf_address() -> (OwnedFd, String) {
     let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None);
@@ -152,8 +192,6 @@ fn what_is_in_the_way_is_named_before_anything_starts() {
     let said = refused(dir.path(), port, &[]);
     assert!(said.contains(&format!("port {taken} cannot be used by a Sentinel")), "{said}");
     drop(held);
-    let said = refused(dir.path(), port, &["--", "--requirepass", "secret"]);
-    assert!(said.contains("leave out --requirepass"), "{said}");
     // A replica would drop it for its primary's.
     let replica = dir.path().join((port + 1).to_string());
     fs::create_dir_all(&replica).expect("a folder");

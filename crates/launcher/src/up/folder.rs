@@ -106,6 +106,22 @@ pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), Strin
     }
 }
 
+/// Refuses a directory whose servers have saved a password, as they do at a failover.
+pub(super) fn check_no_password(dir: &Path) -> Result<(), String> {
+    let sets_password = |line: &str| {
+        let words = wire::words::split(line.as_bytes()).unwrap_or_default();
+        matches!(&words[..], [name, value] if name == b"requirepass" && !value.is_empty())
+    };
+    let has_password =
+        |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.lines().any(sets_password));
+    match node_folders(dir).iter().map(|(_, folder)| folder.join(SERVER)).find(has_password) {
+        Some(file) => {
+            Err(format!("{} sets a password; give it with -a or --askpass", file.display()))
+        }
+        None => Ok(()),
+    }
+}
+
 /// How large a cluster is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Shape {

@@ -4,7 +4,7 @@
 //! stands in those of the Sentinels.
 
 use super::process::{self, Process};
-use super::{HOST, Options, START, TIMEOUT, folder};
+use super::{HOST, Options, PASSWORD_DIRECTIVES, PASSWORD_HINT, START, TIMEOUT, folder};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
@@ -41,6 +41,8 @@ const SERVER_PAUSE: Duration = Duration::from_secs(3);
 struct Group {
     servers: Vec<Process>,
     watchers: Vec<Process>,
+    /// Connects to the servers. The Sentinels have no password.
+    connector: Connector,
 }
 
 /// Runs until Ctrl-C.
@@ -49,17 +51,15 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
     if options.port == 0 || options.port > highest {
         return Err(format!("--port must be between 1 and {highest} with --sentinel"));
     }
-    if options.connection.has_password() || crate::requirepass(&options.directives).is_some() {
-        return Err(String::from(
-            "'up --sentinel' looks after servers without a password; leave out --requirepass. \
-             docs/sentinel.md shows a group with one",
-        ));
-    }
+    let connector = Connector::new(super::credentials(options)?, TIMEOUT);
     let _lock = super::lock(&options.dir)?;
     folder::check_left_over(&options.dir)?;
     folder::check_group(&options.dir, options.port, COUNT)?;
+    if connector.credentials.is_none() {
+        folder::check_no_password(&options.dir)?;
+    }
     check_ports(options.port)?;
-    let mut group = Group::prepare(options)?;
+    let mut group = Group::prepare(options, connector)?;
     let stop = super::stop_at_signals()?;
     let result = group.form(&stop).map(|()| {
         group.show();
@@ -98,8 +98,8 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
 
 impl Group {
     /// All files are there, and nothing runs yet.
-    fn prepare(options: &Options) -> Result<Self, String> {
-        let mut group = Group { servers: Vec::new(), watchers: Vec::new() };
+    fn prepare(options: &Options, connector: Connector) -> Result<Self, String> {
+        let mut group = Group { servers: Vec::new(), watchers: Vec::new(), connector };
         let first = options.port;
         for port in first..first + COUNT {
             let more = [
@@ -112,7 +112,7 @@ impl Group {
             let more = more.chain(options.directives.iter().map(String::as_str));
             let server = node("server", (options, port), folder::SERVER, more, SERVER_PAUSE)?;
             write_once(&server.dir.join(folder::SERVER), "")?;
-            group.servers.push(server);
+            group.servers.push(server.with_password(PASSWORD_DIRECTIVES, &group.connector));
         }
         let text = format!(
             "sentinel monitor {NAME} {HOST} {first} {QUORUM}\n\
@@ -120,10 +120,11 @@ impl Group {
              sentinel failover-timeout {NAME} {FAILOVER_TIMEOUT}\n",
             options.node_timeout
         );
+        let auth_pass = format!("sentinel auth-pass {NAME}");
         for port in first + OFFSET..first + OFFSET + COUNT {
             let watcher = node("sentinel", (options, port), SENTINEL, [].into_iter(), PAUSE)?;
             write_once(&watcher.dir.join(SENTINEL), &text)?;
-            group.watchers.push(watcher);
+            group.watchers.push(watcher.with_password(&[&auth_pass], &group.connector));
         }
         let remembered = group
             .watchers
@@ -179,7 +180,7 @@ impl Group {
     /// Every server has its data, and every replica its primary's.
     fn is_linked(&self) -> bool {
         self.servers.iter().all(|node| {
-            connector().query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
+            self.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
                 info_field(&info, "loading") == Some("0")
                     && info_field(&info, "master_link_status") != Some("down")
             })
@@ -198,27 +199,33 @@ impl Group {
             ("num-other-sentinels", &*others),
         ];
         let agree = self.watchers.iter().all(|node| {
-            let fields = say(node.port, &["SENTINEL", "MASTER", NAME]);
+            let fields =
+                sentinel_connector().query((HOST, node.port), &["SENTINEL", "MASTER", NAME]);
             fields.is_ok_and(|fields| {
                 wanted.iter().all(|(name, value)| field(&fields, name).as_deref() == Some(value))
             })
         });
         // Of a key that nobody has, so that nothing is changed.
-        agree && say(primary, &["DEL", "holdfast:up"]).is_ok() && self.is_linked()
+        agree && self.query(primary, &["DEL", "holdfast:up"]).is_ok() && self.is_linked()
     }
 
     /// The port to which the Sentinels send clients.
     fn primary(&self) -> Option<u16> {
         let addresses = self.watchers.iter().map(|node| (HOST.to_string(), node.port)).collect();
-        let primary = Sentinels::new(addresses, connector()).primary(NAME);
+        let primary = Sentinels::new(addresses, sentinel_connector()).primary(NAME);
         primary.ok().map(|(_, port)| port)
     }
 
     /// What each server is just now, if it answers.
     fn roles(&self) -> Vec<(u16, Role)> {
-        let role =
-            |node: &Process| Some((node.port, Role::read(&say(node.port, &["ROLE"]).ok()?)?));
+        let role = |node: &Process| {
+            Some((node.port, Role::read(&self.query(node.port, &["ROLE"]).ok()?)?))
+        };
         self.servers.iter().filter_map(role).collect()
+    }
+
+    fn query(&self, port: u16, words: &[&str]) -> tool_client::Result<Value> {
+        self.connector.query((HOST, port), words)
     }
 
     fn show(&self) {
@@ -244,6 +251,9 @@ impl Group {
         println!("Who is the primary?     holdfast cli -p {} {ASK} {NAME}", ports[0]);
         println!("Is anything ever lost?  holdfast check --sentinel {}", all.join(","));
         println!();
+        if self.connector.credentials.is_some() {
+            println!("{PASSWORD_HINT}");
+        }
         println!("Kill any process: it is started again. Ctrl-C stops all.");
         println!();
     }
@@ -315,12 +325,8 @@ fn start(nodes: &mut [Process]) -> Result<(), String> {
     started.try_for_each(|result| result).map_err(|error| format!("cannot start a node: {error}"))
 }
 
-fn connector() -> Connector {
+fn sentinel_connector() -> Connector {
     Connector::new(None, TIMEOUT)
-}
-
-fn say(port: u16, words: &[&str]) -> tool_client::Result<Value> {
-    connector().query((HOST, port), words)
 }
 
 /// What a server takes itself for.

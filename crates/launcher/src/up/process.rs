@@ -1,11 +1,11 @@
 //! A process that `up` has started: looked after, and started again when it has ended.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-use tool_client::wait_until;
+use tool_client::{Connector, wait_until};
 
 /// How long a process may take to end.
 const STOP: Duration = Duration::from_secs(20);
@@ -22,6 +22,8 @@ pub(super) struct Process {
     args: Vec<String>,
     /// More arguments, which may be others at the next start.
     pub(super) for_now: Vec<String>,
+    /// Directives that it reads from standard input, which the process list does not show.
+    secrets: Vec<u8>,
     child: Option<Child>,
     started: Instant,
     /// How long it stays dead at first; each time after it is twice the one before.
@@ -41,21 +43,44 @@ impl Process {
     ) -> Result<Self, String> {
         fs::create_dir_all(&dir)
             .map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
-        let started = Instant::now();
-        let (for_now, child, due) = (Vec::new(), None, None);
-        let first_pause = pause;
-        Ok(Process { what, port, dir, args, for_now, child, started, first_pause, pause, due })
+        Ok(Process {
+            what,
+            port,
+            dir,
+            args,
+            for_now: Vec::new(),
+            secrets: Vec::new(),
+            child: None,
+            started: Instant::now(),
+            first_pause: pause,
+            pause,
+            due: None,
+        })
+    }
+
+    /// Sets each of these directives to the password, if there is one.
+    pub(super) fn with_password(mut self, directives: &[&str], connector: &Connector) -> Self {
+        let Some(credentials) = &connector.credentials else { return self };
+        for directive in directives {
+            self.secrets.extend(format!("{directive} ").bytes());
+            wire::words::quote(&credentials.password, &mut self.secrets);
+            self.secrets.push(b'\n');
+        }
+        self
     }
 
     /// Starts it.
     pub(super) fn spawn(&mut self) -> io::Result<()> {
-        let child = Command::new(std::env::current_exe()?)
+        let mut child = Command::new(std::env::current_exe()?)
             .args(&self.args)
             .args(&self.for_now)
-            .stdin(Stdio::null())
+            .args((!self.secrets.is_empty()).then_some("-"))
+            .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(File::options().create(true).append(true).open(self.dir.join("node.err"))?)
             .spawn()?;
+        // The write fails only if the process has exited, which `death` reports.
+        let _ = child.stdin.take().map(|mut input| input.write_all(&self.secrets));
         self.child = Some(child);
         self.started = Instant::now();
         self.due = None;
