@@ -207,13 +207,8 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
     // Without it, the system makes clients wait for the room at some time.
     let _ = shell::make_room_for_files(files + proxy_files.unwrap_or(0));
-    let mut secret = [0; 16];
-    let mut id = [0; 20];
-    let mut seed = [0; 8];
-    for random in [&mut secret[..], &mut id, &mut seed] {
-        getrandom::fill(random)?;
-    }
-    let run_id = id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let (secret, seed) = (random_bytes()?, random_bytes()?);
+    let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
     let stages = match std::env::var("HOLDFAST_BENCH_WITHOUT") {
         Ok(name) => Stages::without(&name).ok_or_else(|| format!("no such stage: {name}"))?,
         Err(_) => Stages::ALL,
@@ -257,4 +252,9 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     data.say_end();
     shell::hang_up();
     Ok(status)
+}
+
+fn random_bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map(|()| bytes)
 }

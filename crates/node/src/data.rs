@@ -2,7 +2,7 @@
 
 use crate::own_keys::OwnKeys;
 use machine::{Now, Splice};
-use store::access::Stamp;
+use store::access::{Frequency, Stamp};
 use store::command::{Block, Counters, Data, Expired};
 use store::effects::Effects;
 use store::events::Happenings;
@@ -33,6 +33,22 @@ pub(crate) struct Store {
 }
 
 impl Store {
+    pub(crate) fn new(keyspace: Keyspace, frequency: Frequency) -> Self {
+        Store {
+            keyspace,
+            effects: Effects::default(),
+            counters: Counters { frequency, ..Counters::default() },
+            splices: Vec::new(),
+            block: None,
+            changes: 0,
+            encoded: Vec::new(),
+            reply: Vec::new(),
+            happenings: Happenings::default(),
+            expired: Expired::Delete,
+            own_keys: OwnKeys::default(),
+        }
+    }
+
     /// A key's slot; there is one only outside of clusters.
     pub(crate) fn slot(&self, key: &[u8]) -> u16 {
         if self.keyspace.is_slotted() { slot(key) } else { 0 }

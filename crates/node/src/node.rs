@@ -12,7 +12,6 @@ use crate::handover::Handover;
 use crate::listening::Listeners;
 use crate::memory::{Memory, Oom};
 use crate::migrate::Migrations;
-use crate::own_keys::OwnKeys;
 use crate::recovery::{Recovery, Rescue};
 use crate::request::{Spec, specs};
 use crate::scripting::Scripting;
@@ -31,9 +30,7 @@ use machine::{
 use replication::Target;
 use restart::Mode;
 use store::access::Frequency;
-use store::command::{Counters, Expired};
-use store::effects::Effects;
-use store::events::Happenings;
+use store::command::Expired;
 use store::keyspace::Keyspace;
 use store::random::Random;
 
@@ -160,19 +157,7 @@ impl Node {
             switches: Switches::default(),
             rewriting: Rewriting::default(),
             scripting: Scripting::default(),
-            data: Store {
-                keyspace,
-                effects: Effects::default(),
-                counters: Counters { frequency, ..Counters::default() },
-                splices: Vec::new(),
-                block: None,
-                changes: 0,
-                encoded: Vec::new(),
-                reply: Vec::new(),
-                happenings: Happenings::default(),
-                expired: Expired::Delete,
-                own_keys: OwnKeys::default(),
-            },
+            data: Store::new(keyspace, frequency),
             memory: Memory::default(),
             oom: Oom::default(),
             snapshot: Snapshot::default(),

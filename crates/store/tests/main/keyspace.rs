@@ -124,16 +124,7 @@ impl Pair {
                 let value: Vec<u8> = (0..len).map(|i| (i + key as usize) as u8).collect();
                 self.put(db, &name(key), &value, expires);
             }
-            Op::PutInt { db, key, n } => {
-                let key = name(key);
-                let (hash, place) = (self.keyspace.hash(&key), self.place(db, &key));
-                let mut edit = self.keyspace.edit(place, hash, &key);
-                if !edit.set_int(n) {
-                    edit.put_keeping_expiry(New::Int(n));
-                }
-                let entry = self.model.entry((db, key)).or_default();
-                entry.0 = n.to_string().into_bytes();
-            }
+            Op::PutInt { db, key, n } => self.put_int(db, name(key), n),
             Op::Remove { db, key } => self.remove(db, &name(key)),
             Op::Expire { db, key, expires } => {
                 let key = name(key);
@@ -185,6 +176,16 @@ impl Pair {
                 }
             }
         }
+    }
+
+    fn put_int(&mut self, db: u32, key: Vec<u8>, n: i64) {
+        let (hash, place) = (self.keyspace.hash(&key), self.place(db, &key));
+        let mut edit = self.keyspace.edit(place, hash, &key);
+        if !edit.set_int(n) {
+            edit.put_keeping_expiry(New::Int(n));
+        }
+        let entry = self.model.entry((db, key)).or_default();
+        entry.0 = n.to_string().into_bytes();
     }
 
     fn walk(&mut self, units: u32) {

@@ -95,6 +95,14 @@ impl Model {
         }
     }
 
+    fn pttl(&mut self, key: &str) -> String {
+        let now = self.now;
+        match self.get(key) {
+            None => integer(-2),
+            Some((_, at)) => at.map_or(integer(-1), |at| integer(at - now)),
+        }
+    }
+
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split(' ').collect();
         let number = |index: usize| words[index].parse::<u64>().expect("a number");
@@ -146,13 +154,7 @@ impl Model {
                 let had = self.get(key).is_some_and(|held| held.1.take().is_some());
                 integer(u8::from(had))
             }
-            ["pttl", key] => {
-                let now = self.now;
-                match self.get(key) {
-                    None => integer(-2),
-                    Some((_, at)) => at.map_or(integer(-1), |at| integer(at - now)),
-                }
-            }
+            ["pttl", key] => self.pttl(key),
             ["del", key] => {
                 let had = self.get(key).is_some();
                 self.map.remove(key);
