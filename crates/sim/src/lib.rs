@@ -20,6 +20,8 @@ mod intake;
 mod network;
 mod process;
 mod queue;
+#[cfg(test)]
+mod tests;
 mod transcript;
 mod world;
 

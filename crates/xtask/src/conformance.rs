@@ -111,6 +111,7 @@ const FAST: &[&str] = &[
     "cluster/23-multiple-slot-operations",
     "cluster/25-pubsubshard-slot-migration",
     "cluster/26-pubsubshard",
+    "cluster/27-endpoints",
     "cluster/29-slot-migration-response",
     "sentinel/00-base",
     "sentinel/01-conf-update",
@@ -156,8 +157,6 @@ const SLOW: &[&str] = &[
     "cluster/17-diskless-load-swapdb",
     "cluster/22-replica-in-sync",
     "cluster/24-links",
-    // It restarts a primary and expects no failover, which is a race: a replica takes over at once.
-    "cluster/27-endpoints",
     "cluster/28-cluster-shards",
     "sentinel/12-master-reboot",
 ];

@@ -119,7 +119,7 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
     Ok((steps, path))
 }
 
-/// A program that `cargo test` has built.
+/// A program that an earlier step has built.
 fn built(name: &str) -> PathBuf {
     tree::target_dir().join("debug").join(name)
 }
@@ -138,7 +138,7 @@ fn steps() -> Result<Vec<Step>> {
         fuzz_targets()?,
         Step::cargo("cargo test", 45, &["test", "--no-fail-fast"]),
         // Not during the steps below: compiling keeps the disk busy, and clusters wait for it.
-        Step::cargo("build", 20, &["test", "--no-run", "--test", "peers", "--test", "runbooks"]),
+        Step::cargo("build", 20, &["build", "--bin=sim", "--test=peers", "--test=runbooks"]),
         Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
         conformance,

@@ -184,6 +184,10 @@ impl Suite {
         let mut command = Command::new("tclsh");
         command.arg(format!("tests/{kind}/run-ours.tcl"));
         command.args(["--single", &format!("/{name}.tcl")]);
+        if (kind, name) == ("cluster", "27-endpoints") {
+            // It restarts a primary and expects it to keep its role, as it does in Redis.
+            command.args(["--config", "cluster-fast-failover", "no"]);
+        }
         command.env("HOLDFAST_PORT", self.first_port.to_string());
         command.env("HOLDFAST_MAY_FAIL", lines(&excused.may_fail));
         command.env("HOLDFAST_LEFT_OUT", lines(&excused.left_out));

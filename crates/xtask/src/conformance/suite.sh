@@ -6,9 +6,9 @@ set -euo pipefail
 dir=$1
 name=$2
 case $name in
-  redis) out=$dir/redis-7.0.15-tests suites='s/^//' ;;
+  redis) out=$dir/redis-7.0.15-tests version=7.0.15 suites='s/^//' ;;
   # No stable release has that one.
-  valkey) out=$dir/valkey-9.1-tests suites='s/^Suites: [a-z]* [a-z]*-updates/Suites: sid/' ;;
+  valkey) out=$dir/valkey-9.1-tests version='9.1.*' suites='s/^Suites: [a-z]* [a-z]*-updates/Suites: sid/' ;;
 esac
 if [[ -d $out/tests ]]; then echo "$out"; exit 0; fi
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
@@ -18,7 +18,8 @@ opt=(-o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts="$work/etc" -o D
 {
   timeout 300 apt-get "${opt[@]}" update
   cd "$work" && timeout 300 apt-get "${opt[@]}" source --download-only "$name"
-  tar xf "$name"_*.orig.tar.* -C tree --strip-components=1
+  # Fails if Debian has moved to another version.
+  tar xf "$name"_$version.orig.tar.* -C tree --strip-components=1
   rm -rf "$out.new"
   mkdir "$out.new"
   cp -r tree/tests tree/utils "$out.new/"

@@ -1,8 +1,8 @@
 //! The suite of crate `machine`, on virtual time.
 
+use crate::World;
 use machine::conformance::{CASES, Outcome, Rig, TIME_LIMIT, run};
 use machine::{Machine, Span};
-use sim::World;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// Each machine on a host of its own.

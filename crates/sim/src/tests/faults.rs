@@ -1,11 +1,11 @@
 //! What faults do, seen by two small machines: a sink that listens and logs, and a source that
 //! connects, sends a numbered line every millisecond, and connects again when it fails.
 
+use crate::{HostId, World};
 use machine::{
     Action, ConnId, Event, FileId, FileOp, Instant, Level, ListenOn, Machine, Now, OpenMode, Out,
     Span, Token,
 };
-use sim::{HostId, World};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -136,7 +136,7 @@ impl Pair {
     fn wait(&mut self, host: &str, text: &str) {
         let before = self.count(host, text);
         let found = self.world.run_until(Span::secs(100), |w| {
-            let fits = |e: &&sim::Entry| e.host == host && e.text.contains(text);
+            let fits = |e: &&crate::Entry| e.host == host && e.text.contains(text);
             w.transcript().iter().filter(fits).count() > before
         });
         assert!(found, "{host} never logged {text}: {:?}", self.lines(host).last());
