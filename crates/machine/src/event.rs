@@ -257,6 +257,7 @@ pub enum Event<'a> {
     /// The other end sends no more, and may still read. Comes only where
     /// [`Out::keep_half_open`](crate::Out::keep_half_open) was said; else that closes it. The
     /// machine closes it, or asks for reads to go on if it wants to hear this again.
+    /// It never comes between `ResumeReads` and the offer of the unconsumed bytes.
     Finished {
         /// Which.
         conn: ConnId,

@@ -1,6 +1,7 @@
 //! Carrying out what a machine asked for.
 
 use crate::clock::span;
+use crate::conn::Reads;
 use crate::crash;
 use crate::driver::Driver;
 use crate::net;
@@ -50,13 +51,15 @@ impl<M: Machine> Driver<M> {
             }
             Action::Close { conn, flush } => self.close(conn, flush),
             Action::PauseReads { conn } => {
-                if let Some(conn) = self.conns.get(conn) {
-                    conn.paused = true;
+                if let Some(conn) = self.conns.get(conn)
+                    && conn.reads == Reads::On
+                {
+                    conn.reads = Reads::Paused;
                 }
             }
             Action::ResumeReads { conn } => {
                 if let Some(c) = self.conns.get(conn) {
-                    c.paused = false;
+                    c.reads = Reads::On;
                     c.offer = c.rest.len() > 0;
                     self.read_again(conn);
                 }

@@ -9,6 +9,15 @@ use std::collections::VecDeque;
 /// them stay in a buffer of the connection's own, which then grows.
 pub(crate) const JOIN: usize = 4096;
 
+/// Whether a connection is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reads {
+    On,
+    Paused,
+    /// Paused at the end of input, which has not been reported yet.
+    AtEof,
+}
+
 /// One connection.
 pub(crate) struct Conn {
     pub(crate) stream: AnyStream,
@@ -18,8 +27,7 @@ pub(crate) struct Conn {
     pub(crate) rest: Rest,
     /// An announced body that is arriving.
     pub(crate) body: Option<Body>,
-    /// The machine wants no input.
-    pub(crate) paused: bool,
+    pub(crate) reads: Reads,
     /// The rest is to be offered again though nothing new came.
     pub(crate) offer: bool,
     /// In the list of those to be read next turn.
@@ -49,7 +57,7 @@ impl Conn {
             connecting,
             rest: Rest::default(),
             body: None,
-            paused: false,
+            reads: Reads::On,
             offer: false,
             ready: false,
             ending: false,
@@ -66,7 +74,7 @@ impl Conn {
     /// Whether the machine takes input from it now.
     #[inline]
     pub(crate) fn is_reading(&self) -> bool {
-        !self.paused && self.closing.is_none() && self.connecting.is_none()
+        self.reads == Reads::On && self.closing.is_none() && self.connecting.is_none()
     }
 
     /// Whether it takes no part in a round: there is something to be done before it is read, or

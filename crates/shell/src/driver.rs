@@ -3,7 +3,7 @@
 use crate::accept::Listener;
 use crate::background::Background;
 use crate::clock::{Clock, monotonic, stopwatch};
-use crate::conn::Conns;
+use crate::conn::{Conns, Reads};
 use crate::connect::Race;
 use crate::files::Files;
 use crate::notes::{Note, Notes, notes};
@@ -390,7 +390,10 @@ impl<M: Machine> Driver<M> {
                     }
                 }
                 Later::Finished(conn) => {
-                    if self.conns.get(conn).is_some_and(|conn| conn.closing.is_none()) {
+                    // If reads were resumed meanwhile, the unconsumed bytes come first.
+                    let open = self.conns.get(conn).filter(|conn| conn.closing.is_none());
+                    if let Some(open) = open.filter(|conn| conn.reads == Reads::AtEof) {
+                        open.reads = Reads::Paused;
                         self.call(Event::Finished { conn });
                     }
                 }

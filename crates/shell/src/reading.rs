@@ -1,7 +1,7 @@
 //! Input: from a readable connection to the machine.
 
 use crate::buffer::{Body, fill};
-use crate::conn::JOIN;
+use crate::conn::{JOIN, Reads};
 use crate::driver::{Driver, Later};
 use crate::net;
 use machine::{CloseReason, ConnId, Event, Machine, TURN_INPUT};
@@ -183,7 +183,7 @@ impl<M: Machine> Driver<M> {
             }
             (_, Some(broken)) => CloseReason::Error(broken),
             (Ok(_), None) if self.out.keeps_half_open() && conn.closing.is_none() => {
-                conn.paused = true;
+                conn.reads = Reads::AtEof;
                 return self.later.push_back(Later::Finished(id));
             }
             (Ok(_), None) => CloseReason::Remote,

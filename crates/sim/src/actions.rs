@@ -55,7 +55,7 @@ impl Process {
             }
             Action::ResumeReads { conn: id } => {
                 if let Some(conn) = self.conn(id) {
-                    conn.paused = false;
+                    (conn.paused, conn.at_eof) = (false, false);
                     conn.offer = true;
                     self.ready(id, core);
                 }

@@ -85,7 +85,8 @@ impl Process {
             Incoming::Mail(from, letter) => self.call(Event::Mail { from, letter }, core),
             Incoming::Signal(signal) => self.call(Event::Signal(signal), core),
             Incoming::Finished(conn) => {
-                if self.conn(conn).is_some_and(|conn| !conn.closing) {
+                if self.conn(conn).is_some_and(|conn| !conn.closing && mem::take(&mut conn.at_eof))
+                {
                     self.call(Event::Finished { conn }, core);
                 }
             }
@@ -145,7 +146,7 @@ impl Process {
                 Some(error) => CloseReason::Error(error),
                 None if end.finished && self.out.keeps_half_open() => {
                     if let Some(conn) = self.conn(id) {
-                        conn.paused = true;
+                        (conn.paused, conn.at_eof) = (true, true);
                     }
                     self.inbox.push_back(Incoming::Finished(id));
                     return 0;

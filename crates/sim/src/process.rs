@@ -54,6 +54,8 @@ pub(crate) struct Conn {
     /// The machine knows of it.
     pub(crate) announced: bool,
     pub(crate) paused: bool,
+    /// The end of input was read, and reads have not been resumed since.
+    pub(crate) at_eof: bool,
     pub(crate) offer: bool,
     /// Stands in the inbox as ready.
     pub(crate) queued: bool,
@@ -262,6 +264,7 @@ impl Process {
             body: None,
             announced: false,
             paused: false,
+            at_eof: false,
             offer: false,
             queued: false,
             tell_drained: false,

@@ -56,6 +56,7 @@ pub const CASES: &[Case] = &[
     Case { name: "all bytes come before a reset", make: network::bytes_before_reset },
     Case { name: "the end comes once, also of a local close", make: network::closed_once },
     Case { name: "who has said all may stay", make: network::half_open },
+    Case { name: "resumed input precedes its end", make: network::resume_at_eof },
     Case { name: "a half-closed connection gets its reply", make: network::half_close },
     Case { name: "a crowd comes and goes, so many a turn", make: network::crowd },
     Case { name: "nobody listening refuses", make: network::refused },

@@ -116,6 +116,44 @@ pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
     alloc::vec![host, leaver]
 }
 
+/// Resumes reads at every distance from the turn in which the driver reads the end of input.
+pub(super) fn resume_at_eof(ips: &[IpAddr]) -> Machines {
+    const OFFERS: u32 = 40;
+    let (mut accepted, mut resumed, mut offers, mut turns) = (None, false, 0, 0);
+    let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Accepted { .. } => out.keep_half_open(),
+        Event::Received { conn, .. } => {
+            (accepted, resumed, offers, turns) = (Some(conn), false, offers + 1, 0);
+        }
+        Event::TurnEnd { .. } if offers < OFFERS && !resumed => {
+            let Some(conn) = accepted else { return };
+            turns += 1;
+            if turns > offers % 4 {
+                resumed = true;
+                out.act(Action::ResumeReads { conn });
+            }
+            cx.wake_in(Span::millis(1));
+        }
+        Event::Finished { conn } => {
+            cx.check(!resumed, "the end of input overtook the unconsumed bytes");
+            if offers >= OFFERS {
+                out.close(conn);
+            }
+        }
+        Event::Closed { .. } => cx.pass(),
+        _ => {}
+    });
+    let sender = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+        Event::Connected { conn, .. } => {
+            out.queue(conn, b"x");
+            out.close_after_flush(conn);
+        }
+        Event::Closed { .. } => cx.pass(),
+        _ => {}
+    });
+    alloc::vec![host, sender]
+}
+
 pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
     let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { .. } => out.keep_half_open(),
