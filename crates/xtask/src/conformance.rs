@@ -95,12 +95,17 @@ const FAST: &[&str] = &[
     "integration/aof",
     "integration/aof-multi-part",
     "integration/rdb",
+    "integration/convert-zipmap-hash-on-load",
+    "integration/convert-ziplist-hash-on-load",
+    "integration/convert-ziplist-zset-on-load",
     "unit/aofrw",
     "unit/cluster/links",
     "unit/cluster/announced-endpoints",
     "cluster/00-base",
     "cluster/01-faildet",
     "cluster/02-failover",
+    "cluster/05-slave-selection",
+    "cluster/06-slave-stop-cond",
     "cluster/08-update-msg",
     "cluster/09-pubsub",
     "cluster/11-manual-takeover",
@@ -123,16 +128,15 @@ const FAST: &[&str] = &[
     "sentinel/08-hostname-conf",
     "sentinel/10-replica-priority",
     "sentinel/11-port-0",
+    "sentinel/12-master-reboot",
     "sentinel/13-info-command",
 ];
-/// The others. Valkey's cover WAITAOF and consumer groups, which have changed since Redis 7.0.
+/// Files that run for minutes, draw random seeds or assert durations. Valkey's cover WAITAOF and
+/// consumer groups, which have changed since Redis 7.0.
 const SLOW: &[&str] = &[
     "unit/maxmemory",
     "unit/memefficiency",
     "unit/type/list-3",
-    "integration/convert-zipmap-hash-on-load",
-    "integration/convert-ziplist-hash-on-load",
-    "integration/convert-ziplist-zset-on-load",
     "integration/corrupt-dump",
     "integration/replication",
     "integration/replication-buffer",
@@ -146,8 +150,6 @@ const SLOW: &[&str] = &[
     "valkey/unit/type/stream-cgroups",
     "cluster/03-failover-loop",
     "cluster/04-resharding",
-    "cluster/05-slave-selection",
-    "cluster/06-slave-stop-cond",
     "cluster/07-replica-migration",
     "cluster/10-manual-failover",
     "cluster/12-replica-migration-2",
@@ -158,7 +160,6 @@ const SLOW: &[&str] = &[
     "cluster/22-replica-in-sync",
     "cluster/24-links",
     "cluster/28-cluster-shards",
-    "sentinel/12-master-reboot",
 ];
 
 /// Runs the files and compares with the exceptions.
