@@ -78,6 +78,7 @@ fn run(mut options: Options) -> Result<(), Error> {
     if cluster && options.load.threads == 0 {
         options.load.threads = hosts.len();
     }
+    options.target.seeds = hosts.iter().map(|host| host.endpoint.clone()).collect();
     let jobs = jobs(&options)?;
     let report = Report { style: options.style, load: &options.load, cluster, hosts };
     report.head();

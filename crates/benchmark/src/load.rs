@@ -124,12 +124,17 @@ impl<'a> Generator<'a> {
 
     fn run(mut self) -> Result<Outcome, Error> {
         for index in 0..self.work.clients {
-            let link = self.connect(index)?;
-            self.links.push(Some(link));
+            // In a cluster, a primary may have failed since the previous test.
+            let link =
+                self.connect(index).map(Some).or_else(|error| self.lost(error).map(|()| None))?;
+            self.links.push(link);
         }
         let began = Instant::now();
         self.last_reply = began;
-        self.begin_all()?;
+        if !self.stale {
+            self.begin_all()?;
+        }
+        self.again()?;
         let mut events = Events::with_capacity(1024);
         while self.done < self.work.requests && !self.work.stop.load(Relaxed) {
             match self.poll.poll(&mut events, Some(Duration::from_millis(250))) {

@@ -18,6 +18,7 @@ Usage: holdfast bench [OPTIONS] [command [argument ...]]
   -s <socket>        a Unix socket instead of host and port
   -u <uri>           all in one: redis://[user[:password]@]host[:port][/database]
   -a <password>      password; REDISCLI_AUTH in the environment is safer
+  --pass <password>  the same as -a
   --askpass          prompt for the password
   --user <name>      with -a: another user than the default one
   --dbnum <n>        database
@@ -70,6 +71,8 @@ pub(crate) struct Target {
     /// The server is to remember what a connection reads.
     pub(crate) tracking: bool,
     pub(crate) cluster: bool,
+    /// The cluster's primaries at the start, which are asked for the slot map if `endpoint` fails.
+    pub(crate) seeds: Vec<Endpoint>,
 }
 
 /// What is sent.
@@ -202,6 +205,7 @@ fn defaults() -> Options {
             resp3: false,
             tracking: false,
             cluster: false,
+            seeds: Vec::new(),
         },
         load: Load {
             clients: 50,

@@ -41,7 +41,8 @@ impl Spread {
     pub(crate) fn refresh(&mut self, target: &Target) -> Result<(), Error> {
         let mut last = ClientError::NoAddress;
         let known = self.nodes.iter().map(|node| node.endpoint.clone());
-        for endpoint in known.chain([target.endpoint.clone()]).collect::<Vec<_>>() {
+        let seeds = target.seeds.iter().chain([&target.endpoint]).cloned();
+        for endpoint in known.chain(seeds).collect::<Vec<_>>() {
             match self.primaries(target, endpoint) {
                 Ok(nodes) => {
                     self.nodes = nodes;

@@ -35,6 +35,12 @@ pub struct Options {
 pub fn run(options: &Options) -> Result<(), Error> {
     let seeds = crate::seeds(&options.nodes, &options.connection)?;
     let mut client = ClusterClient::new(seeds, options.connection.connector(TIMEOUT)?);
+    // Other errors may pass, and are retried as in the tutorial's program.
+    if let Err(error) = client.refresh()
+        && error.is_authentication()
+    {
+        return Err(error.with_advice("-a").into());
+    }
     let mut last = loop {
         match last(&mut client) {
             Ok(last) => break last,

@@ -58,6 +58,9 @@ pub fn main(name: &str, args: &[String]) -> ExitCode {
         ["clean"] => settings.clean(false),
         ["clean-logs"] => settings.clean(true),
         ["call", ref command @ ..] if !command.is_empty() => settings.call(command),
+        [_, option, ..] if ConnectionOptions::is_option(option) => {
+            Err(format!("put {option} before the subcommand"))
+        }
         _ => {
             println!("{}", usage(name));
             Ok(())
@@ -89,6 +92,14 @@ fn prepare<'w>(mut words: &'w [&'w str]) -> Result<(Settings, &'w [&'w str]), St
     }
     let mut settings = Settings::read(Path::new(SETTINGS))?;
     settings.credentials = crate::credentials(&options, &settings.more)?;
+    if options.has_password()
+        && crate::requirepass(&settings.more).is_none()
+        && let Some(Credentials { password, .. }) = &settings.credentials
+    {
+        let password = String::from_utf8_lossy(password);
+        let directives = ["--requirepass", &password, "--masterauth", &password];
+        settings.more.splice(..0, directives.map(String::from));
+    }
     Ok((settings, words))
 }
 
@@ -279,13 +290,14 @@ impl Settings {
 
     /// All are asked first: each saves its data, and would wait for the others.
     fn stop(&self) -> Result<(), String> {
-        let mut ending = Vec::new();
+        let (mut ending, mut refused) = (Vec::new(), Vec::new());
         for port in self.ports() {
             println!("Stopping {port}");
             let info = match self.say(port, &["INFO", "server"]) {
                 Ok(info) => info,
                 Err(error) => {
                     eprintln!("{}", error.with_advice("-a"));
+                    refused.extend(matches!(error, Error::Reply(..)).then(|| port.to_string()));
                     continue;
                 }
             };
@@ -299,6 +311,7 @@ impl Settings {
             .iter()
             .filter(|(_, path)| Path::new(path).exists())
             .map(|(port, _)| port.to_string())
+            .chain(refused)
             .collect();
         match left.is_empty() {
             true => Ok(()),

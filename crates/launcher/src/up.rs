@@ -76,6 +76,13 @@ pub struct Options {
 
 /// Runs until Ctrl-C.
 pub fn run(options: &Options) -> Result<(), String> {
+    let values = |pair: &&[String]| !["--requirepass", "--masterauth"].contains(&pair[0].as_str());
+    let mut later = options.directives.windows(2).filter(values).map(|pair| &pair[1]);
+    // `--user` is also a directive.
+    if let Some(option) = later.find(|word| *word != "--user" && ConnectionOptions::is_option(word))
+    {
+        return Err(format!("put {option} before the server directives"));
+    }
     if options.sentinel {
         return group::run(options);
     }
@@ -126,7 +133,7 @@ fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
             Err(String::from("the password differs from that of --requirepass; give only one"))
         }
         (_, None) if !options.connection.has_password() => Ok(None),
-        (credentials, _) => Ok(credentials),
+        (credentials, _) => Ok(credentials.filter(|given| !given.password.is_empty())),
     }
 }
 

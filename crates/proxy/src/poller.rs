@@ -17,7 +17,7 @@ pub(crate) struct Poller {
     pub(crate) outcome: Option<Result<Value, String>>,
     /// When to send the request, or to stop waiting.
     pub(crate) next: Instant,
-    /// AUTH, or nothing. Its reply is ignored: the reply to the request shows a failure.
+    /// AUTH, or nothing. Only WRONGPASS is a failure: the server may have no password.
     greeting: Vec<u8>,
     request: Vec<u8>,
     link: Link,
@@ -112,7 +112,8 @@ impl Poller {
                 Ok(Some((value, len))) => {
                     at += len;
                     self.link = Link::Open(conn, missing - 1);
-                    if missing == 1 {
+                    let wrong = matches!(&value, Value::Error(it) if it.starts_with(b"WRONGPASS"));
+                    if missing == 1 || wrong {
                         // The password may have changed: the next connection sends AUTH again.
                         if matches!(value, Value::Error(_)) && !self.greeting.is_empty() {
                             self.close(out);

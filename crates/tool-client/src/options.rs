@@ -15,9 +15,10 @@ use std::{env, io};
 pub struct ConnectionOptions {
     /// Password. The environment variable REDISCLI_AUTH keeps it out of the process list
     #[arg(short = 'a', long, value_name = "PASSWORD", allow_hyphen_values = true)]
+    #[arg(overrides_with = "pass")]
     pass: Option<OsString>,
     /// User to authenticate as, instead of the default user
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", overrides_with = "user")]
     user: Option<OsString>,
     /// Address and credentials: redis://[[USER:]PASSWORD@]HOST[:PORT]
     #[arg(short = 'u', value_name = "URI", value_parser = |text: &str| Uri::parse(text.as_bytes()))]
@@ -33,6 +34,11 @@ pub struct ConnectionOptions {
 impl ConnectionOptions {
     /// The options that are followed by a value.
     pub const WITH_VALUE: [&str; 4] = ["-a", "--pass", "--user", "-u"];
+
+    /// Whether `name` is one of the connection options.
+    pub fn is_option(name: &str) -> bool {
+        Self::WITH_VALUE.contains(&name) || Self::default().set_flag(name)
+    }
 
     /// Takes an option without a value, and returns whether `name` is one.
     pub fn set_flag(&mut self, name: &str) -> bool {
@@ -130,6 +136,7 @@ mod tests {
             ("-u redis://:x@h", None, "x"),
             ("-u redis://ann:x@h -a y", Some("ann"), "y"),
             ("-a y -u redis://h", None, "y"),
+            ("-a x --user al -a y --user ann", Some("ann"), "y"),
         ] {
             let words: Vec<&str> = line.split(' ').collect();
             let mut by_hand = ConnectionOptions::default();

@@ -30,6 +30,21 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
     up.wait("all slots", |up| up.query(0, &["cluster", "info"]).contains("cluster_state:ok"));
 }
 
+#[test]
+fn a_looping_benchmark_outlives_the_node_that_it_was_given() {
+    let up = Up::with(&["--node-timeout", "600000", "--no-restart"]);
+    let mut command = Command::new(holdfast());
+    command.args(["bench", "--cluster", "-q", "-l", "-c", "3", "-n", "60", "-t", "incr", "-p"]);
+    let mut bench = Process::capture(command.arg(up.port.to_string()));
+    let replica = up.replica_of(0);
+    wait_for_increments(up.port, 20);
+    kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
+    // More than one test sends.
+    wait_for_increments(up.port + replica, 200);
+    assert_eq!(bench.exit_status(), None);
+}
+
 /// A server of a cluster listens when it knows who it is.
 #[test]
 fn who_comes_first_is_answered() {

@@ -63,8 +63,7 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
         assert_eq!(client.call(&["AUTH", PASSWORD]), "+OK", "{way:?}");
         assert_eq!(client.line("SET proxied 1"), "+OK", "{way:?}");
     }
-    // `example` retries for ever, as the tutorial's program does.
-    for tool in &TOOLS[..4] {
+    for tool in &TOOLS {
         for (options, code) in [(&[][..], "NOAUTH"), (&["-a", "wrong"], "WRONGPASS")] {
             let output = command(*tool, (options, None, ""), at).output().expect("it runs");
             let text = printed(&output);
@@ -83,13 +82,17 @@ fn local_does_not_clean_under_servers_that_refuse_it() {
     let local = |subcommand, options| {
         command(("local", subcommand), (options, None, ""), (&dir, port)).output().expect("it runs")
     };
-    configure("--requirepass secret");
-    let started = local("start", &[]);
     configure("");
+    let started = local("start", &["-a", "secret"]);
+    let refused = ["stop", "restart"].map(|subcommand| local(subcommand, &["-a", "wrong"]));
     let cleaned = local("clean", &[]);
     let kept = dir.file_names();
     let stopped = local("stop", &["-a", "secret"]);
     assert!(started.status.success(), "{}", printed(&started));
+    for output in &refused {
+        assert!(!output.status.success() && printed(output).contains("WRONGPASS"), "{output:?}");
+        assert!(!printed(output).contains("Starting"), "{output:?}");
+    }
     assert!(printed(&cleaned).contains("still run"), "{}", printed(&cleaned));
     assert!(kept.contains(&format!("nodes-{port}.conf")), "{kept:?}");
     assert!(stopped.status.success() && local("clean", &[]).status.success());

@@ -14,25 +14,29 @@ fn a_primary_dies_behind_a_proxy() {
     let up = Up::with_node_timeout(15_000);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let port = proxy.port;
+    let (started, has_started) = std::sync::mpsc::channel();
+    let (killed, was_killed) = std::sync::mpsc::channel();
     let counted = thread::spawn(move || {
         let (mut client, mut sure, mut errors) = (Client::connect(port), vec![0; 60], Vec::new());
-        for round in 0..400 {
+        let mut rounds_after_kill = 0;
+        while rounds_after_kill < 20 {
             for (key, sure) in sure.iter_mut().enumerate() {
                 match client.line(&format!("INCR counter{key}")) {
                     reply if reply.starts_with('-') => errors.push(reply),
                     reply => *sure = reply.trim_start_matches(':').parse().expect("a number"),
                 }
             }
-            if round == 100 {
-                // The test kills a primary now.
-                client.line("SET now 1");
+            started.send(()).expect("the test runs");
+            if rounds_after_kill > 0 || was_killed.try_recv().is_ok() {
+                rounds_after_kill += 1;
             }
         }
         (sure, errors)
     });
     let mut client = proxy.client();
-    until("half of it is written", || (client.line("GET now") == "1").then_some(()));
+    assert_eq!(has_started.iter().take(20).count(), 20, "the writer has failed");
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
+    killed.send(()).expect("the writer runs");
     let (sure, errors) = counted.join().expect("all is answered");
     // Only what was under way may be in doubt, and nobody is sent elsewhere.
     assert!(errors.len() <= 1, "{errors:?}");

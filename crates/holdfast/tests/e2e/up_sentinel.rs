@@ -6,6 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Output};
 use testkit::client::Client;
@@ -115,10 +116,20 @@ fn a_group_with_a_password_fails_over_and_restarts_only_with_it() {
     until("the old primary replicates", || {
         query(old, &["ROLE"]).contains("connected").then_some(())
     });
+    let mut proxy = Command::new(holdfast());
+    proxy.args(["proxy", "--master", "mymaster", "-a", "wrong", "--port"]);
+    // A server stands in for a Sentinel that has a password.
+    proxy.args([&ports::reserve().to_string(), "--sentinel", &format!("127.0.0.1:{new}")]);
+    let logs = testkit::TestDir::new();
+    logs.spawn(proxy).wait_for_log("WRONGPASS").expect("the proxy names the cause");
     let Up { process, dir, .. } = group;
     process.signal(Signal::TERM);
     process.output();
     assert!(refused(&dir.data(), old, &[]).contains("sets a password"));
+    assert!(refused(&dir.data(), old, &["--save", "", "-a", "x"]).contains("put -a before"));
+    for file in [format!("{old}/server.conf"), format!("{}/sentinel.conf", old + OFFSET)] {
+        assert_eq!(fs::metadata(dir.file(&file)).expect("a file").mode() & 0o777, 0o600, "{file}");
+    }
     let _group = Up::spawn(dir, old, &options).ready();
     assert_eq!(query(new, &["GET", "kept"]), "yes\n");
 }

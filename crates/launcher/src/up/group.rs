@@ -8,7 +8,9 @@ use super::{HOST, Options, PASSWORD_DIRECTIVES, PASSWORD_HINT, START, TIMEOUT, f
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
+use std::io::Write;
 use std::net::TcpListener;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -93,7 +95,10 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
     if path.exists() {
         return Ok(());
     }
-    fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    // A failover writes the password into it.
+    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 impl Group {

@@ -104,7 +104,9 @@ impl Process {
         };
         let status = child.try_wait().ok()??;
         self.child = None;
-        let log = self.dir.join("node.log");
+        // A server that rejects its configuration exits before it opens the log.
+        let log = Some(self.dir.join("node.log")).filter(|log| log.exists());
+        let log = log.unwrap_or_else(|| self.dir.join("node.err"));
         Some(format!("{} {} ended ({status}); see {}", self.what, self.port, log.display()))
     }
 

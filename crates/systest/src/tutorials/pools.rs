@@ -50,7 +50,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
         refusals(side)?;
         let mut client =
             start(sandbox, side, &sample.replacen("auto_eject_hosts: false", &eject, 1))?;
-        let heir = ejection(sandbox, &mut client, &places[0][0]).context(side.name())?;
+        let heir = ejection(sandbox, side, &mut client, &places[0][0]).context(side.name())?;
         seen.push((places, counts, heir));
     }
     let (theirs, ours) = (&seen[0], &seen[1]);
@@ -130,14 +130,15 @@ fn refusals(side: Program) -> Result<()> {
 }
 
 /// The first server, which has this key, dies and comes back. Who has the key meanwhile.
-fn ejection(sandbox: &mut Sandbox, client: &mut Client, key: &str) -> Result<u16> {
+fn ejection(sandbox: &mut Sandbox, side: Program, client: &mut Client, key: &str) -> Result<u16> {
     let (set, get) = (format!("SET {key} here"), format!("GET {key}"));
     says(client, &set, "+OK")?;
     sandbox.kill(SERVERS.start);
-    // That is its first failure.
     stats_with("\"server_eof\":1,")?;
     let began = Instant::now();
-    (1..FAILURES).try_for_each(|_| says(client, &set, "-ERR Connection refused"))?;
+    // Only nutcracker counts the closed idle connection as a failure: see docs/proxy.md.
+    let counted = if side == Program::Holdfast { 0 } else { 1 };
+    (counted..FAILURES).try_for_each(|_| says(client, &set, "-ERR Connection refused"))?;
     says(client, &set, "+OK")?;
     stats_with("\"server_ejects\":1,")?;
     let heir = SERVERS.skip(1).find(|port| Client::connect(*port).line(&get) == "here");
