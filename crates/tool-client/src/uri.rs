@@ -25,7 +25,7 @@ pub struct Uri {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum UriError {
     /// It asks for TLS.
-    #[error("rediss:// is not supported: TLS is not built")]
+    #[error("rediss:// is not supported: TLS is not implemented")]
     Tls,
     /// It does not begin with `redis://`.
     #[error("Invalid URI scheme")]
@@ -170,7 +170,7 @@ mod tests {
         for (text, why) in [
             ("", "Invalid URI scheme"),
             ("h:7000", "Invalid URI scheme"),
-            ("rediss://h", "rediss:// is not supported: TLS is not built"),
+            ("rediss://h", "rediss:// is not supported: TLS is not implemented"),
             ("redis://a%@h", "Incomplete URI encoding"),
             ("redis://a%4@h", "Illegal character in URI encoding"),
             ("redis://%zz:b@h", "Illegal character in URI encoding"),

@@ -22,7 +22,7 @@ fn what_valkey_adds_is_taken() {
     }
     let output = Command::new(holdfast()).args(["server", "--rdma-port", "1"]).output();
     let said = String::from_utf8_lossy(&output.expect("it runs").stderr).into_owned();
-    assert!(said.contains("RDMA is not built"), "{said}");
+    assert!(said.contains("RDMA is not implemented"), "{said}");
 }
 
 #[test]
@@ -91,10 +91,11 @@ fn a_rewrite_is_read_again() {
 #[test]
 fn the_page_of_directives_is_current() {
     let output = Command::new(holdfast()).args(["server", "--list-directives"]).output();
-    let page = fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/config.md"));
+    let page =
+        fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md"));
     assert!(
-        output.expect("it runs").stdout == page.expect("docs/config.md"),
-        "docs/config.md is not what the table says: run cargo xtask docs"
+        output.expect("it runs").stdout == page.expect("docs/reference/configuration.md"),
+        "docs/reference/configuration.md is not what the table says: run cargo xtask docs"
     );
 }
 

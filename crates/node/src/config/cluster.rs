@@ -1,4 +1,4 @@
-//! The directives of cluster mode, and what they mean for the control plane.
+//! Cluster directives, and the control plane's configuration that is derived from them.
 
 use super::kind::one;
 use super::{Config, Refusal};
@@ -13,9 +13,9 @@ pub struct Cluster {
     pub config_file: String,
     /// `cluster-node-timeout`, in milliseconds.
     pub node_timeout: u64,
-    /// Its ports beside that of the node's own clients.
+    /// The bus and proxy ports.
     pub ports: Ports,
-    /// What others are told.
+    /// The announced address.
     pub announce: Announce,
     /// `cluster-require-full-coverage`.
     pub require_full_coverage: bool,
@@ -39,23 +39,23 @@ pub struct Cluster {
     pub link_limit: u64,
 }
 
-/// The ports that a node of a cluster has beside `port`.
+/// The ports of a cluster node in addition to `port`.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Ports {
     /// `cluster-port`; 0: `port` + 10000.
     pub bus: u16,
-    /// `cluster-proxy-port`, where clients that know no clusters reach all of it; 0: none.
+    /// `cluster-proxy-port`, for clients without cluster support; 0 disables it.
     pub proxy: u16,
 }
 
-/// What others are told of this node.
+/// The address and names that this node announces to peers and clients.
 #[derive(Clone, Debug)]
 pub struct Announce {
-    /// `cluster-announce-ip`; empty: the address we connect from.
+    /// `cluster-announce-ip`; if empty, the source address of its bus connections.
     pub ip: String,
     /// `cluster-announce-port`; 0: `port`.
     pub port: u16,
-    /// `cluster-announce-bus-port`; 0: the one we listen on.
+    /// `cluster-announce-bus-port`; if 0, the port that the bus listens on.
     pub bus_port: u16,
     /// `cluster-announce-hostname`; may be empty.
     pub hostname: String,
@@ -100,7 +100,7 @@ impl Default for Announce {
     }
 }
 
-/// The port of the bus; none: it would lie above all ports.
+/// The bus port; `None` if it would exceed 65535.
 pub fn bus_port(config: &Config) -> Option<u16> {
     match config.cluster.ports.bus {
         0 => config.port.checked_add(10_000),
@@ -108,7 +108,7 @@ pub fn bus_port(config: &Config) -> Option<u16> {
     }
 }
 
-/// The words of `bind`, each with whether the address must be there: a minus says that it need not.
+/// The addresses in `bind`, each with whether it is required. A leading `-` makes one optional.
 pub fn bound(bind: &str) -> impl Iterator<Item = (&str, bool)> {
     bind.split_whitespace().map(|word| match word.strip_prefix('-') {
         Some(word) => (word, false),
@@ -116,7 +116,7 @@ pub fn bound(bind: &str) -> impl Iterator<Item = (&str, bool)> {
     })
 }
 
-/// The address that a word of `bind` is; none: it is a name.
+/// Parses an address of `bind`; `None` for a host name.
 pub fn address(word: &str) -> Option<IpAddr> {
     match word {
         "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
@@ -125,7 +125,7 @@ pub fn address(word: &str) -> Option<IpAddr> {
     }
 }
 
-/// What the settings mean for the control plane.
+/// Derives the control plane's configuration.
 pub fn control(config: &Config) -> cluster::Config {
     let Config { cluster, .. } = config;
     let bind = bound(&config.bind).find_map(|(word, _)| address(word));
@@ -135,7 +135,7 @@ pub fn control(config: &Config) -> cluster::Config {
         bind: bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
         source: config.repl.source.parse().ok(),
         port: config.port,
-        // Without one no server starts; with another `port` later the bus stays where it is.
+        // Startup fails without a valid bus port, and CONFIG SET `port` does not move the bus.
         bus_port: bus_port(config).unwrap_or(u16::MAX),
         announce: cluster::Announce {
             ip: Some(ip).filter(|ip| !ip.is_empty()),
@@ -144,8 +144,7 @@ pub fn control(config: &Config) -> cluster::Config {
             hostname,
             human_name,
         },
-        // Without any patience no node could ever be reached; and beyond a month it is all the
-        // same.
+        // With a timeout of 0 no node would be reachable; more than a month makes no difference.
         node_timeout: cluster.node_timeout.clamp(1, i32::MAX as u64),
         config_file: cluster.config_file.clone(),
         require_full_coverage: cluster.require_full_coverage,
@@ -159,7 +158,7 @@ pub fn control(config: &Config) -> cluster::Config {
     }
 }
 
-/// A host name, as far as Redis looks.
+/// Validates a host name as Redis does.
 pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, Refusal> {
     let name = one(words)?;
     if name.len() >= 256 {
@@ -173,7 +172,7 @@ pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, Refusal> {
     }
 }
 
-/// A name for people.
+/// Validates `cluster-announce-human-nodename`.
 pub(super) fn human_name(_: &str, words: &[&str]) -> Result<String, Refusal> {
     let name = one(words)?;
     match wire::bus::is_human_name(name) {

@@ -1,4 +1,4 @@
-//! What follows from settings.
+//! Values that are computed from the configuration.
 
 use super::{Config, Row};
 use machine::Now;
@@ -11,7 +11,7 @@ use wire::number;
 pub(crate) type Change = (&'static Row, Vec<u8>);
 
 impl Config {
-    /// The same settings with others changed, which were valid when they were asked for.
+    /// A copy with these changes applied. They have been validated already.
     pub(crate) fn with(&self, changes: &[Change]) -> Config {
         let mut config = self.clone();
         for (row, value) in changes {
@@ -20,7 +20,7 @@ impl Config {
         config
     }
 
-    /// The save points: after so many seconds, with so many changes.
+    /// The save points, as seconds and changes.
     pub(crate) fn save_points(&self) -> Vec<(u64, u64)> {
         let words = self.save.split_whitespace();
         let numbers: Vec<u64> =
@@ -28,15 +28,16 @@ impl Config {
         numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
     }
 
-    /// Where process `pid` writes a dump until it is whole; `when` tells several apart. Servers
-    /// that share a folder have dumps of different names, and in containers often the same number.
+    /// The temporary name of an RDB file that process `pid` is writing; `when` makes it unique. It
+    /// includes `dbfilename`, because servers in containers that share a directory often have the
+    /// same PID.
     #[must_use]
     pub fn temporary_dump(&self, when: &str, pid: u32) -> String {
         let name = Some(self.dbfilename.as_str()).filter(|name| *name != "dump.rdb");
         format!("temp-{when}{pid}.{}", name.unwrap_or("rdb"))
     }
 
-    /// Whether data is to be on disk no longer than a sync needs it.
+    /// Whether RDB files are deleted after a full sync.
     pub(crate) fn keeps_no_files(&self) -> bool {
         self.repl.delete_files && !self.is_persistent()
     }
@@ -46,13 +47,13 @@ impl Config {
         self.aof.on || !self.save_points().is_empty()
     }
 
-    /// What keys are marked with that are used now.
+    /// The LRU or LFU stamp for keys that are accessed now.
     #[inline]
     pub(crate) fn stamp(&self, now: Now) -> Stamp {
         Stamp::new(now.wall.millis(), self.memory.policy.order == Some(Order::Seldom))
     }
 
-    /// How snapshots are written, as of now.
+    /// The options for a snapshot that starts now.
     pub(crate) fn rdb_options(&self, now: Now) -> Options {
         let stamp = self.stamp(now);
         Options {

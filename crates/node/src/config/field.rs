@@ -1,14 +1,14 @@
-//! Typed values in [`Config`](super::Config), and their text.
+//! Conversions between the typed fields of [`Config`](super::Config) and their text.
 
 use front::Allowed;
 use store::evict::Order;
 use wire::number;
 
-/// A typed value and its normal form.
+/// A typed value with a normalised byte form.
 pub(super) trait Field {
     /// The value as CONFIG GET shows it.
     fn show(&self) -> Vec<u8>;
-    /// Takes a value in its normal form.
+    /// Sets it from the normalised form.
     fn take(&mut self, value: &[u8]);
 }
 
@@ -23,11 +23,11 @@ impl Field for Vec<u8> {
     }
 }
 
-/// A typed value whose normal form is text.
+/// A typed value whose normalised form is UTF-8.
 pub(super) trait Text {
     /// The value as CONFIG GET shows it.
     fn show(&self) -> String;
-    /// Takes a value in its normal form.
+    /// Sets it from the normalised form.
     fn take(&mut self, text: &str);
 }
 
@@ -37,7 +37,7 @@ impl<T: Text> Field for T {
     }
 
     fn take(&mut self, value: &[u8]) {
-        // The row's kind has seen to it that it is text.
+        // The directive's `Kind` has checked that the value is UTF-8.
         Text::take(self, &String::from_utf8_lossy(value));
     }
 }
@@ -70,7 +70,7 @@ macro_rules! numbers {
             }
 
             fn take(&mut self, text: &str) {
-                // A normal form is within the row's bounds; those of the type are wider.
+                // The value is within the directive's bounds, which the type can hold.
                 *self = text.parse().unwrap_or(<$type>::MAX);
             }
         }
@@ -79,17 +79,17 @@ macro_rules! numbers {
 
 numbers!(u16, u32, u64, usize, i64);
 
-/// `maxmemory-policy`: which keys go first when there is too little memory.
+/// `maxmemory-policy`: which keys are evicted first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Policy {
-    /// In which order; none: none goes.
+    /// The eviction order; `None` for `noeviction`.
     pub order: Option<Order>,
-    /// Only keys with an expiry go.
+    /// Whether only keys with a TTL are evicted.
     pub volatile: bool,
 }
 
 impl Policy {
-    /// No key goes.
+    /// `noeviction`.
     pub const NONE: Policy = Policy { order: None, volatile: false };
 
     /// The names, in the order in which Redis lists them.
@@ -157,14 +157,14 @@ impl Text for Allowed {
 /// Bytes, or a percentage of `maxmemory`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Share {
-    /// So many bytes.
+    /// A number of bytes.
     Bytes(u64),
-    /// So many of a hundred.
+    /// A percentage.
     Percent(u64),
 }
 
 impl Share {
-    /// The limit in bytes; 0: none. A percentage is of `maxmemory`, and without one none either.
+    /// The limit in bytes, where `of` is `maxmemory`; 0 means no limit.
     pub fn bytes(self, of: u64) -> u64 {
         match self {
             Share::Bytes(bytes) => bytes,
@@ -190,14 +190,14 @@ impl Text for Share {
     }
 }
 
-/// When a client that does not read its replies is dropped; 0: never.
+/// The output buffer limit of one client class; 0 means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OutputLimit {
-    /// Bytes at which it is dropped at once.
+    /// The size in bytes at which the client is disconnected immediately.
     pub hard: u64,
-    /// Bytes at which it is dropped after a time.
+    /// The size in bytes at which it is disconnected after `seconds`.
     pub soft: u64,
-    /// That time, in seconds.
+    /// How long it may exceed the soft limit.
     pub seconds: u64,
 }
 
@@ -213,7 +213,7 @@ pub struct OutputLimits {
 }
 
 impl OutputLimits {
-    /// Redis's own.
+    /// Redis's defaults.
     pub const DEFAULT: OutputLimits = OutputLimits {
         normal: OutputLimit { hard: 0, soft: 0, seconds: 0 },
         replica: OutputLimit { hard: 256 << 20, soft: 64 << 20, seconds: 60 },

@@ -1,10 +1,10 @@
-//! "Did you mean …?": the nearest right spelling of what somebody mistyped.
+//! "Did you mean" suggestions for misspelt directives and values.
 
 use super::{find, names};
 
-/// The spelling of a directive or of its value that the writer of a refused line had in mind.
+/// Suggests a correction for a rejected line.
 pub(super) fn hint(name: &str, words: &[&[u8]]) -> Option<String> {
-    // Nobody misspells a value that is no text.
+    // A binary value is not a misspelling.
     let words: Vec<&str> =
         words.iter().map(|word| str::from_utf8(word)).collect::<Result<_, _>>().ok()?;
     hint_of_text(name, &words)
@@ -21,7 +21,7 @@ fn hint_of_text(name: &str, words: &[&str]) -> Option<String> {
     if find(name).is_some() {
         return value(name, words);
     }
-    // Common in old texts, and nearer to something else by spelling alone.
+    // Common in old documentation; edit distance alone would suggest another directive.
     match name {
         "replica-migration-barrier" | "slave-migration-barrier" => {
             return Some(String::from("cluster-migration-barrier"));
@@ -36,13 +36,13 @@ fn hint_of_text(name: &str, words: &[&str]) -> Option<String> {
         .min_by_key(|(far, _)| *far)
         .map(|(_, known)| String::from(known))
         .or_else(|| {
-            // Only its beginning.
+            // A prefix of a directive.
             let begun = names().filter(|known| name.len() > 4 && known.starts_with(name));
             begun.min_by_key(|known| known.len()).map(String::from)
         })
 }
 
-/// A line with a comment behind its value, or a letter that looks like a digit.
+/// Corrects a trailing comment, or a letter that looks like a digit.
 fn value(name: &str, words: &[&str]) -> Option<String> {
     let takes = |words: &[&str]| super::Config::default().apply(name, words).is_ok();
     let comment = |word: &&str| word.starts_with('#') || word.starts_with("//");
@@ -55,7 +55,7 @@ fn value(name: &str, words: &[&str]) -> Option<String> {
     (words.len() == 1 && takes(&[&digits])).then(|| format!("{name} {digits}"))
 }
 
-/// How many letters must be changed, added, taken away, or swapped with the next.
+/// The edit distance, with transpositions of adjacent letters.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     // Nothing this long is a misspelt directive.

@@ -1,4 +1,4 @@
-//! What a directive's value may be, and its normal form.
+//! The value types of directives: validation and normalisation.
 
 use super::Refusal;
 use wire::number;
@@ -8,13 +8,13 @@ use wire::number;
 pub enum Kind {
     /// `yes` or `no`.
     Bool,
-    /// An integer between the two, both included.
+    /// An integer in this inclusive range.
     Int(i64, i64),
-    /// An integer from 0; what is outside of these two becomes the nearest of them.
+    /// A non-negative integer, which is clamped to this range.
     Within(i64, i64),
     /// Permission bits, in octal.
     Octal,
-    /// Bytes, with a unit, between the two.
+    /// A size with an optional unit, in this range of bytes.
     Memory(u64, u64),
     /// Bytes, or a percentage of `maxmemory`.
     MemoryOrPercent,
@@ -22,19 +22,19 @@ pub enum Kind {
     Enum(&'static [&'static str]),
     /// Any single word of text.
     Text,
-    /// Any single word, text or not.
+    /// A single word, which may be binary.
     Bytes,
     /// Any words.
     Words,
-    /// By its own rules: the value in force and the words give the new value.
+    /// A function that computes the new value from the current one and the arguments.
     Special(fn(&str, &[&str]) -> Result<String, Refusal>),
 }
 
 impl Kind {
-    /// The normal form of a value.
+    /// Validates and normalises a value.
     ///
     /// # Errors
-    /// Redis's words for a value that is none.
+    /// Redis's error message for an invalid value.
     pub fn normal(self, current: &[u8], words: &[&[u8]]) -> Result<Vec<u8>, Refusal> {
         if let Kind::Bytes = self {
             return one(words).map(<[u8]>::to_vec);
@@ -88,8 +88,8 @@ impl Kind {
             Kind::Int(least, most) => format!("integer, {least} to {most}"),
             Kind::Within(least, most) => format!("integer, brought within {least} and {most}"),
             Kind::Octal => String::from("octal"),
-            Kind::Memory(..) => String::from("memory"),
-            Kind::MemoryOrPercent => String::from("memory or percent"),
+            Kind::Memory(..) => String::from("size"),
+            Kind::MemoryOrPercent => String::from("size or percentage"),
             Kind::Enum(known) => known.join(", "),
             Kind::Text => String::from("text"),
             Kind::Bytes => String::from("any bytes"),
@@ -145,7 +145,7 @@ fn memory(words: &[&str], least: u64, most: u64) -> Result<String, Refusal> {
     Ok(value.to_string())
 }
 
-/// An amount of memory; nothing at all is none, as scripts with an unset variable rely on.
+/// Parses a memory size. An empty string is 0, which scripts with an unset variable rely on.
 pub(super) fn amount(word: &str) -> Option<u64> {
     if word.is_empty() { Some(0) } else { number::parse_memory(word.as_bytes()) }
 }

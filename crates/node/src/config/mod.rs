@@ -1,7 +1,7 @@
-//! Directives: one typed row each, read by the parser of files and flags and by CONFIG.
+//! The directive table, shared by configuration files, command-line flags and CONFIG.
 //!
-//! Values that the server obeys are plain fields of [`Config`], for whoever reads them often; the
-//! others are kept as text, so that CONFIG GET shows what was set.
+//! Supported directives are typed fields of [`Config`]. The others are stored as text, so that
+//! CONFIG GET returns what was set.
 
 pub mod cluster;
 mod derived;
@@ -12,6 +12,7 @@ mod notices;
 #[macro_use]
 mod row;
 mod read;
+mod reference;
 mod rewrite;
 mod rewriting;
 mod rows;
@@ -25,7 +26,8 @@ pub use front::{Admission, Allowed};
 pub use kind::Kind;
 pub use notices::Notices;
 pub use read::{Foreign, lines_of_arguments, read, read_sentinel};
-pub use rewrite::{Extent, page, rewrite};
+pub use reference::reference_page;
+pub use rewrite::{Extent, rewrite};
 pub(crate) use rewriting::Rewriting;
 pub use row::{Access, Row, State};
 pub use rows::GROUPS;
@@ -38,7 +40,7 @@ use store::rdb::Loader;
 use store::thresholds::Thresholds;
 use wire::glob;
 
-/// The settings in force.
+/// The current configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// `port`.
@@ -49,7 +51,7 @@ pub struct Config {
     pub databases: u32,
     /// Which clients and requests are accepted.
     pub admission: Admission,
-    /// What is slow.
+    /// The slow log and latency monitoring.
     pub slow: Slow,
     /// `save`, as written.
     pub save: String,
@@ -57,7 +59,7 @@ pub struct Config {
     pub aof: Aof,
     /// `dbfilename`.
     pub dbfilename: String,
-    /// `replicaof`: host and port; empty: a primary.
+    /// `replicaof`: host and port; empty on a primary.
     pub replicaof: String,
     /// `masteruser`.
     pub masteruser: Vec<u8>,
@@ -65,13 +67,13 @@ pub struct Config {
     pub masterauth: Vec<u8>,
     /// Cluster mode.
     pub cluster: cluster::Cluster,
-    /// What is about replicas and their syncs.
+    /// Replication.
     pub repl: Repl,
     /// `replica-read-only`.
     pub replica_read_only: bool,
     /// `replica-serve-stale-data`.
     pub replica_serve_stale_data: bool,
-    /// `replica-accept-empty-primary`: our own.
+    /// `replica-accept-empty-primary`, which only Holdfast has.
     pub replica_accept_empty_primary: bool,
     /// `repl-timeout`, in seconds.
     pub repl_timeout: u64,
@@ -79,54 +81,54 @@ pub struct Config {
     pub repl_ping_period: u64,
     /// `repl-backlog-size`, in bytes.
     pub repl_backlog_size: u64,
-    /// How snapshots are written.
+    /// RDB files.
     pub rdb: Rdb,
-    /// How much memory may be taken, and what happens then.
+    /// The memory limit and eviction.
     pub memory: Memory,
-    /// What is about clients as a whole.
+    /// Client limits and timeouts.
     pub clients: Clients,
-    /// What is about the process.
+    /// The process.
     pub process: Process,
-    /// Values of directives that are kept and not obeyed, where they are not the default.
+    /// The non-default values of directives that have no effect.
     pub kept: BTreeMap<&'static str, Vec<u8>>,
 }
 
-/// Settings about replicas and their syncs.
+/// Replication directives.
 #[derive(Clone, Debug)]
 pub struct Repl {
-    /// `replica-announce-ip`; empty: the address we connect from.
+    /// `replica-announce-ip`; if empty, the source address of the replication link.
     pub announce_ip: String,
-    /// `replica-announce-port`; 0: the one we listen on.
+    /// `replica-announce-port`; if 0, `port`.
     pub announce_port: u16,
-    /// `bind-source-addr`: where the link to the primary comes from; empty: anywhere.
+    /// `bind-source-addr`: the source address of outgoing connections; if empty, any.
     pub source: String,
-    /// `replica-announced`: Sentinels may tell others of us.
+    /// `replica-announced`: whether Sentinels list this replica.
     pub announced: bool,
-    /// `replica-priority`: Sentinels prefer the lowest, and never take 0.
+    /// `replica-priority`: Sentinels promote the lowest, and never 0.
     pub priority: u64,
-    /// `min-replicas-to-write`; 0: any number.
+    /// `min-replicas-to-write`; 0 disables the check.
     pub good_least: u64,
-    /// `min-replicas-max-lag`, in seconds; 0: the number of replicas does not matter.
+    /// `min-replicas-max-lag`, in seconds; 0 disables the check.
     pub good_lag: u64,
-    /// `repl-backlog-ttl`, in seconds; 0: for ever.
+    /// `repl-backlog-ttl`, in seconds; 0 keeps the backlog indefinitely.
     pub backlog_ttl: u64,
     /// `repl-diskless-sync`.
     pub diskless_sync: bool,
     /// `repl-diskless-sync-delay`, in seconds.
     pub diskless_delay: u64,
-    /// `repl-diskless-sync-max-replicas`; 0: any number.
+    /// `repl-diskless-sync-max-replicas`; 0 means no limit.
     pub diskless_most: u64,
     /// `repl-diskless-load`.
     pub diskless_load: String,
     /// `rdb-del-sync-files`.
     pub delete_files: bool,
-    /// `repl-disable-tcp-nodelay`: the system may gather the stream into larger packets.
+    /// `repl-disable-tcp-nodelay`.
     pub gathered: bool,
     /// `propagation-error-behavior`.
     pub on_error: String,
 }
 
-/// Settings about the append-only file.
+/// AOF directives.
 #[derive(Clone, Debug)]
 pub struct Aof {
     /// `appendonly`.
@@ -141,19 +143,19 @@ pub struct Aof {
     pub rests_on_rewrite: bool,
     /// `aof-load-truncated`.
     pub load_truncated: bool,
-    /// `aof-use-rdb-preamble`: a base is RDB, not commands.
+    /// `aof-use-rdb-preamble`: the base file is in RDB format.
     pub preamble: bool,
-    /// `aof-rewrite-incremental-fsync`: the disk gets a new base bit by bit.
+    /// `aof-rewrite-incremental-fsync`.
     pub gradual: bool,
     /// `aof-timestamp-enabled`.
     pub timestamps: bool,
-    /// `auto-aof-rewrite-percentage`; 0: it is rewritten when asked for.
+    /// `auto-aof-rewrite-percentage`; 0 disables automatic rewrites.
     pub growth: u64,
     /// `auto-aof-rewrite-min-size`, in bytes.
     pub least_size: u64,
 }
 
-/// What is slow, and how much of it is kept.
+/// Directives of the slow log and of latency monitoring.
 #[derive(Clone, Debug)]
 pub struct Slow {
     /// `slowlog-log-slower-than`, in microseconds; negative: off.
@@ -168,16 +170,16 @@ pub struct Slow {
     pub percentiles: String,
 }
 
-/// How snapshots are written, and what their failure means.
+/// RDB directives.
 #[derive(Clone, Debug)]
 pub struct Rdb {
     /// `rdbcompression`.
     pub compression: bool,
     /// `rdbchecksum`.
     pub checksum: bool,
-    /// `rdb-save-incremental-fsync`: the disk gets a dump bit by bit.
+    /// `rdb-save-incremental-fsync`.
     pub gradual: bool,
-    /// `rdb-key-save-delay`, in microseconds a key; negative: so many keys a microsecond.
+    /// `rdb-key-save-delay`, in microseconds per key; if negative, keys per microsecond.
     pub key_save_delay: i64,
     /// `key-load-delay`, likewise.
     pub key_load_delay: i64,
@@ -186,12 +188,12 @@ pub struct Rdb {
 }
 
 impl Rdb {
-    /// Until when `key-load-delay` holds up a load that began then.
+    /// The time until which `key-load-delay` delays a load that started at `since`.
     pub(crate) fn load_until(&self, since: Instant, loader: &Loader) -> Instant {
         since + Span::micros(Self::delay(self.key_load_delay, loader.keys_loaded()))
     }
 
-    /// What a delay means for so many keys, in microseconds.
+    /// The total delay for `keys` keys, in microseconds.
     pub fn delay(delay: i64, keys: u64) -> u64 {
         match delay {
             0 => 0,
@@ -201,7 +203,7 @@ impl Rdb {
     }
 }
 
-/// How much memory may be taken, and what happens then.
+/// Directives of the memory limit, eviction and encodings.
 #[derive(Clone, Debug)]
 pub struct Memory {
     /// `maxmemory`, in bytes; 0: no limit.
@@ -216,22 +218,22 @@ pub struct Memory {
     pub lfu_factor: u32,
     /// `lfu-decay-time`, in minutes.
     pub lfu_decay: u32,
-    /// `lazyfree-lazy-eviction`: what an evicted key is called in the stream.
+    /// `lazyfree-lazy-eviction`: evictions are propagated as UNLINK instead of DEL.
     pub lazy_eviction: bool,
     /// `replica-ignore-maxmemory`.
     pub replica_ignores: bool,
-    /// Up to what size collections stay packed.
+    /// The size limits of compact encodings.
     pub thresholds: Thresholds,
 }
 
-/// Settings about clients as a whole.
+/// Directives that apply to all clients.
 #[derive(Clone, Debug)]
 pub struct Clients {
-    /// How many the system has files for.
+    /// The number of clients that the file descriptor limit allows.
     pub possible: u64,
     /// `timeout`, in seconds; 0: never.
     pub timeout: u64,
-    /// `busy-reply-threshold`, in milliseconds; 0: others wait for ever.
+    /// `busy-reply-threshold`, in milliseconds; if 0, other clients wait until the script ends.
     pub busy_after: u64,
     /// `client-output-buffer-limit`.
     pub output: OutputLimits,
@@ -239,16 +241,16 @@ pub struct Clients {
     pub max_memory: Share,
     /// `tcp-keepalive`, in seconds; 0: off.
     pub keepalive: u64,
-    /// `tracking-table-max-keys`; 0: any number.
+    /// `tracking-table-max-keys`; 0 means no limit.
     pub tracked_keys: usize,
     /// `notify-keyspace-events`.
     pub notices: Notices,
 }
 
-/// Settings about the process and its face to the system.
+/// Directives of the process, its files and its log.
 #[derive(Clone, Debug)]
 pub struct Process {
-    /// The file that the settings were read from.
+    /// The configuration file.
     pub source: Source,
     /// `tcp-backlog`.
     pub tcp_backlog: u32,
@@ -272,22 +274,22 @@ pub struct Process {
     pub unixsocketperm: String,
     /// `loglevel`.
     pub loglevel: String,
-    /// How the process shows itself to the system.
+    /// Integration with the operating system.
     pub face: Face,
     /// `logfile`; empty: standard output.
     pub logfile: Vec<u8>,
 }
 
-/// How the process shows itself to the system.
+/// Directives of the process title, supervision, the OOM score and syslog.
 #[derive(Clone, Debug)]
 pub struct Face {
-    /// These are the settings of a Sentinel.
+    /// Whether the process is a Sentinel.
     pub sentinel: bool,
     /// `set-proc-title`.
     pub set_title: bool,
     /// `proc-title-template`.
     pub title: String,
-    /// `supervised`: who is told that the server is ready.
+    /// `supervised`: the service manager to notify when the server is ready.
     pub supervised: String,
     /// `oom-score-adj` and its values.
     pub oom: OomRule,
@@ -299,12 +301,12 @@ pub struct Face {
     pub syslog_facility: String,
 }
 
-/// How soon the system is asked to end the process when memory runs out.
+/// The adjustment of the process's score for Linux's OOM killer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OomRule {
     /// `oom-score-adj`.
     pub mode: String,
-    /// `oom-score-adj-values`: for a primary, for a replica, and for a child, which we have not.
+    /// `oom-score-adj-values`: for a primary, a replica and a child process (unused).
     pub values: String,
 }
 
@@ -485,10 +487,10 @@ impl Default for Process {
     }
 }
 
-/// Why a directive was refused, in Redis's words.
+/// The error message for a rejected directive.
 pub type Refusal = String;
 
-/// Redis's words for a name that is none.
+/// Redis's error for an unknown directive.
 const UNKNOWN: &str = "Bad directive or wrong number of arguments";
 
 /// Every directive.
@@ -496,12 +498,12 @@ pub fn rows() -> impl Iterator<Item = &'static Row> {
     GROUPS.iter().flat_map(|(_, rows)| rows.iter())
 }
 
-/// Every name that a directive may be called by.
+/// All directive names and aliases.
 fn names() -> impl Iterator<Item = &'static str> {
     rows().flat_map(|row| [Some(row.name), row.alias].into_iter().flatten())
 }
 
-/// Valkey's names for directives that Redis has under another one.
+/// Valkey's names for Redis directives.
 const SYNONYMS: [(&str, &str); 4] = [
     ("commandlog-execution-slower-than", "slowlog-log-slower-than"),
     ("commandlog-slow-execution-max-len", "slowlog-max-len"),
@@ -509,7 +511,7 @@ const SYNONYMS: [(&str, &str); 4] = [
     ("primaryuser", "masteruser"),
 ];
 
-/// The directive of that name, in any case, old spellings too.
+/// Looks up a directive by name or alias, ignoring case.
 pub fn find(name: &str) -> Option<&'static Row> {
     let synonym = SYNONYMS.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
     let name = synonym.map_or(name, |(_, ours)| ours);
@@ -538,7 +540,7 @@ impl Config {
     /// Sets a directive by name, as in a file or on the command line.
     ///
     /// # Errors
-    /// Redis's words for an unknown directive or a bad value.
+    /// The directive is unknown, or its value is invalid.
     pub fn apply(&mut self, name: &str, words: &[&str]) -> Result<(), Refusal> {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         match find(name) {
@@ -547,10 +549,10 @@ impl Config {
         }
     }
 
-    /// Sets a directive to the words after its name.
+    /// Sets a directive from its arguments.
     ///
     /// # Errors
-    /// Redis's words for a bad value, ours for one that would be a lie to accept.
+    /// The value is invalid, or asks for a feature that is not implemented.
     pub fn set(&mut self, row: &'static Row, words: &[&[u8]]) -> Result<(), Refusal> {
         let value = row.kind.normal(&self.value(row), words)?;
         if let Some(why) = row.refuses(&value) {
@@ -560,7 +562,7 @@ impl Config {
         Ok(())
     }
 
-    /// Takes a value in its normal form.
+    /// Stores a normalised value.
     fn put(&mut self, row: &'static Row, value: Vec<u8>) {
         match row.state {
             State::Obeyed(slot) => (slot.set)(self, &value),
@@ -573,7 +575,7 @@ impl Config {
         }
     }
 
-    /// The value in force, as CONFIG GET shows it.
+    /// The current value, as CONFIG GET returns it.
     pub fn value(&self, row: &Row) -> Vec<u8> {
         match row.state {
             State::Obeyed(slot) => (slot.get)(self),
@@ -583,7 +585,7 @@ impl Config {
         }
     }
 
-    /// The directives that were set and do nothing yet.
+    /// The ignored directives that are set to a non-default value.
     pub fn without_effect(&self) -> impl Iterator<Item = &'static str> {
         let ignored = |name: &str| find(name).is_some_and(|r| matches!(r.state, State::Ignored));
         self.kept.keys().copied().filter(move |name| ignored(name))
@@ -656,7 +658,7 @@ mod tests {
                 "sometimes",
                 "argument(s) must be one of the following: everysec, always, no",
             ),
-            ("tls-port", "1", "TLS is not built yet"),
+            ("tls-port", "1", "TLS is not implemented"),
             ("no-such", "1", "Bad directive or wrong number of arguments"),
         ] {
             assert_eq!(config.apply(name, &[value]).unwrap_err(), why, "{name}");

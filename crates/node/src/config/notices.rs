@@ -3,21 +3,21 @@
 use super::field::Text;
 use store::events::Classes;
 
-/// Which events of keys are told on channels, and on which.
+/// Which keyspace notifications are published, and on which channels.
 #[derive(Clone, Default, Debug)]
 pub struct Notices {
-    /// The letters in their normal form.
+    /// The normalised flags.
     letters: String,
-    /// `K`: on channels named after keys.
+    /// `K`: publish on `__keyspace@*__` channels.
     pub by_key: bool,
-    /// `E`: on channels named after events.
+    /// `E`: publish on `__keyevent@*__` channels.
     pub by_event: bool,
-    /// The others.
+    /// The event classes.
     classes: Classes,
 }
 
 impl Notices {
-    /// The events that are told: none where no channel is to hear of them.
+    /// The event classes to publish; empty unless `K` or `E` is set.
     pub fn classes(&self) -> Classes {
         if self.by_key || self.by_event { self.classes } else { Classes::NONE }
     }

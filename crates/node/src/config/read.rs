@@ -1,13 +1,13 @@
-//! The text of files and flags: lines of a name and its words.
+//! The parser of configuration files and command-line flags.
 
 use super::{Config, Refusal, Row, UNKNOWN, find, hint};
 use sha2::{Digest, Sha256};
 use wire::words;
 
-/// How deep files may include one another.
+/// The maximum nesting of `include`.
 const DEPTH: usize = 16;
 
-/// What old files set and nobody has any more: taken with one value, and ignored.
+/// Obsolete directives, which are accepted with one argument and ignored.
 const GONE: [&str; 4] = [
     "events-per-io-thread",
     "list-max-ziplist-entries",
@@ -15,54 +15,53 @@ const GONE: [&str; 4] = [
     "lua-replicate-commands",
 ];
 
-/// Finds the files that an `include` names, and what is in them.
+/// Returns the contents of the files that match an `include` pattern.
 type Open<'o> = &'o mut dyn FnMut(&[u8]) -> Result<Vec<Vec<u8>>, String>;
 
-/// Settings while they are read.
+/// The parser's state.
 #[derive(Default)]
 struct Reader {
     config: Config,
-    /// Save points so far: unlike other directives, each `save` adds to those before it. None: no
-    /// line has named any.
+    /// The save points so far; `None` before the first `save`. Each `save` line adds to the list.
     save: Option<Vec<Vec<u8>>>,
-    /// What only its default is taken for, was set to something else, and may still be set back.
+    /// Unsupported values with their errors. A later line may still reset them to the default.
     refused: Vec<(&'static str, String)>,
-    /// Lines that begin with `sentinel`, where those are taken.
+    /// The `sentinel` lines; `None` outside Sentinel mode.
     sentinel: Option<Vec<Foreign>>,
-    /// The password that a line about users names, as a hash, and its refusal.
+    /// The password hash of a `user default` line, and the error if `requirepass` differs.
     user: Option<(Vec<u8>, String)>,
     depth: usize,
 }
 
-const OTHER_PASSWORD: &str = "this is another password than that of 'requirepass': leave the line \
-    out; 'requirepass' sets the one password";
+const OTHER_PASSWORD: &str = "the default user's password differs from 'requirepass', and ACL is \
+    not implemented: remove this line";
 
-/// A line that somebody else reads.
+/// A `sentinel` line, which the Sentinel crate parses.
 pub struct Foreign {
     number: usize,
     text: Vec<u8>,
-    /// Its words behind the first.
+    /// The arguments after `sentinel`.
     pub words: Vec<Vec<u8>>,
 }
 
 impl Foreign {
-    /// The block that Redis prints when it refuses the line.
+    /// Formats Redis's fatal error for this line.
     pub fn refused(&self, why: &str) -> String {
         Line { number: self.number, text: &self.text }.refused(why, None)
     }
 }
 
-/// The settings that a text means; `include` asks `open` for its files.
+/// Parses a configuration. `open` resolves `include` lines.
 ///
 /// # Errors
-/// The block that Redis prints about a line it refuses, and a line on what may have been meant.
+/// Redis's fatal error for the rejected line, with a suggested correction if there is one.
 pub fn read(text: &[u8], open: Open<'_>) -> Result<Config, String> {
     let mut reader = Reader::default();
     reader.text(text, open)?;
     reader.finish()
 }
 
-/// The settings of a Sentinel that a text means, and its lines that begin with `sentinel`.
+/// Parses a Sentinel's configuration, and also returns its `sentinel` lines.
 ///
 /// # Errors
 /// As [`read`].
@@ -77,8 +76,8 @@ pub fn read_sentinel(text: &[u8], open: Open<'_>) -> Result<(Config, Vec<Foreign
     Ok((reader.finish()?, lines))
 }
 
-/// The arguments of redis-server after the file's name, as lines of a file. `-`, which stands for
-/// standard input, is the caller's business.
+/// Converts the flags of redis-server to configuration lines. The caller handles `-` (standard
+/// input).
 pub fn lines_of_arguments<A: AsRef<[u8]>>(args: &[A]) -> Vec<u8> {
     let mut text = Vec::new();
     // The word after a name is its value, whatever it begins with.
@@ -176,7 +175,7 @@ impl Reader {
             "save" if value.is_empty() => self.save = Some(Vec::new()),
             "save" => self.save.get_or_insert_default().push(value),
             "dir" => {
-                // Redis goes there at once: what follows is relative to it.
+                // Redis changes the directory immediately, so later paths are relative to it.
                 value = below(&self.config.process.dir, &value);
                 self.config.put(row, value);
             }
@@ -185,7 +184,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Looks at what only the whole tells.
+    /// Runs the checks that involve several directives.
     fn finish(mut self) -> Result<Config, String> {
         if let Some((_, refused)) = self.refused.into_iter().next() {
             return Err(refused);
@@ -210,7 +209,7 @@ impl Reader {
     }
 }
 
-/// A path as seen from a folder.
+/// Resolves a path relative to a directory.
 fn below(folder: &[u8], path: &[u8]) -> Vec<u8> {
     match folder {
         b"." => path.into(),
@@ -219,8 +218,8 @@ fn below(folder: &[u8], path: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The password of the user that everybody is, as a hash, and empty for none; `None`: these are the
-/// rules of another, or others. Redis writes such a line into each file that it rewrites.
+/// The password hash of a `user default` line with full permissions, as CONFIG REWRITE of Redis
+/// writes it; empty for `nopass`, and `None` for any other line.
 fn usual_user<'w>(words: &[&'w [u8]]) -> Option<&'w [u8]> {
     const USUAL: [&[u8]; 5] = [b"on", b"sanitize-payload", b"~*", b"&*", b"+@all"];
     let (name, rules) = words.split_first()?;
@@ -242,20 +241,19 @@ fn is_hash_of(hash: &[u8], password: &[u8]) -> bool {
     }
 }
 
-/// Why a directive of Redis that has no row is refused, and what to do.
+/// The error for a Redis directive that is not in the table.
 fn unbuilt(name: &str) -> Option<&'static str> {
     match name {
-        "user" => Some(
-            "users and their rights are not built yet: leave the line out; 'requirepass' sets the \
-             one password",
-        ),
+        "user" => {
+            Some("ACL is not implemented: remove this line, and set a password with 'requirepass'")
+        }
         "sentinel" => Some(
             "sentinel directive while not in sentinel mode: start this file with redis-sentinel, \
              or with 'holdfast sentinel'",
         ),
-        "loadmodule" => Some("modules cannot be loaded: leave the line out"),
+        "loadmodule" => Some("modules cannot be loaded: remove this line"),
         name if name.contains('.') => {
-            Some("settings of modules mean nothing here, where none can be loaded: leave it out")
+            Some("this directive belongs to a module, and modules cannot be loaded: remove it")
         }
         _ => None,
     }
@@ -268,7 +266,7 @@ struct Line<'t> {
 }
 
 impl Line<'_> {
-    /// The block that Redis prints when it refuses a line.
+    /// Formats Redis's fatal error for this line.
     fn refused(&self, why: &str, hint: Option<String>) -> String {
         let hint = hint.map_or_else(String::new, |hint| format!("\ndid you mean '{hint}'?"));
         let (number, text) = (self.number, String::from_utf8_lossy(self.text));
@@ -328,7 +326,7 @@ mod tests {
     fn the_last_value_counts_also_where_only_one_is_taken() {
         assert!(settings(b"tls-port 1\nport 1\ntls-port 0").is_ok());
         let why = settings(b"port 1\ntls-port 1\nport 2").unwrap_err();
-        assert!(why.contains("at line 2\n>>> 'tls-port 1'\nTLS is not built"), "{why}");
+        assert!(why.contains("at line 2\n>>> 'tls-port 1'\nTLS is not implemented"), "{why}");
     }
 
     #[test]
@@ -348,7 +346,7 @@ mod tests {
         let line = format!("user default on sanitize-payload #{hash} ~* &* +@all\nrequirepass ");
         assert!(settings(format!("{line}pw").as_bytes()).is_ok());
         let why = settings(format!("{line}other").as_bytes()).unwrap_err();
-        assert!(why.contains("another password"), "{why}");
+        assert!(why.contains("password differs from 'requirepass'"), "{why}");
         for line in ["user default on nopass ~a* &* +@all", "user a on nopass ~* &* +@all", "user"]
         {
             assert!(settings(line.as_bytes()).is_err(), "{line}");

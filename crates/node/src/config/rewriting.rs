@@ -1,4 +1,4 @@
-//! CONFIG REWRITE's way to the file: read it, close it, replace it as a whole.
+//! The file operations of CONFIG REWRITE: read the file, then replace it atomically.
 
 use super::{Config, Extent, rewrite};
 use crate::file_owner::FileOwner;
@@ -6,16 +6,16 @@ use machine::{
     ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket,
 };
 
-/// The rewrite under way, if one is, and the one that is wanted after it.
+/// The rewrite in progress, and the one that is queued after it.
 #[derive(Default)]
 pub(crate) struct Rewriting {
     step: Option<Step>,
     next: Option<Wish>,
 }
 
-/// A rewrite that somebody wants.
+/// A requested rewrite.
 struct Wish {
-    /// Who is to hear of its end. A transaction has its answer already.
+    /// The clients that wait for the result. A transaction has been answered already.
     conns: Vec<ConnId>,
     path: String,
     extent: Extent,
@@ -37,8 +37,8 @@ enum Stage {
 }
 
 impl Rewriting {
-    /// Rewrites this file for a client, if it waits for the end. What a rewrite under way may have
-    /// missed comes into another one, which is for all who ask meanwhile.
+    /// Starts a rewrite. If one is in progress it may miss recent changes, so all new requests
+    /// share one more rewrite after it.
     pub(crate) fn begin(
         &mut self,
         conn: Option<ConnId>,
@@ -64,8 +64,8 @@ impl Rewriting {
         self.step = Some(Step { conns, file, extent, ticket, stage: Stage::Open });
     }
 
-    /// Takes the end of a file operation, if it is the rewrite's; `settings` are those in force.
-    /// Who is to hear what, at the end.
+    /// Handles the completion of a file operation. When the rewrite ends, returns the waiting
+    /// clients and their reply.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,
@@ -77,14 +77,14 @@ impl Rewriting {
         let file = step.file;
         let text = match (step.stage, result) {
             (Stage::Open, Ok(FileOutput::Opened { len })) => {
-                // A little more: a file that grew meanwhile would be cut off otherwise.
+                // Read beyond the known size, in case the file has grown.
                 let len = *len as usize + (64 << 10);
                 step.stage = Stage::Read;
                 step.ticket = FileOwner::ConfigRewrite.submit(FileOp::Read { file, len }, out);
                 self.step = Some(step);
                 return None;
             }
-            // Somebody removed it: a new one takes its place.
+            // The file was deleted: create a new one.
             (Stage::Open, Err(error)) if error.kind == FileErrorKind::NotFound => Vec::new(),
             (Stage::Read, Ok(FileOutput::Bytes(bytes))) => {
                 FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
@@ -108,7 +108,7 @@ impl Rewriting {
         None
     }
 
-    /// One is over: the next begins.
+    /// Finishes a rewrite, and starts the queued one.
     fn end(
         &mut self,
         step: Step,
@@ -121,7 +121,7 @@ impl Rewriting {
         (step.conns, over(result, out))
     }
 
-    /// Whose connection is over hears nothing; its number may be another's by then.
+    /// Forgets a closed connection, whose ID may be reused.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         let step = self.step.as_mut().map(|step| &mut step.conns);
         let next = self.next.as_mut().map(|wish| &mut wish.conns);
@@ -131,7 +131,7 @@ impl Rewriting {
     }
 }
 
-/// What is answered.
+/// Logs the result, and returns the reply.
 fn over(result: Result<(), &str>, out: &mut Out) -> String {
     match result {
         Ok(()) => {

@@ -1,43 +1,43 @@
-//! One directive: a row of the table.
+//! The definition of one directive.
 
 use super::Config;
 use super::kind::Kind;
 
-/// The most that Redis's `int` holds.
+/// The maximum of Redis's `int`.
 pub(super) const INT: i64 = i32::MAX as i64;
-/// The most that a memory value may be.
+/// The largest memory size.
 pub(super) const MEMORY: u64 = i64::MAX as u64;
 
 /// Whether CONFIG SET may change a directive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
-    /// It may.
+    /// CONFIG SET may change it.
     Mutable,
-    /// Not while the server runs.
+    /// It is read only at startup.
     Fixed,
-    /// Not over the network: it says where files are written.
+    /// It decides where files are written, so it needs `enable-protected-configs`.
     Protected,
 }
 
-/// Where an obeyed directive's value stands in [`Config`].
+/// The accessors of a supported directive's field in [`Config`].
 #[derive(Clone, Copy)]
 pub struct Slot {
-    /// Its normal form.
+    /// Returns the normalised value.
     pub get: fn(&Config) -> Vec<u8>,
-    /// Takes a normal form.
+    /// Stores a normalised value.
     pub set: fn(&mut Config, &[u8]),
 }
 
-/// What a directive does.
+/// How far a directive is supported.
 #[derive(Clone, Copy)]
 pub enum State {
-    /// What it says.
+    /// It works as documented.
     Obeyed(Slot),
-    /// Nothing; one line at the start says so if it is set to something else than the default.
+    /// It has no effect; a non-default value is logged at startup.
     Ignored,
-    /// What it chooses between is no choice here, whatever its value: why.
+    /// It does not apply to Holdfast, for this reason.
     Moot(&'static str),
-    /// Only its default is taken: to accept more would be a lie. Why.
+    /// Only its default is accepted, for this reason.
     Refused(&'static str),
 }
 
@@ -46,22 +46,22 @@ pub enum State {
 pub struct Row {
     /// Its name.
     pub name: &'static str,
-    /// Another name for it.
+    /// Its alias.
     pub alias: Option<&'static str>,
     /// What values it takes.
     pub kind: Kind,
-    /// Its value when nobody sets it.
+    /// Its default value.
     pub default: &'static str,
     /// Whether CONFIG SET may change it.
     pub access: Access,
-    /// What it does.
+    /// How far it is supported.
     pub state: State,
     /// CONFIG GET shows it only by its full name.
     pub hidden: bool,
 }
 
 impl Row {
-    /// Why this value, in its normal form, would be a lie to accept; none: it would not.
+    /// The reason for rejecting this normalised value, if it is unsupported.
     pub(super) fn refuses(&self, value: &[u8]) -> Option<&'static str> {
         match self.state {
             State::Refused(why) if value != self.default.as_bytes() => Some(why),
@@ -69,7 +69,7 @@ impl Row {
         }
     }
 
-    /// With another name.
+    /// Adds an alias.
     pub(super) const fn or(self, alias: &'static str) -> Self {
         Row { alias: Some(alias), ..self }
     }
@@ -111,7 +111,7 @@ pub(super) const fn refused(
     Row { name, alias: None, kind, default, access, state: State::Refused(why), hidden: false }
 }
 
-/// The place of a value in [`Config`].
+/// The accessors of a field of [`Config`].
 macro_rules! slot {
     ($($field:ident).+) => {
         crate::config::row::Slot {

@@ -1,27 +1,27 @@
-//! Where the settings come from, and what CONFIG REWRITE leaves there as it was asked for.
+//! The configuration file's path, and the values that CONFIG REWRITE must leave as configured.
 
 use super::{Config, Row};
 
-/// The file that the settings were read from.
+/// The configuration file.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
-    /// Its absolute path; empty: none.
+    /// Its absolute path; empty if there is none.
     pub path: String,
     stand_ins: Vec<StandIn>,
 }
 
-/// A value that is in force in place of the one that was asked for.
+/// A file name that the server uses instead of the configured one.
 #[derive(Clone, Debug)]
 struct StandIn {
     name: &'static str,
     asked: Vec<u8>,
     in_force: Vec<u8>,
-    /// What it was chosen for.
+    /// The port that it was chosen for.
     port: u16,
 }
 
 impl Config {
-    /// Has the data under another name than `dbfilename` says, since the server has this port.
+    /// Overrides `dbfilename`, because a server on another port uses the configured name.
     pub fn stand_in_dump(&mut self, name: String) {
         let asked = std::mem::replace(&mut self.dbfilename, name);
         self.stand_in("dbfilename", asked, self.dbfilename.clone());
@@ -38,9 +38,9 @@ impl Config {
         self.process.source.stand_ins.push(StandIn { name, asked, in_force, port });
     }
 
-    /// What a settings file is to say. A name that this start chose because of the port is chosen
-    /// again by the next one; written down, it would hold for whoever reads the file. After a
-    /// change of the port nobody would choose it: then the file has to name it.
+    /// The value for CONFIG REWRITE. A name that was chosen for the port is chosen again at the
+    /// next start, and writing it would affect other servers that read the file. After a port
+    /// change it would not be chosen again, so it is written.
     pub(super) fn to_write(&self, row: &Row) -> Vec<u8> {
         let value = self.value(row);
         let stands_in =

@@ -1,4 +1,4 @@
-//! Directives whose values follow rules of their own.
+//! Validation of directives that have a syntax of their own.
 
 use super::Refusal;
 use super::field::OutputLimits;
@@ -128,7 +128,7 @@ pub(super) fn oom_scores(_: &str, words: &[&str]) -> Result<String, Refusal> {
     }
 }
 
-/// A number in as few digits as tell it.
+/// Formats a number in its shortest form.
 fn plain(word: &str) -> String {
     number::parse_f64(word.as_bytes()).map_or_else(|| word.into(), |value| value.to_string())
 }
@@ -148,7 +148,7 @@ pub(super) fn percentiles(_: &str, words: &[&str]) -> Result<String, Refusal> {
     }
 }
 
-/// Words of what a signal's shutdown does, or `default`.
+/// The shutdown flags for a signal, or `default`.
 pub(super) fn on_signal(_: &str, words: &[&str]) -> Result<String, Refusal> {
     const KNOWN: [&str; 5] = ["default", "save", "nosave", "now", "force"];
     let words: Vec<String> =

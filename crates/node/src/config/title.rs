@@ -1,4 +1,4 @@
-//! What `ps` shows of a server.
+//! The process title.
 
 use super::Config;
 

@@ -1,4 +1,4 @@
-//! The table, in parts.
+//! The directive table, one module per topic.
 
 mod cluster;
 mod general;
@@ -12,15 +12,15 @@ mod valkey;
 
 use super::row::Row;
 
-/// All directives, by what they are about.
+/// All directives, grouped under the headings of the reference page.
 pub const GROUPS: &[(&str, &[Row])] = &[
-    ("The network and its clients", network::ROWS),
-    ("The process", process::ROWS),
+    ("Network and clients", network::ROWS),
+    ("Process and logging", process::ROWS),
     ("Databases, statistics and commands", general::ROWS),
-    ("Passwords, access control and TLS", security::ROWS),
+    ("Security", security::ROWS),
     ("Memory and encodings", memory::ROWS),
-    ("Files of data", persistence::ROWS),
+    ("Persistence", persistence::ROWS),
     ("Replication", replication::ROWS),
     ("Cluster mode", cluster::ROWS),
-    ("What Valkey adds", valkey::ROWS),
+    ("Valkey", valkey::ROWS),
 ];

@@ -1,10 +1,10 @@
-//! The network and its clients.
+//! Network and client directives.
 
 use super::super::kind::Kind;
 use super::super::row::{Access, INT, MEMORY, Row, ignored, obeyed};
 use super::super::special;
 
-/// The network and its clients.
+/// Network and clients.
 pub(super) const ROWS: &[Row] = &[
     obeyed("bind", Kind::Words, "* -::*", Access::Mutable, slot!(bind)),
     obeyed("bind-source-addr", Kind::Text, "", Access::Mutable, slot!(repl.source)),

@@ -1,10 +1,10 @@
-//! Files of data.
+//! RDB and AOF directives.
 
 use super::super::kind::Kind;
 use super::super::row::{Access, INT, MEMORY, Row, ignored, obeyed};
 use super::super::special;
 
-/// Files of data.
+/// Persistence.
 pub(super) const ROWS: &[Row] = &[
     ignored("aof-disable-auto-gc", Kind::Bool, "no", Access::Mutable),
     obeyed("aof-load-truncated", Kind::Bool, "yes", Access::Mutable, slot!(aof.load_truncated)),

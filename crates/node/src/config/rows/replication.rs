@@ -94,7 +94,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Bool,
         "no",
         Access::Mutable,
-        "a replica that cannot save follows its primary all the same",
+        "a replica keeps replicating when it cannot save",
     ),
     obeyed(
         "replica-ignore-maxmemory",
@@ -109,7 +109,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Bool,
         "no",
         Access::Mutable,
-        "what a snapshot replaces is always freed beside the commands",
+        "the old dataset is always freed in the background",
     )
     .or("slave-lazy-flush"),
     obeyed("replica-priority", Kind::Int(0, INT), "100", Access::Mutable, slot!(repl.priority))

@@ -1,14 +1,14 @@
-//! What Valkey 9.1 adds: its files start this server, too. Shown by CONFIG GET only by full name,
-//! so that a list of all directives is that of Redis.
+//! Directives of Valkey 9.1, so that its configuration files load. CONFIG GET returns them only by
+//! their full name, so that `CONFIG GET *` matches Redis.
 
 use super::super::kind::Kind;
 use super::super::row::{Access, INT, Row, ignored, moot, refused};
 
-const ANNOUNCE: &str = "clients and nodes are told the same address: use 'cluster-announce-ip' and \
+const ANNOUNCE: &str = "clients and nodes use the same address: use 'cluster-announce-ip' and \
     'cluster-announce-port'";
-const RDMA: &str = "RDMA is not built";
+const RDMA: &str = "RDMA is not implemented";
 
-/// What Valkey adds.
+/// Valkey's directives.
 pub(super) const ROWS: &[Row] = &[
     ignored("active-defrag-cycle-us", Kind::Int(0, 100_000), "500", Access::Mutable).hidden(),
     ignored("availability-zone", Kind::Text, "", Access::Mutable).hidden(),
@@ -17,7 +17,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Int(2, 3),
         "2",
         Access::Fixed,
-        "a client begins with RESP2, and says HELLO 3 for RESP3",
+        "connections start with RESP2; send HELLO 3 for RESP3",
     )
     .hidden(),
     refused("cluster-announce-client-ipv4", Kind::Text, "", Access::Mutable, ANNOUNCE).hidden(),
@@ -38,7 +38,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Int(1, INT),
         "1",
         Access::Fixed,
-        "a cluster has one database here",
+        "cluster mode has only one database",
     )
     .hidden(),
     ignored("cluster-manual-failover-timeout", Kind::Int(1, INT), "5000", Access::Mutable).hidden(),
@@ -61,7 +61,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Bool,
         "no",
         Access::Mutable,
-        "all replicas share one copy of the stream, also during a full sync",
+        "all replicas share one replication buffer, also during a full sync",
     )
     .hidden(),
     ignored("enable-debug-assert", Kind::Bool, "no", Access::Fixed).hidden(),
@@ -127,7 +127,7 @@ pub(super) const ROWS: &[Row] = &[
         Kind::Text,
         "",
         Access::Fixed,
-        "the socket belongs to the server's group; 'unixsocketperm' says who may use it",
+        "the socket has the group of the process; set its mode with 'unixsocketperm'",
     )
     .hidden(),
     ignored("use-exit-on-panic", Kind::Bool, "no", Access::Mutable).hidden(),

@@ -1,0 +1,92 @@
+//! Generates docs/reference/configuration.md from the directive table and `descriptions.txt`.
+
+use super::{Access, GROUPS, Kind, Row, State, rows};
+
+const INTRODUCTION: &str = include_str!("reference_introduction.txt");
+/// One line per supported directive: `name | unit or syntax | description`.
+const DESCRIPTIONS: &str = include_str!("descriptions.txt");
+/// The directives that neither Redis nor Valkey has.
+const HOLDFAST_ONLY: [&str; 4] = [
+    "cluster-busy-timeout",
+    "cluster-fast-failover",
+    "cluster-proxy-port",
+    "replica-accept-empty-primary",
+];
+
+/// The configuration reference, in Markdown.
+pub fn reference_page() -> String {
+    let is_own = |row: &&Row| HOLDFAST_ONLY.contains(&row.name);
+    let mut page = String::from(INTRODUCTION);
+    page += &supported_table("Holdfast's own directives", rows().filter(is_own));
+    for (heading, group) in GROUPS {
+        page += &supported_table(heading, group.iter().filter(|row| !is_own(row)));
+    }
+    page += "\n## Unsupported directives\n\n| Directive | Default | Support |\n|---|---|---|\n";
+    for row in rows() {
+        let support = match row.state {
+            State::Obeyed(_) => continue,
+            State::Ignored => String::from("ignored"),
+            State::Moot(why) => format!("not applicable: {why}"),
+            State::Refused(why) => format!("rejected: {why}"),
+        };
+        page += &format!("| {} | {} | {support} |\n", names(row), default_value(row));
+    }
+    page
+}
+
+/// A section for the supported directives among `rows`; empty if there are none.
+fn supported_table<'r>(heading: &str, rows: impl Iterator<Item = &'r Row>) -> String {
+    let lines: String = rows.filter_map(supported_line).collect();
+    if lines.is_empty() {
+        return lines;
+    }
+    format!(
+        "\n## {heading}\n\n| Directive | Value | Default | CONFIG SET | Description |\n\
+         |---|---|---|---|---|\n{lines}"
+    )
+}
+
+fn supported_line(row: &Row) -> Option<String> {
+    let (unit, description) = describe(row.name)?;
+    let value = match (row.kind, unit) {
+        (kind, "") => kind.name(),
+        (Kind::Int(..), unit) => format!("{unit}; {}", row.kind.name()),
+        (_, syntax) => syntax.into(),
+    };
+    let access = match row.access {
+        Access::Mutable => "yes",
+        Access::Fixed => "no",
+        Access::Protected => "protected",
+    };
+    let (names, default) = (names(row), default_value(row));
+    Some(format!("| {names} | {value} | {default} | {access} | {description} |\n"))
+}
+
+/// A directive's unit, which may be empty, and its description.
+fn describe(name: &str) -> Option<(&'static str, &'static str)> {
+    let line = DESCRIPTIONS.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(" |"))?;
+    line.split_once('|').map(|(unit, description)| (unit.trim(), description.trim()))
+}
+
+fn names(row: &Row) -> String {
+    let alias = row.alias.map(|alias| format!(", `{alias}`")).unwrap_or_default();
+    format!("`{}`{alias}", row.name)
+}
+
+fn default_value(row: &Row) -> String {
+    if row.default.is_empty() { String::from("empty") } else { format!("`{}`", row.default) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_supported_directives_are_described() {
+        let is_supported = |row: &&Row| matches!(row.state, State::Obeyed(_));
+        for row in rows() {
+            assert_eq!(describe(row.name).is_some(), is_supported(&row), "{}", row.name);
+        }
+        assert_eq!(DESCRIPTIONS.lines().count(), rows().filter(is_supported).count());
+    }
+}
