@@ -1,15 +1,14 @@
-//! Parts of the stream that are no data: messages to those who listen at replicas. The append-only
-//! file has nothing of them.
+//! Tracks the parts of the replication stream that hold pub/sub messages, which the AOF omits.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Ranges of positions, ascending and apart.
+/// Disjoint offset ranges, in ascending order.
 #[derive(Default)]
 pub(crate) struct Asides(VecDeque<Range<u64>>);
 
 impl Asides {
-    /// Adds one behind all others.
+    /// Appends a range, merging it with the last one if they are adjacent.
     pub(crate) fn add(&mut self, range: Range<u64>) {
         match self.0.back_mut().filter(|last| last.end == range.start) {
             Some(last) => last.end = range.end,
@@ -18,12 +17,12 @@ impl Asides {
         }
     }
 
-    /// The first that ends behind a position.
+    /// Returns the first range that ends after `position`.
     pub(crate) fn after(&self, position: u64) -> Option<&Range<u64>> {
         self.0.get(self.0.partition_point(|aside| aside.end <= position))
     }
 
-    /// Nobody asks for those that end before this position any more.
+    /// Drops the ranges that end at or before `position`.
     pub(crate) fn trim(&mut self, position: u64) {
         while self.0.pop_front_if(|first| first.end <= position).is_some() {}
     }

@@ -1,4 +1,4 @@
-//! The data with what belongs to changing it.
+//! The keyspace and the state that commands need to modify it.
 
 use crate::own_keys::OwnKeys;
 use machine::{Now, Splice};
@@ -10,25 +10,25 @@ use store::keyspace::{Keyspace, Place};
 use store::thresholds::Thresholds;
 use wire::slot::slot;
 
-/// See the module's documentation. Commands borrow its fields one by one, so they are open.
+/// The keyspace with its effects and scratch buffers. Commands borrow the fields separately.
 pub(crate) struct Store {
     pub(crate) keyspace: Keyspace,
     pub(crate) effects: Effects,
     pub(crate) counters: Counters,
     pub(crate) splices: Vec<Splice>,
-    /// What the command at hand would wait for.
+    /// What the current command would block on.
     pub(crate) block: Option<Block>,
     /// `rdb_changes_since_last_save`.
     pub(crate) changes: u64,
-    /// Encoded effects of the command at hand.
+    /// Encoded effects of the current command.
     pub(crate) encoded: Vec<u8>,
     /// The reply to a command of the replication stream or the AOF, which no client gets.
     pub(crate) reply: Vec<u8>,
-    /// What happened to keys, while it is told.
+    /// Buffer for key events while they are dispatched.
     pub(crate) happenings: Happenings,
-    /// What clients' commands do about expired keys.
+    /// How client commands treat expired keys.
     pub(crate) expired: Expired,
-    /// What a replica's clients made.
+    /// Keys with a TTL that clients wrote to this writable replica.
     pub(crate) own_keys: OwnKeys,
 }
 
@@ -49,17 +49,17 @@ impl Store {
         }
     }
 
-    /// A key's slot; there is one only outside of clusters.
+    /// Returns the key's hash slot, or 0 outside cluster mode.
     pub(crate) fn slot(&self, key: &[u8]) -> u16 {
         if self.keyspace.is_slotted() { slot(key) } else { 0 }
     }
 
-    /// Where a key is.
+    /// Returns the database and slot of a key.
     pub(crate) fn place(&self, db: u32, key: &[u8]) -> Place {
         Place::new(db, self.slot(key))
     }
 
-    /// The data as a command of clients sees it.
+    /// Returns the view of the data that a client command runs on.
     pub(crate) fn at<'n>(
         &'n mut self,
         place: Place,
@@ -78,7 +78,7 @@ impl Store {
         }
     }
 
-    /// Lets go of all keys.
+    /// Removes all keys from all databases.
     pub(crate) fn clear(&mut self) {
         (0..self.keyspace.databases()).for_each(|db| self.keyspace.clear(db));
     }

@@ -1,7 +1,7 @@
-//! The end of the process: its replicas are to have everything first, and then its file.
+//! Shutdown state: wait for replicas to catch up, save, then exit.
 //!
 //! ```text
-//! running ─► waiting for replicas ─► saving ─► over
+//! running ─► waiting for replicas ─► saving ─► exit
 //!    ▲               │                  │
 //!    └── SHUTDOWN ABORT, a failed save ─┘
 //! ```
@@ -9,29 +9,29 @@
 use front::{Awaited, Sessions};
 use machine::{ConnId, Instant, Out, Signal};
 
-/// What who asked for the end hears when it does not come.
+/// The reply to SHUTDOWN when it fails or is aborted.
 const NOT_OVER: &[u8] = b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
 
-/// How the process is to end.
+/// The options of SHUTDOWN.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Exit {
-    /// Whether to save first; none: if there are save points.
+    /// Whether to save first. `None`: only if save points are configured.
     pub(crate) save: Option<bool>,
-    /// Also if saving fails.
+    /// Exit even if the save fails.
     pub(crate) force: bool,
-    /// Without waiting for replicas.
+    /// Do not wait for replicas.
     pub(crate) now: bool,
 }
 
 impl Exit {
-    /// The words of `shutdown-on-sigint` and its like.
+    /// Parses the value of `shutdown-on-sigint` or `shutdown-on-sigterm`.
     pub(crate) fn from_words(words: &str) -> Self {
         let known = words.split_whitespace().filter(|word| *word != "default");
         let known: Vec<&[u8]> = known.map(str::as_bytes).collect();
         Exit::parse(&known).unwrap_or_default()
     }
 
-    /// The words of SHUTDOWN; none if one is not known, or they contradict each other.
+    /// Parses SHUTDOWN's arguments. Returns `None` for unknown or conflicting options.
     pub(crate) fn parse(words: &[&[u8]]) -> Option<Self> {
         let mut exit = Exit::default();
         for word in words {
@@ -47,11 +47,11 @@ impl Exit {
     }
 }
 
-/// How far the end has come, and who waits for it.
+/// The progress of a shutdown, and the clients waiting for it.
 #[derive(Default)]
 pub(crate) struct Ending {
     stage: Stage,
-    /// One that came while nothing was done that is due by time.
+    /// A signal received while cron was suspended.
     signal: Option<Signal>,
     waiting: Vec<ConnId>,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Ending {
 enum Stage {
     #[default]
     Running,
-    /// Replicas are waited for until then.
+    /// Waiting for replicas until the deadline.
     Waiting(Exit, Instant),
     /// The process ends once the running save has ended.
     Saving(Exit),
@@ -72,7 +72,7 @@ impl Ending {
         self.signal = Some(signal);
     }
 
-    /// Takes it.
+    /// Takes the postponed signal.
     pub(crate) fn take_signal(&mut self) -> Option<Signal> {
         self.signal.take()
     }
@@ -82,7 +82,7 @@ impl Ending {
         self.stage = Stage::Waiting(exit, until);
     }
 
-    /// Until when replicas are waited for, if they are.
+    /// Returns the deadline for replicas to catch up, if the shutdown is waiting for them.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match self.stage {
             Stage::Waiting(_, until) => Some(until),
@@ -90,7 +90,7 @@ impl Ending {
         }
     }
 
-    /// Replicas are waited for no longer, if they were.
+    /// Stops waiting for replicas. Returns the options if the shutdown was in that stage.
     pub(crate) fn take_waiting(&mut self) -> Option<Exit> {
         let Stage::Waiting(exit, _) = self.stage else { return None };
         self.stage = Stage::Running;
@@ -102,48 +102,48 @@ impl Ending {
         self.stage = Stage::Saving(exit);
     }
 
-    /// Whether it does.
+    /// Whether the shutdown is waiting for the final save.
     pub(crate) fn is_saving(&self) -> bool {
         matches!(self.stage, Stage::Saving(_))
     }
 
-    /// The save that was waited for has ended, or does not matter any more.
+    /// Stops waiting for the final save. Returns the options if the shutdown was in that stage.
     pub(crate) fn take_saving(&mut self) -> Option<Exit> {
         let Stage::Saving(exit) = self.stage else { return None };
         self.stage = Stage::Running;
         Some(exit)
     }
 
-    /// Whether replicas or a save are waited for.
+    /// Whether a shutdown is waiting for replicas or a save.
     pub(crate) fn is_under_way(&self) -> bool {
         matches!(self.stage, Stage::Waiting(..) | Stage::Saving(_))
     }
 
-    /// Whether an end was on its way, which there is not any more.
+    /// Cancels the shutdown. Returns whether one was pending.
     pub(crate) fn abort(&mut self) -> bool {
         let signalled = self.signal.take().is_some();
         !matches!(std::mem::take(&mut self.stage), Stage::Running) || signalled
     }
 
-    /// A client has asked for the end, and waits.
+    /// Registers a client that is blocked in SHUTDOWN.
     pub(crate) fn wait(&mut self, conn: ConnId) {
         self.waiting.push(conn);
     }
 
-    /// Whether any does.
+    /// Whether any client is blocked in SHUTDOWN.
     pub(crate) fn is_awaited(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// The end does not come: those who have asked hear so, and go on. If it does come, the end of
-    /// their connections says so.
+    /// Sends an error to the clients blocked in SHUTDOWN. On success they get no reply: the
+    /// connection just closes.
     pub(crate) fn refuse(&mut self, sessions: &mut Sessions, out: &mut Out) {
         for conn in std::mem::take(&mut self.waiting) {
             sessions.answer_late(conn, Awaited::Save, NOT_OVER, out);
         }
     }
 
-    /// A client is gone.
+    /// Removes a disconnected client.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.waiting.retain(|waiting| *waiting != conn);
     }

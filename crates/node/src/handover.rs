@@ -1,9 +1,9 @@
-//! FAILOVER: a primary hands its role over to a replica that has everything.
+//! Manual failover (FAILOVER): a primary swaps roles with a replica that has caught up.
 //!
 //! ```text
-//! none ─FAILOVER─► waiting: nobody writes ─the replica has it all─► handing over: we follow it and
-//!   ▲                 │ time is up, or ABORT                          │ ask it to become a primary
-//!   └─────────────────┴──────────────◄───────────────────────────────┘ it does, refuses, or ABORT
+//! none ─FAILOVER─► writes paused ─replica caught up─► replicating from the target (PSYNC FAILOVER)
+//!   ▲                 │ timeout or ABORT                 │ accepted, rejected or ABORT
+//!   └─────────────────┴──────────────◄───────────────────┘
 //! ```
 
 use crate::serving::Serving;
@@ -12,7 +12,7 @@ use machine::{Instant, Level, Out, Span};
 use replication::Target;
 use wire::number;
 
-/// How far a handover has come.
+/// The phase of a manual failover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Phase {
     #[default]
@@ -21,35 +21,36 @@ enum Phase {
     Handing,
 }
 
-/// A handover under way.
+/// The state of a manual failover.
 #[derive(Default)]
 pub(crate) struct Handover {
     phase: Phase,
-    /// To whom; none: to whoever has everything first.
+    /// The replica to promote. `None`: the first one to catch up.
     target: Option<Target>,
     until: Option<Instant>,
-    /// When time is up, the role is handed over in any case.
+    /// On timeout, fail over anyway.
     force: bool,
-    /// How often the target was asked: if it is a primary the second time, it may be our doing.
+    /// How often PSYNC FAILOVER was sent. If the target is already a primary on a retry, the first
+    /// attempt may have promoted it.
     asked: u32,
-    /// The target has become a primary; it is followed like any other.
+    /// The target has become a primary, so a plain PSYNC is used from now on.
     taken: bool,
 }
 
-/// What the node is to do.
+/// The node's next step in a failover.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Deed {
     /// Nothing for now.
     Wait,
-    /// Follow this replica and ask it to become a primary.
+    /// Replicate from this replica and ask it to become a primary.
     Hand(Target),
-    /// Give the handover up, for this reason.
+    /// Abort the failover for this reason.
     Abort(&'static str),
 }
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 
-/// What FAILOVER was asked for.
+/// The options of FAILOVER.
 #[derive(Default)]
 pub(crate) struct Request<'a> {
     target: Option<(&'a [u8], i64)>,
@@ -58,7 +59,7 @@ pub(crate) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Reads the words after the command's name.
+    /// Parses the arguments after the command name.
     pub(crate) fn parse(words: &[&'a [u8]]) -> Result<Self, &'static str> {
         let mut request = Request::default();
         let mut words = words.iter();
@@ -87,7 +88,7 @@ impl<'a> Request<'a> {
 }
 
 impl Handover {
-    /// Whether there is one.
+    /// Whether a failover is in progress.
     pub(crate) fn is_on(&self) -> bool {
         self.phase != Phase::None
     }
@@ -101,20 +102,20 @@ impl Handover {
         }
     }
 
-    /// Whether the link's other end is to be asked to become a primary.
+    /// Whether the next PSYNC must ask the target to become a primary.
     pub(crate) fn asks(&self) -> bool {
         self.phase == Phase::Handing && !self.taken
     }
 
-    /// When its time is up.
+    /// Returns the deadline for the target to catch up.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.until.filter(|_| self.phase == Phase::Waiting)
     }
 
-    /// Begins one on a primary.
+    /// Starts a failover on a primary.
     ///
     /// # Errors
-    /// The reply that says why not.
+    /// The error reply for the client.
     pub(crate) fn begin(
         &mut self,
         request: &Request<'_>,
@@ -147,7 +148,7 @@ impl Handover {
                 None
             }
         };
-        // As far as the clock reaches.
+        // Clamped so that the deadline cannot overflow.
         let until =
             request.timeout.map(|millis| now + Span::millis(millis.min(u64::MAX / 4_000_000)));
         let (phase, force) = (Phase::Waiting, request.force);
@@ -155,7 +156,8 @@ impl Handover {
         Ok(())
     }
 
-    /// At a turn's end: whether the role can be handed over, or time is up.
+    /// Checks whether the target has caught up or the timeout has expired. Called after each
+    /// event-loop iteration.
     pub(crate) fn check(
         &mut self,
         end: u64,
@@ -191,7 +193,8 @@ impl Handover {
         Deed::Hand(target)
     }
 
-    /// Gives it up; whether the role had been handed over, and is to be taken back.
+    /// Aborts the failover. Returns whether this node was already demoted and must be promoted
+    /// again.
     pub(crate) fn abort(&mut self, why: &str, out: &mut Out) -> bool {
         let to = match &self.target {
             Some(Target { host, port }) => format!("{host}:{port}"),
@@ -201,26 +204,26 @@ impl Handover {
         std::mem::take(self).phase == Phase::Handing
     }
 
-    /// The link has asked its other end.
+    /// Records that PSYNC FAILOVER was sent.
     pub(crate) fn asked(&mut self) {
         self.asked += u32::from(self.phase == Phase::Handing);
     }
 
-    /// The link's other end does not let us have its stream; whether because it is a primary
-    /// already.
+    /// Handles a rejected PSYNC. `primary`: the target rejected it because it is already a primary.
     pub(crate) fn rejected(&mut self, primary: bool) -> Deed {
         if self.phase != Phase::Handing {
             return Deed::Wait;
         }
         if self.taken || (primary && self.asked > 1) {
-            // Its first answer was lost. To take the role back would make two primaries.
+            // The target's first reply was lost. Promoting this node again would create two
+            // primaries.
             self.taken = true;
             return Deed::Wait;
         }
         Deed::Abort("Failover target rejected psync request")
     }
 
-    /// The target is a primary, and we are its replica. Whether that ends a handover.
+    /// Handles an accepted PSYNC. Returns whether that completes a failover.
     pub(crate) fn done(&mut self) -> bool {
         let handing = self.phase == Phase::Handing;
         if handing {

@@ -1,10 +1,11 @@
-//! One server: sessions in front, data behind, and everything that passes between.
+//! The data plane of one server: client sessions, the keyspace, replication and persistence.
 //!
-//! A turn flows one way: *intake* (what is this connection?) → *decide* (may the command run?) →
-//! *apply* (the store's handler) → *commit* (what it did, to whom it matters) → *emit*.
+//! A request passes through five stages: *intake* (decode and prefetch) → *admit* (may the command
+//! run?) → *execute* (the store's handler) → *commit* (propagate its effects) → *emit* (send the
+//! output).
 //!
-//! [`Node`] is the machine. `intake` decodes and prefetches, `admit` decides, `execute` applies,
-//! measures and commits, `command` holds the commands about the server itself.
+//! [`Node`] is the state machine. `request` holds the request path, `command` the server commands,
+//! and `changes` the flows that involve several components.
 #![forbid(unsafe_code)]
 
 mod asides;

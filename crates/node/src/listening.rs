@@ -1,32 +1,31 @@
-//! Where clients may connect: `bind`, `port` and `unixsocket`, at the start and when CONFIG SET
-//! moves them.
+//! Listening sockets (`bind`, `port`, `unixsocket`): opened at startup, and rebound by CONFIG SET.
 
 use crate::config::{self, Change, Config};
 use core::net::{IpAddr, SocketAddr};
 use machine::{Action, ConnId, Level, ListenOn, NetError, Out, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What it means when an address cannot be had.
+/// How a failure to bind is handled.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
-    /// The process is of no use, or the change fails.
+    /// Startup or CONFIG SET fails.
     Must,
-    /// Nothing, if this host does not have the address.
+    /// Ignored if this host does not have the address.
     May,
-    /// A line in the log: it was given up for a change that failed.
+    /// Only logged: the socket is being reopened after a failed CONFIG SET.
     Regain,
 }
 
-/// Where clients may connect.
+/// An address to listen on.
 #[derive(Clone, PartialEq, Eq)]
 enum Place {
     Unix,
     At(SocketAddr),
-    /// A host's name and a port: at the first address that it has.
+    /// A host name and a port. The name's first address is used.
     Named(String, u16),
 }
 
-/// One place.
+/// One listening socket.
 #[derive(Clone)]
 struct Listener {
     place: Place,
@@ -34,30 +33,31 @@ struct Listener {
     stands: bool,
 }
 
-/// Tokens of listeners are at least this: also names are looked up for them.
+/// The lowest listener token. Tokens also identify DNS lookups, so the range must be distinct.
 const TOKENS: u64 = 1 << 60;
 
-/// All addresses, by token.
+/// All listening sockets, by token.
 #[derive(Default)]
 pub(crate) struct Listeners {
     by_token: BTreeMap<u64, Listener>,
     next: u64,
-    /// One that may not fail has; the process ends.
+    /// A required socket has failed, so the process exits.
     failed: bool,
-    /// The process's starter knows that we serve.
+    /// Readiness has been reported to the parent process or supervisor.
     announced: bool,
     moving: Option<Move>,
 }
 
-/// A change of `bind` or `port` that is under way.
+/// A CONFIG SET of `bind` or `port` in progress.
 struct Move {
-    /// Who asked for it, and what else was asked for with it: others may change settings meanwhile.
+    /// The client and its changes. Only the changes are kept, because other clients may change
+    /// settings meanwhile.
     conn: ConnId,
     changes: Vec<Change>,
     to_port: bool,
-    /// What was closed for it.
+    /// The sockets closed for this change.
     closed: Vec<Listener>,
-    /// What was opened for it, and what of that has not answered yet.
+    /// The sockets opened for this change. `waiting` holds those with no result yet.
     opened: Vec<Token>,
     waiting: BTreeSet<u64>,
     failed: bool,
@@ -69,7 +69,7 @@ impl Listeners {
         self.by_token.values().any(|listener| listener.stands)
     }
 
-    /// Whether a look-up is for one of them.
+    /// Whether a DNS lookup belongs to a listener.
     pub(crate) fn owns_token(&self, token: Token) -> bool {
         self.by_token.contains_key(&token.0)
     }
@@ -82,7 +82,7 @@ impl Listeners {
     }
 }
 
-/// The places that `bind` and `port` mean.
+/// Returns the sockets that `bind` and `port` specify.
 fn places(config: &Config) -> Vec<Listener> {
     if config.port == 0 {
         return Vec::new();
@@ -98,28 +98,28 @@ fn places(config: &Config) -> Vec<Listener> {
     places.collect()
 }
 
-/// What became of a listener, as far as the node has to act.
+/// The outcome of a listener event, for the node to act on.
 pub(crate) enum Listened {
     /// Nothing to do.
     Going,
     /// Clients can connect.
     Stands,
-    /// The process is of no use.
+    /// The server cannot listen and must exit.
     Useless,
-    /// Settings that were asked for hold, or cannot.
+    /// A CONFIG SET has succeeded or failed.
     Moved(Moved),
 }
 
-/// The end of a move.
+/// The result of a CONFIG SET of `bind` or `port`.
 pub(crate) struct Moved {
-    /// Who asked for it.
+    /// The client that sent it.
     pub(crate) conn: ConnId,
-    /// What settings it changes; the error if it failed.
+    /// The changes to apply, or the error reply.
     pub(crate) result: Result<Vec<Change>, String>,
 }
 
 impl Listeners {
-    /// Listens where the settings say.
+    /// Opens the configured sockets.
     pub(crate) fn listen(&mut self, config: &Config, out: &mut Out) {
         if !config.process.unixsocket.is_empty() {
             let listener = Listener { place: Place::Unix, need: Need::Must, stands: false };
@@ -149,8 +149,8 @@ impl Listeners {
         token
     }
 
-    /// A name in `bind` was looked up. Only names with a colon in them, which are addresses, mean
-    /// IPv6 to Redis.
+    /// Handles the DNS result for a name in `bind`. IPv4 is preferred: Redis uses IPv6 only for
+    /// literal addresses.
     pub(crate) fn resolved(
         &mut self,
         token: Token,
@@ -169,7 +169,7 @@ impl Listeners {
         Listened::Going
     }
 
-    /// A listener stands.
+    /// Handles a socket that has started listening.
     pub(crate) fn stands(&mut self, token: Token, config: &Config, out: &mut Out) -> Listened {
         let first = !self.is_standing();
         if let Some(listener) = self.by_token.get_mut(&token.0) {
@@ -185,7 +185,7 @@ impl Listeners {
         self.moved(token, true, config, out).map_or(Listened::Stands, Listened::Moved)
     }
 
-    /// A listener could not be made.
+    /// Handles a socket that failed to open.
     pub(crate) fn failed(
         &mut self,
         token: Token,
@@ -219,7 +219,7 @@ impl Listeners {
         Listened::Useless
     }
 
-    /// Whether this is the first time that clients are served.
+    /// Returns true once, when the server is first listening.
     pub(crate) fn announce(&mut self) -> bool {
         self.is_standing() && !std::mem::replace(&mut self.announced, true)
     }
@@ -227,11 +227,12 @@ impl Listeners {
 
 /// CONFIG SET of `bind` and `port`.
 impl Listeners {
-    /// Listens where other settings say. They hold, and the client hears it, once that is so; if
-    /// it fails, everything is as it was. Whether that is yet to come.
+    /// Rebinds to the addresses in `config`. Returns whether the result is still pending. The
+    /// settings apply, and the client gets its reply, once all sockets are open; a failure restores
+    /// the old ones.
     ///
     /// # Errors
-    /// Another move is under way.
+    /// Another rebind is in progress.
     pub(crate) fn move_to(
         &mut self,
         config: &Config,
@@ -249,7 +250,7 @@ impl Listeners {
             let stays = wanted.iter().any(|wanted| wanted.place == listener.place);
             !stays && listener.place != Place::Unix
         };
-        // What is to close goes first: an address of all interfaces keeps single ones from opening.
+        // Close first: a wildcard address would keep specific addresses from being bound.
         self.by_token.retain(|token, listener| {
             if gone(listener) {
                 out.act(Action::Unlisten { token: Token(*token) });
@@ -270,7 +271,7 @@ impl Listeners {
         Ok(true)
     }
 
-    /// A listener has answered: the end of a move, if that was the last one of it.
+    /// Records one socket's result. Returns the result of the rebind if no more are pending.
     fn moved(
         &mut self,
         token: Token,
@@ -296,7 +297,7 @@ impl Listeners {
         Some(Moved { conn, result: Err(refusal(to_port)) })
     }
 
-    /// Whose connection is over hears nothing; its number may be another's by then.
+    /// Detaches a disconnected client, whose connection ID may be reused before the reply.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         if let Some(moving) = self.moving.as_mut().filter(|moving| moving.conn == conn) {
             moving.conn = ConnId(u32::MAX);
@@ -311,10 +312,10 @@ fn complaint(place: &Place, why: NetError, config: &Config) -> String {
             let path = &config.process.unixsocket;
             let why = match why {
                 NetError::NotFound => String::from(
-                    "No such file or directory: 'unixsocket' needs a folder that exists",
+                    "No such file or directory: 'unixsocket' must be in an existing directory",
                 ),
                 NetError::AddressInUse => {
-                    String::from("another server answers there: choose another 'unixsocket'")
+                    String::from("another server is listening there: choose another 'unixsocket'")
                 }
                 why => why.to_string(),
             };
@@ -325,14 +326,14 @@ fn complaint(place: &Place, why: NetError, config: &Config) -> String {
         Place::Named(host, port) => (host.clone(), *port),
     };
     let advice = match why {
-        NetError::AddressNotAvailable => ": 'bind' names an address that this host has not",
-        NetError::NotFound => ": 'bind' names a host that is not known",
+        NetError::AddressNotAvailable => ": 'bind' names an address this host does not have",
+        NetError::NotFound => ": 'bind' names a host that cannot be resolved",
         _ => "",
     };
     format!("Warning: Could not create server TCP listening socket {host}:{port}: {why}{advice}")
 }
 
-/// The error for a move that does not succeed.
+/// Returns the error reply for a failed rebind.
 pub(crate) fn refusal(port: bool) -> String {
     let (name, why) = match port {
         true => ("port", "Unable to listen on this port. Check server logs."),

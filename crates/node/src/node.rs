@@ -1,4 +1,4 @@
-//! The machine: what a server consists of, and which part an event is for.
+//! The server's state machine: its components, and the dispatch of events to them.
 
 use crate::clients::{Limits, Listings, Monitors};
 use crate::clustering::Clustering;
@@ -34,11 +34,11 @@ use store::command::Expired;
 use store::keyspace::Keyspace;
 use store::random::Random;
 
-/// What a node is made from.
+/// The parameters of a new node.
 pub struct Setup {
-    /// Its settings.
+    /// The configuration.
     pub config: Config,
-    /// Secret of the keys' hash; from the system's randomness.
+    /// The random key of the keyspace's hash function.
     pub secret: [u8; 16],
     /// `run_id`: forty hexadecimal digits, new for each process.
     pub run_id: String,
@@ -46,21 +46,21 @@ pub struct Setup {
     pub control: Address,
     /// The address of the proxy at `cluster-proxy-port`, if there is one.
     pub proxy: Option<Address>,
-    /// Stages to leave out, for measuring.
+    /// The command stages to run. Benchmarks disable some.
     pub stages: Stages,
 }
 
-/// One server: the list of its parts.
+/// One server and all its components.
 ///
-/// Hand it [`Event::Started`] first; it then asks to listen. Clients' bytes come as `Received`;
-/// whatever waits for the end of the turn happens at `TurnEnd`.
+/// Send [`Event::Started`] first; the node then asks to listen. Client input arrives as `Received`,
+/// and deferred work runs at `TurnEnd`.
 pub struct Node {
     pub(crate) config: Config,
     pub(crate) run_id: String,
     pub(crate) random: Random,
     pub(crate) started: Instant,
     pub(crate) vitals: Vitals,
-    /// When the turn at hand began.
+    /// When the current event-loop iteration began.
     pub(crate) turn_began: Instant,
     pub(crate) next_cron: Instant,
 
@@ -68,9 +68,9 @@ pub struct Node {
     pub(crate) stages: Stages,
     pub(crate) specs: Vec<Spec>,
     pub(crate) sessions: Sessions,
-    /// Gates closed for every session.
+    /// The admission checks that are active for every session, as `gate` bits.
     pub(crate) closed: u32,
-    /// Bytes of a reply, on a sliding average: how much of an entry a read will want.
+    /// Moving average of the reply size in bytes. It decides how much of an entry to prefetch.
     pub(crate) usual_reply: usize,
     pub(crate) statistics: Statistics,
     pub(crate) slowlog: Slowlog,
@@ -85,7 +85,7 @@ pub struct Node {
     pub(crate) monitors: Monitors,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) tracking: Tracking,
-    /// The client whose request runs, or ran last; 0 while the server works by itself.
+    /// The ID of the client whose request runs or ran last; 0 during background work.
     pub(crate) acting: u64,
     pub(crate) switches: Switches,
     pub(crate) rewriting: Rewriting,
@@ -100,7 +100,7 @@ pub struct Node {
     pub(crate) file_ids: FileIds,
     pub(crate) ending: Ending,
 
-    // Others.
+    // Replication and cluster.
     pub(crate) stream: Stream,
     pub(crate) serving: Serving,
     pub(crate) following: Following,
@@ -112,7 +112,7 @@ pub struct Node {
     pub(crate) clustering: Option<Clustering>,
 }
 
-/// Units of active expiry in one portion: a unit looks at twenty keys.
+/// The most units of active expiry per cycle. One unit examines twenty keys.
 const EXPIRE_UNITS: u32 = 16;
 
 /// A seed from the run id, which is random.
@@ -121,7 +121,7 @@ fn seed(run_id: &str) -> u64 {
 }
 
 impl Node {
-    /// A node at rest.
+    /// Creates a node that has not started yet.
     pub fn new(setup: Setup) -> Self {
         let clustered = setup.config.cluster.enabled;
         let databases = if clustered { 1 } else { setup.config.databases };
@@ -182,7 +182,7 @@ impl Node {
         self.set_slow_ticks();
         self.memory.start(Memory::used(&self.data.keyspace, out));
         self.obey_memory(true, out);
-        // Replies wait for the end of the turn, where the lease is looked at once more.
+        // Replies are held until the end of the iteration, when the lease is checked again.
         out.hold_writes(self.clustering.is_some());
         self.warn_of_periods(out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
@@ -199,13 +199,13 @@ impl Node {
             );
         }
         self.adjust_oom(out);
-        // In a cluster clients come when we know who we are: with the first picture.
+        // In cluster mode, listening starts when the first topology tells the node its identity.
         if self.clustering.is_none() {
             self.listeners.listen(&self.config, out);
         }
     }
 
-    /// A replica whose primary is silent for longer than it waits would be lost again and again.
+    /// Warns if `repl-timeout` would expire between two replication PINGs.
     fn warn_of_periods(&self, out: &mut Out) {
         let (timeout, period) = (self.config.repl_timeout, self.config.repl_ping_period);
         if timeout <= period {
@@ -213,13 +213,13 @@ impl Node {
                 Level::Warning,
                 format_args!(
                     "repl-timeout ({timeout}) is not larger than repl-ping-replica-period \
-                     ({period}): links will be taken for dead between two signs of life"
+                     ({period}): idle replication links will time out. Increase repl-timeout"
                 ),
             );
         }
     }
 
-    /// Says who runs here, once the process is known. Redis's test suite waits for the `PID:`.
+    /// Logs the startup banner once the PID is known. Redis's test suite waits for `PID:`.
     fn introduce(&self, out: &mut Out) {
         let mode = if self.clustering.is_some() { "cluster" } else { "standalone" };
         out.log(
@@ -234,7 +234,7 @@ impl Node {
         );
     }
 
-    /// Says that clients are served: once, when there is a listener and nothing to be loaded.
+    /// Reports readiness once, when the server is listening and has finished loading.
     pub(crate) fn serves_if_loaded(&mut self, out: &mut Out) {
         let whole = !self.files.is_loading() && !self.recovery.blocks_clients();
         if whole && self.listeners.announce() {
@@ -261,7 +261,7 @@ impl Node {
         }
         self.keep_limit(units, now, out);
         if self.blocking.is_ready() && !self.files.is_loading() {
-            // Keys have gone or come without a command: by time, by MIGRATE, by a snapshot.
+            // Keys changed without a command: through expiry, MIGRATE or a full sync.
             self.serve_waiters(now, out);
         }
         self.advance_listing(units, now, out);
@@ -287,7 +287,7 @@ impl Node {
         self.memory.free(&mut self.data.keyspace, out);
     }
 
-    /// What is due by time.
+    /// Runs the timers that are due.
     fn wake(&mut self, now: Now, out: &mut Out) {
         self.tick_link(now, out);
         self.files.tick(&self.config, now.mono, out);
@@ -312,9 +312,9 @@ impl Node {
         self.client_closed(conn, now, out);
     }
 
-    /// Closes the gates that the state of the node asks for. Whoever changes that state need not
-    /// think of them: they are worked out anew after every event but clients' bytes, after every
-    /// command about the server, and before a request that was held back.
+    /// Recomputes the active admission checks from the node's state, so code that changes the state
+    /// need not update them. Runs after every event except client input, after every server
+    /// command, and before a postponed request.
     pub(crate) fn derive_gates(&mut self) {
         let replica = self.following.is_on();
         let misconf =
@@ -345,7 +345,7 @@ impl Node {
         self.derive_listening();
     }
 
-    /// The gates that loading closes.
+    /// Returns the admission checks that apply while loading.
     fn loading_gates(&self) -> u32 {
         let settled = if self.is_unsettled() { gate::SETTLED } else { 0 };
         settled | if self.is_loading() { gate::LOADED } else { 0 }
@@ -357,14 +357,14 @@ impl Node {
         self.files.is_loading() || aside || self.recovery.blocks_clients()
     }
 
-    /// Whether other data may take the place of ours soon.
+    /// Whether the dataset may be replaced soon.
     pub(crate) fn is_unsettled(&self) -> bool {
         self.is_loading() || self.following.reads_aside().is_some()
     }
 
-    /// The gates that a replica's role closes.
+    /// Returns the admission checks that apply on a replica.
     fn role_gates(&self) -> u32 {
-        // A primary that copies lost writes is loading, and no replica to its clients.
+        // To clients, a primary that is copying back lost writes is loading, not a replica.
         if !self.following.is_on() || self.recovery.is_copying() {
             return 0;
         }
@@ -374,14 +374,14 @@ impl Node {
         readonly | if stale { gate::FRESH } else { 0 }
     }
 
-    /// The gate that a limit on memory closes.
+    /// Returns the admission check for `maxmemory`, if it applies.
     fn memory_gate(&self) -> u32 {
         let copying = self.following.is_on() && self.config.memory.replica_ignores;
         let idle = self.config.memory.limit == 0 || self.files.is_loading() || copying;
         if idle { 0 } else { gate::MEMORY }
     }
 
-    /// What is due every tenth of a second.
+    /// Runs the periodic tasks, every 100 ms.
     fn cron(&mut self, now: Now, out: &mut Out) {
         self.next_cron = now.mono + Span::millis(100);
         self.check_save_points(now, out);
@@ -503,14 +503,14 @@ impl Machine for Node {
             Event::Resolved { token, addresses } => {
                 self.following.resolved(token, addresses, now.mono, out);
             }
-            // Whatever else waited for room is looked after at the end of the turn.
+            // Other output that waited for buffer space resumes at the end of the iteration.
             Event::Drained { conn } => {
                 self.migrations.drained(conn, &self.data.keyspace, now, out);
             }
-            // Only told to who asks for it.
+            // Sent only on request, and the node never requests it.
             Event::Finished { .. } => {}
             Event::Mail { letter, .. } => self.mail(letter, now, out),
-            // None is run.
+            // The node runs no external programs.
             Event::Program { .. } => {}
         }
         self.derive_gates();

@@ -1,28 +1,28 @@
-//! Keys that a replica's own clients made, where `replica-read-only` lets them.
+//! Expiry of keys that clients write to a writable replica (`replica-read-only no`).
 //!
-//! What expires is for the primary to say, but it does not know of these keys: the replica has to
-//! remove them itself.
+//! Normally the primary expires keys, but it does not know these, so the replica removes them
+//! itself.
 
 use std::collections::BTreeSet;
 use store::keyspace::{Keyspace, Place};
 use wire::command::{self, Command};
 use wire::slot::slot;
 
-/// No more keys are remembered.
+/// The most keys that are tracked.
 const MOST: usize = 100_000;
-/// Keys looked at in one go.
+/// Keys examined per cycle.
 const PORTION: usize = 64;
 
-/// Those that will expire.
+/// The locally written keys that have a TTL.
 #[derive(Default)]
 pub(crate) struct OwnKeys {
     keys: BTreeSet<(u32, Vec<u8>)>,
-    /// Which is to be looked at next.
+    /// The key at which the next cycle starts.
     next: (u32, Vec<u8>),
 }
 
 impl OwnKeys {
-    /// A client has written to a replica.
+    /// Records the keys with a TTL that a client's command has written.
     #[cold]
     pub(crate) fn remember(&mut self, row: &Command, db: u32, args: &[&[u8]], keyspace: &Keyspace) {
         for key in command::key_positions(row, args) {
@@ -35,8 +35,8 @@ impl OwnKeys {
         }
     }
 
-    /// Removes some of those whose time has come, and forgets those that expire no more; which
-    /// were removed.
+    /// Runs one expiry cycle and returns the removed keys. Stops tracking keys that have no TTL any
+    /// more.
     pub(crate) fn expire(&mut self, keyspace: &mut Keyspace, now: u64) -> Vec<(u32, Vec<u8>)> {
         let from = std::mem::take(&mut self.next);
         let some: Vec<_> = self.keys.range(from..).take(PORTION).cloned().collect();
@@ -65,12 +65,12 @@ impl OwnKeys {
         removed
     }
 
-    /// We are a primary now, which looks after all keys.
+    /// Stops tracking after a promotion: a primary expires all keys.
     pub(crate) fn forget(&mut self) {
         self.keys.clear();
     }
 
-    /// How many are remembered.
+    /// Returns the number of tracked keys.
     pub(crate) fn len(&self) -> usize {
         self.keys.len()
     }

@@ -4,13 +4,13 @@
 /// (no statistics, no slow log, slower lookups), never unsafe.
 #[derive(Clone, Copy, Debug)]
 pub struct Stages {
-    /// One reading of the stopwatch a command.
+    /// Reading the clock once per command.
     pub clock: bool,
     /// Counts and latency histogram of each command.
     pub statistics: bool,
-    /// Looking at the gates.
+    /// Admission checks.
     pub admit: bool,
-    /// Bringing buckets and entries towards the processor before the batch runs.
+    /// Prefetching buckets and entries into the CPU cache before a batch runs.
     pub prefetch: bool,
 }
 

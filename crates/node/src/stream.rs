@@ -1,8 +1,8 @@
-//! The stream of changes: which history it is in, how far it has come, and its last part.
+//! The replication stream: its replication ID, offset and backlog.
 //!
-//! Nothing else writes it. On a primary it takes what commands did, on a replica what its own
-//! primary sent; either way replicas, and whoever else reads it, find whole commands, and
-//! transactions in one piece. Before somebody wants it, it only counts.
+//! This is its only writer. A primary appends the effects of commands, and a replica appends what
+//! its primary sent. Either way, replicas and the AOF see only complete commands and transactions.
+//! Until there is a reader, only the offset is kept.
 
 use crate::asides::Asides;
 use machine::{Instant, Span};
@@ -18,43 +18,43 @@ const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 /// Begins the argument of a PING that names the next command: `renamed USUAL NEW`.
 const RENAMED: &[u8] = b"renamed ";
 
-/// The name of a history that begins.
+/// Generates a random replication ID.
 pub(crate) fn new_id(random: &mut Random) -> ReplicationId {
     ReplicationId::random(|| random.number())
 }
 
-/// See the module's documentation.
+/// This node's replication stream, which feeds its replicas and the AOF.
 pub(crate) struct Stream {
     identity: Identity,
-    /// Its end while nothing of it is kept.
+    /// The offset while there is no backlog.
     position: u64,
-    /// Its last part, from the first replica, or the first link, on.
+    /// Created when the first reader or link to a primary needs it.
     backlog: Option<Backlog>,
-    /// The database that it has selected; `None` before the next change selects one.
+    /// The selected database. `None`: the next write emits a SELECT.
     selected: Option<u32>,
-    /// What earlier commands of the primary or the AOF mean for the next one. It outlives the link.
+    /// State carried between commands of the primary or the AOF. It outlives the link.
     followed: Followed,
-    /// Our data is what its history makes it: a partial resync may be asked for.
+    /// The dataset matches the replication ID and offset, so a partial resync may be requested.
     placed: bool,
-    /// It had a place once: what was saved then says so.
+    /// `placed` was true earlier, which files saved at that time still show.
     was_placed: bool,
-    /// The history our data was in when it was saved, until the stream goes on from there.
+    /// The replication ID in the loaded file, until the stream moves on from it.
     restored: Option<ReplicationId>,
-    /// Where it had something that we could not apply: until the next snapshot our data is not our
-    /// primary's.
+    /// The offset of the first command that could not be applied. The dataset differs from the
+    /// primary's until the next full sync.
     level: Option<u64>,
-    /// What clients have published in this turn: it is no data, and comes behind it.
+    /// Pub/sub messages of this event-loop iteration. They are appended after its writes.
     messages: Vec<u8>,
-    /// Where such messages stand in it.
+    /// The offsets of pub/sub messages in the stream.
     asides: Asides,
-    /// What the transaction that runs has done so far.
+    /// The effects of the running transaction so far.
     transaction: Option<Transaction>,
-    /// Position after the last of our primary's that changed data: heartbeats move the position
-    /// too, but are no loss.
+    /// The offset after the primary's last write. PINGs also advance the offset, but losing them
+    /// loses no data.
     settled: u64,
-    /// The part of it at hand changes data.
+    /// The chunk being applied contains a write.
     changing: bool,
-    /// Since when nobody has wanted it.
+    /// Since when the backlog has had no reader.
     unwanted: Option<Instant>,
 }
 
@@ -69,15 +69,15 @@ struct Followed {
 #[derive(Default)]
 struct Transaction {
     bytes: Vec<u8>,
-    /// Selects the database of its first command. It stands before the brackets.
+    /// The SELECT for the first command, which goes before MULTI.
     select: Vec<u8>,
-    /// Commands in it, those that only select a database not counted.
+    /// The number of commands, excluding SELECT.
     commands: u32,
-    /// What changes now is not to be in it.
+    /// Effects are currently not propagated.
     muted: bool,
 }
 
-/// What a command did.
+/// The effects of one command.
 pub(crate) struct Change<'c> {
     pub(crate) db: u32,
     pub(crate) taken: Taken,
@@ -85,12 +85,12 @@ pub(crate) struct Change<'c> {
     pub(crate) effects: &'c [u8],
     /// The request, which may be an effect itself.
     pub(crate) args: &'c [&'c [u8]],
-    /// The same as it was received, if it came in one piece.
+    /// The request as received, if it arrived in one piece.
     pub(crate) raw: &'c [u8],
 }
 
 impl Stream {
-    /// A history that begins here.
+    /// Creates an empty stream with this replication ID.
     pub(crate) fn new(id: ReplicationId) -> Self {
         Stream {
             identity: Identity::new(id),
@@ -111,28 +111,28 @@ impl Stream {
         }
     }
 
-    /// The names of its history.
+    /// Returns the current and previous replication IDs.
     pub(crate) fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// Position after its last byte.
+    /// Returns the offset after the last byte.
     #[inline]
     pub(crate) fn end(&self) -> u64 {
         self.backlog.as_ref().map_or(self.position, Backlog::end)
     }
 
-    /// How far we have what our primary has: what it may count on.
+    /// Returns the offset to acknowledge to the primary. It stops advancing after a divergence.
     pub(crate) fn confirmed(&self) -> u64 {
         self.level.unwrap_or_else(|| self.end())
     }
 
-    /// Whether our data has a place in its history.
+    /// Whether the dataset belongs to the replication ID, even if it has diverged since.
     pub(crate) fn is_placed(&self) -> bool {
         self.placed
     }
 
-    /// Whether our data is what its history makes it at its end.
+    /// Whether the dataset matches the replication ID and the current offset exactly.
     pub(crate) fn has_place(&self) -> bool {
         self.placed && self.level.is_none()
     }
@@ -143,46 +143,46 @@ impl Stream {
         self.level.is_some()
     }
 
-    /// Whether our data has, or ever had, a place in a history.
+    /// Whether the dataset belongs, or ever belonged, to a replication ID.
     pub(crate) fn was_placed(&self) -> bool {
         self.placed || self.was_placed
     }
 
-    /// Whether somebody may want it.
+    /// Whether there is a backlog.
     #[inline]
     pub(crate) fn is_kept(&self) -> bool {
         self.backlog.is_some()
     }
 
-    /// Its last part.
+    /// Returns the backlog.
     pub(crate) fn backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref()
     }
 
-    /// The database that it has selected, for who reads on from its end.
+    /// Returns the database that is selected at the end of the stream.
     pub(crate) fn db(&self) -> u32 {
         self.selected.unwrap_or(0)
     }
 
-    /// The database that our primary's has selected.
+    /// Returns the database that the primary's stream has selected.
     pub(crate) fn followed_db(&self) -> u32 {
         self.followed.db
     }
 
-    /// Our primary's selects a database.
+    /// Records a SELECT in the primary's stream.
     pub(crate) fn follow_db(&mut self, db: u32) {
         self.followed.db = db;
     }
 
-    /// The next change names its database: a reader begins who knows none.
+    /// Makes the next write emit a SELECT, for a new reader.
     pub(crate) fn select_anew(&mut self) {
         self.selected = None;
     }
 }
 
-/// What it consists of.
+/// Appending to the stream.
 impl Stream {
-    /// Takes what a command did.
+    /// Appends the effects of a command.
     pub(crate) fn write(&mut self, change: &Change<'_>) {
         if self.is_muted() {
             return;
@@ -216,7 +216,7 @@ impl Stream {
         }
     }
 
-    /// Takes a renamed command. It is written under its new name, which a Redis replica with the
+    /// Appends a renamed command. It is written under its new name, which a Redis replica with the
     /// same settings needs, after a note that lets Holdfast apply it without those settings.
     #[cold]
     pub(crate) fn write_renamed(&mut self, change: &Change<'_>, name: &[u8]) {
@@ -242,26 +242,26 @@ impl Stream {
         self.followed.rename.take_if(|(new, _)| new == name).map(|(_, id)| id)
     }
 
-    /// Whether what changes from here on is left out of the transaction: a script has asked for it.
+    /// Suspends or resumes propagation within the transaction, for `redis.set_repl`.
     pub(crate) fn set_muted(&mut self, muted: bool) {
         if let Some(transaction) = &mut self.transaction {
             transaction.muted = muted;
         }
     }
 
-    /// Whether what changes now is left out: no file will ever have it.
+    /// Whether propagation is suspended, so that current writes will never reach the AOF.
     #[inline]
     pub(crate) fn is_muted(&self) -> bool {
         self.transaction.as_ref().is_some_and(|transaction| transaction.muted)
     }
 
-    /// What is written from here on belongs together.
+    /// Starts buffering effects as one transaction.
     pub(crate) fn begin_transaction(&mut self) {
         self.transaction = Some(Transaction::default());
     }
 
-    /// Ends what belongs together: in brackets, if it is more than one command. Whether it was
-    /// anything.
+    /// Appends the buffered effects, in MULTI/EXEC if there are several commands. Returns whether
+    /// anything was appended.
     pub(crate) fn end_transaction(&mut self) -> bool {
         let Some(transaction) = self.transaction.take().filter(|all| all.commands > 0) else {
             return false;
@@ -279,7 +279,7 @@ impl Stream {
         true
     }
 
-    /// Takes a message for those who listen at our replicas.
+    /// Queues a pub/sub message for subscribers on replicas.
     pub(crate) fn say(&mut self, args: &[&[u8]]) {
         encode(args, &mut self.messages);
     }
@@ -290,54 +290,54 @@ impl Stream {
         !self.messages.is_empty()
     }
 
-    /// Puts the messages of the turn at its end.
+    /// Appends the pub/sub messages of this event-loop iteration.
     pub(crate) fn emit_messages(&mut self) {
         let (messages, start) = (std::mem::take(&mut self.messages), self.end());
         if self.selected.is_none() {
-            // As in Redis no command comes before a database is selected. The next change selects
-            // its own: the append-only file has nothing of this.
+            // As in Redis, no command precedes the first SELECT. The AOF omits this one, so the
+            // next write emits its own.
             self.pass_on(b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n");
         }
         self.pass_on(&messages);
         self.asides.add(start..self.end());
     }
 
-    /// A command of our primary's that is about to be passed on is such a message.
+    /// Marks a range that is about to be forwarded from the primary as a pub/sub message.
     pub(crate) fn note_message(&mut self, range: Range<u64>) {
         self.asides.add(range);
     }
 
-    /// Where the next messages stand, or go on, behind a position.
+    /// Returns the first range of pub/sub messages that ends after `position`.
     pub(crate) fn aside(&self, position: u64) -> Option<&Range<u64>> {
         self.asides.after(position)
     }
 
-    /// Takes a part of our primary's that has been applied: our own replicas get it as it is. Also
-    /// what changes no data: heartbeats, questions and notes.
+    /// Appends bytes unchanged: an applied chunk of the primary's stream, or a PING, GETACK or
+    /// note.
     pub(crate) fn pass_on(&mut self, bytes: &[u8]) {
         if let Some(backlog) = &mut self.backlog {
             backlog.push(bytes);
         }
     }
 
-    /// A command of the part of our primary's at hand: whether it changes data.
+    /// Records whether a command in the chunk being applied is a write.
     pub(crate) fn note_change(&mut self, changes: bool) {
         self.changing |= changes;
     }
 
-    /// That part has been applied and passed on.
+    /// Ends a chunk that has been applied and forwarded.
     pub(crate) fn settle(&mut self) {
         if std::mem::take(&mut self.changing) {
             self.settled = self.end();
         }
     }
 
-    /// Position after the last change of data that came from our primary.
+    /// Returns the offset after the last write received from the primary.
     pub(crate) fn settled(&self) -> u64 {
         self.settled
     }
 
-    /// Hands replicas what there is, and forgets what nobody needs.
+    /// Sends pending bytes to the replicas and trims the backlog.
     pub(crate) fn feed(&mut self, replicas: &mut Replicas, out: &mut machine::Out) {
         if let Some(backlog) = &mut self.backlog {
             replicas.feed(backlog, out);
@@ -347,9 +347,9 @@ impl Stream {
     }
 }
 
-/// Which history it is in.
+/// Replication ID and backlog.
 impl Stream {
-    /// Keeps its last part from here on; whether it did not before.
+    /// Creates the backlog if there is none. Returns whether it did.
     pub(crate) fn keep(&mut self, limit: u64) -> bool {
         let new = self.backlog.is_none();
         if new {
@@ -358,48 +358,48 @@ impl Stream {
         new
     }
 
-    /// Keeps so much from here on.
+    /// Sets the backlog size in bytes.
     pub(crate) fn set_limit(&mut self, limit: u64) {
         if let Some(backlog) = &mut self.backlog {
             backlog.set_limit(limit);
         }
     }
 
-    /// Nobody needs what has been written so far.
+    /// Trims the backlog to its size, without regard to readers.
     pub(crate) fn trim(&mut self) {
         if let Some(backlog) = &mut self.backlog {
             backlog.trim(None);
         }
     }
 
-    /// Its data has a place in it from here on; whether it had one before.
+    /// Marks the dataset as matching the stream. Returns whether it already did.
     pub(crate) fn take_place(&mut self) -> bool {
         std::mem::replace(&mut self.placed, true)
     }
 
-    /// Our data is no longer what it makes.
+    /// Marks the dataset as no longer matching the stream.
     pub(crate) fn lose_place(&mut self) {
         self.was_placed |= std::mem::take(&mut self.placed);
     }
 
-    /// Something in it could not be applied: from here on nothing counts as confirmed.
+    /// Records that a command could not be applied. Later offsets are not acknowledged.
     pub(crate) fn diverge(&mut self) {
         let end = self.end();
         self.level.get_or_insert(end);
     }
 
-    /// Begins a history that nobody else shares.
+    /// Switches to a new replication ID with no previous one.
     pub(crate) fn begin(&mut self, id: ReplicationId) {
         self.restored = None;
         self.identity = Identity::anew(id, self.end());
     }
 
-    /// Our primary's goes on under another name.
+    /// Switches to the primary's new replication ID, keeping the old one as the previous ID.
     pub(crate) fn rename(&mut self, id: ReplicationId) {
         self.identity = self.identity.branch(id, self.end());
     }
 
-    /// Goes on under a name of its own: we are a primary now.
+    /// Switches to a new replication ID on promotion.
     pub(crate) fn branch(&mut self, id: ReplicationId) {
         if self.has_place() {
             self.rename(id);
@@ -411,7 +411,7 @@ impl Stream {
         self.selected = None;
     }
 
-    /// Is that of a snapshot, which was taken at `position` with `db` selected.
+    /// Continues from a full sync whose snapshot was taken at `position` with `db` selected.
     pub(crate) fn adopt(&mut self, id: ReplicationId, position: u64, db: u32, limit: u64) {
         self.identity = Identity::new(id);
         self.followed.db = db;
@@ -422,7 +422,7 @@ impl Stream {
         self.asides = Asides::default();
     }
 
-    /// Whether nobody has wanted what is kept of it for `ttl` seconds; 0: it is kept for ever.
+    /// Returns whether the backlog has been unused for `ttl` seconds. 0 keeps it forever.
     pub(crate) fn check_use(&mut self, wanted: bool, ttl: u64, now: Instant) -> bool {
         if wanted {
             self.unwanted = None;
@@ -433,13 +433,13 @@ impl Stream {
         ttl > 0 && over && self.is_kept()
     }
 
-    /// Nobody may have wanted it since then.
+    /// Starts the `repl-backlog-ttl` timer.
     pub(crate) fn unwanted_since(&mut self, now: Instant) {
         self.unwanted = Some(now);
     }
 
-    /// Keeps nothing more. What changes from here on is not in it, so its end must not be asked for
-    /// under the old name.
+    /// Frees the backlog. Later writes do not advance the offset, so the replication ID must
+    /// change.
     pub(crate) fn forget(&mut self, id: ReplicationId) {
         self.position = self.end();
         self.backlog = None;
@@ -448,20 +448,20 @@ impl Stream {
         self.begin(id);
     }
 
-    /// Whether it goes on from saved data already.
+    /// Whether the replication ID has already been restored from a file.
     pub(crate) fn is_restored(&self) -> bool {
         self.restored.is_some()
     }
 
-    /// Our data was saved at this position, in no history that anybody knows.
+    /// Restores the offset from a file that has no replication ID.
     pub(crate) fn resume(&mut self, position: u64) {
         self.position = position;
         self.asides = Asides::default();
         self.identity = Identity::anew(self.identity.id, position);
     }
 
-    /// Our data was saved at this place of a history. A primary goes on in a `new` one: what it
-    /// told replicas after that may be lost, and the positions are used again.
+    /// Restores the replication ID and offset from a file. A primary continues under a `new` ID: it
+    /// may have lost writes that replicas received, and will reuse their offsets.
     pub(crate) fn restore(
         &mut self,
         saved: ReplicationId,
@@ -483,8 +483,8 @@ impl Stream {
         self.asides = Asides::default();
     }
 
-    /// Saved data that nothing has changed since is still in the history it was saved in, and that
-    /// is the name a primary knows it by. `alone`: nobody follows us under the new one.
+    /// Reverts to the loaded replication ID, which the new primary knows, if nothing was written
+    /// since loading. `alone`: no replica uses the new ID.
     pub(crate) fn take_up_restored(&mut self, alone: bool) {
         let unchanged = self.identity.previous.filter(|(_, upto)| *upto == self.end());
         if let Some(id) = self.restored.take()

@@ -1,14 +1,14 @@
-//! What a test may switch off.
+//! Test switches that DEBUG sets.
 
 use cluster::mail::Filter;
 use machine::Span;
 
-/// What DEBUG has switched off for a while.
+/// The current values of the DEBUG switches.
 #[derive(Default)]
 pub(crate) struct Switches {
-    /// SET-ACTIVE-EXPIRE 0: expired keys are removed only when somebody asks for them.
+    /// SET-ACTIVE-EXPIRE 0: expired keys are removed only on access.
     pub(crate) lazy_expiry_only: bool,
-    /// PAUSE-CRON 1: nothing that is due by time is done.
+    /// PAUSE-CRON 1: periodic tasks do not run.
     pub(crate) no_cron: bool,
     /// SET-DISABLE-DENY-SCRIPTS 1: scripts may run every command.
     pub(crate) all_in_scripts: bool,

@@ -1,4 +1,4 @@
-//! The append-only file: loaded at the start, written at turns' ends, rewritten by a snapshot.
+//! The AOF: loaded at startup, written after each event-loop iteration, rewritten from a snapshot.
 
 use super::apply::Unapplied;
 use crate::files::aof::Progress;
@@ -14,12 +14,12 @@ use wire::command::{self, Command, CommandId};
 use wire::number;
 use wire::request::encode;
 
-/// So many commands of the AOF that fail are logged. `unexpected_error_replies` counts all.
+/// The most failing AOF commands that are logged. `unexpected_error_replies` counts all.
 const LOGGED_FAILURES: u64 = 10;
 
-/// The start.
+/// Startup.
 impl Node {
-    /// Looks for the saved state: an append-only file, if there is to be one, or a dump.
+    /// Starts loading the AOF if `appendonly` is on, or else the RDB file.
     pub(crate) fn load_saved(&mut self, now: Now, out: &mut Out) {
         if self.config.aof.on {
             self.files.aof_mut().begin(&self.config.aof, &mut self.file_ids, out);
@@ -28,7 +28,7 @@ impl Node {
         }
     }
 
-    /// Takes the end of a file operation, if it is one of the append-only file.
+    /// Handles the completion of an AOF file operation.
     pub(crate) fn aof_step(
         &mut self,
         ticket: Ticket,
@@ -66,19 +66,17 @@ impl Node {
         }
     }
 
-    /// The data has been loaded: the append-only file is made ready to go on. `dump`: there was
-    /// one, and no append-only file.
+    /// Opens the AOF for appending after loading. `dump`: there was an RDB file and no AOF.
     pub(super) fn open_aof(&mut self, dump: bool, now: Now, out: &mut Out) {
         let dump = dump.then(|| self.config.dbfilename.clone());
         let empty = self.base_form(now).without_keys();
         self.files.open_aof(&self.config.aof, (dump, empty), &mut self.file_ids, out);
     }
 
-    /// Applies a command of the append-only file. A replica's has what its primary said, in the
-    /// words of that.
+    /// Applies a command from the AOF. A replica's AOF holds the commands as its primary sent them.
     ///
     /// # Errors
-    /// Why that is not possible.
+    /// The reason why the command cannot be applied.
     pub(super) fn replay(
         &mut self,
         args: &[&[u8]],
@@ -98,7 +96,7 @@ impl Node {
                 self.statistics.unexpected += 1;
                 if self.statistics.unexpected <= LOGGED_FAILURES {
                     let error = self.data.reply[1..].trim_ascii_end().escape_ascii();
-                    let text = format_args!("Skipping '{name}' in the AOF, which fails: {error}");
+                    let text = format_args!("Skipping failed AOF command '{name}': {error}");
                     out.log(Level::Warning, text);
                 }
                 return Ok(());
@@ -121,10 +119,10 @@ impl Node {
     }
 }
 
-/// Every turn.
+/// Writing and rewriting.
 impl Node {
-    /// What the stream has selected at its end and will not say again, as a reader has to know it
-    /// who begins here.
+    /// Returns the database that a reader starting at the current offset must assume. `None`: the
+    /// next write emits a SELECT.
     fn selected_before(&mut self) -> Option<u32> {
         if self.following.is_on() {
             return Some(self.stream.followed_db());
@@ -133,7 +131,7 @@ impl Node {
         None
     }
 
-    /// At a turn's end: what has changed is written, and a rewrite goes on.
+    /// Writes this event-loop iteration's changes to the AOF and advances a rewrite.
     pub(crate) fn write_aof(&mut self, now: Now, out: &mut Out) {
         if self.files.aof().is_off() && !self.files.may_reload() {
             return self.files.aof_mut().update_pressure(&mut self.sessions, out);
@@ -148,7 +146,8 @@ impl Node {
             return self.begin_reload(now, out);
         }
         let (config, ids) = (&self.config.aof, &mut self.file_ids);
-        // Half of what a script does is no base: all of it follows in the file.
+        // A base must not hold half of a script's writes: all of them follow in the incremental
+        // file.
         if !saving
             && self.scripting.paused().is_none()
             && !self.files.is_loading()
@@ -198,13 +197,13 @@ impl Node {
         self.files.aof_mut().write_local(&commands);
     }
 
-    /// How far a rewrite is.
+    /// Returns the progress of the AOF rewrite.
     pub(crate) fn rewrite_progress(&self, now: Now) -> Progress {
         let busy = self.snapshot.is_on() && !self.snapshot.is_base();
         self.files.aof().progress(busy, now.mono)
     }
 
-    /// Ten times a second: a file that has grown enough is rewritten.
+    /// Schedules an automatic rewrite if the AOF has grown enough. Called from cron.
     pub(crate) fn check_aof_size(&mut self, now: Now, out: &mut Out) {
         if self.snapshot.is_on() {
             return;
@@ -218,10 +217,10 @@ impl Node {
         }
     }
 
-    /// `appendonly` was changed.
+    /// Applies a change of `appendonly`.
     pub(super) fn switch_aof(&mut self, out: &mut Out) {
         if self.files.aof().has_rewrite() {
-            let text = "Killing running AOF rewrite child: there is none, the rewrite is given up";
+            let text = "Killing running AOF rewrite child: aborting the in-process rewrite";
             out.log(Level::Notice, format_args!("{text}"));
         }
         if self.snapshot.is_base() {
@@ -233,14 +232,15 @@ impl Node {
         }
     }
 
-    /// Other data has taken the place of ours.
+    /// Restarts the AOF after the dataset has been replaced.
     pub(super) fn renew_aof(&mut self, out: &mut Out) {
         if self.files.aof().is_enabled() {
             self.files.aof_mut().begin_anew(out);
         }
     }
 
-    /// Those whose replies wait for what will not be written: they cannot know what became of it.
+    /// Disconnects clients whose replies wait for a disk write that failed: the outcome of their
+    /// commands is unknown.
     pub(super) fn hang_up_waiting(&mut self, out: &mut Out) {
         let waiting: Vec<_> = self
             .sessions
@@ -251,7 +251,8 @@ impl Node {
         waiting.into_iter().for_each(|conn| self.sessions.hang_up(conn, out));
     }
 
-    /// What a reader has seen may not be on the disk yet: the batch that its reply waits for.
+    /// Returns the AOF batch that a read's reply must wait for, because the values it saw may not
+    /// be on disk yet.
     #[cold]
     pub(crate) fn batch_read(&self, row: &Command, request: &Request<'_>) -> u64 {
         if row.one_key {
@@ -260,7 +261,7 @@ impl Node {
         let keys = command::key_positions(row, request.args);
         let keys = keys.into_iter().filter_map(|key| request.args.get(key.index));
         let batches = keys.map(|key| self.files.aof().read(Some(self.data.keyspace.hash(key))));
-        // Who names no key may have seen any.
+        // A command without key arguments may have seen any key.
         batches.max().unwrap_or_else(|| self.files.aof().read(None))
     }
 }

@@ -171,8 +171,7 @@ impl Node {
         self.commit(0, &[], &[]);
     }
 
-    /// A command of the stream that we cannot apply leaves us different from the primary: said
-    /// loudly, and never confirmed: nothing from here on counts for WAIT.
+    /// Marks this replica as diverged and logs the command. Later offsets do not count for WAIT.
     fn cannot_apply(&mut self, args: &[&[u8]], out: &mut Out) {
         self.stream.diverge();
         self.report_failed_command(args, out);

@@ -1,17 +1,17 @@
-//! What goes on while a script has paused: whatever neither touches the data nor takes it for
-//! whole.
+//! Background work while a long script has yielded: anything that neither modifies the dataset nor
+//! needs it to be consistent.
 //!
-//! The script's changes are gathered beside the stream until it ends, so heartbeats stand before
-//! them, never among them. A snapshot that runs is of a moment before the script.
+//! The script's effects are buffered until it ends, so replication PINGs precede them and never
+//! interleave. A running snapshot predates the script.
 
 use crate::node::Node;
 use machine::{Now, Out, Span};
 
 impl Node {
-    /// The end of a turn in which a script has paused again.
+    /// Ends an event-loop iteration in which a script has yielded again.
     pub(crate) fn busy_turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
         if self.next_cron <= now.mono {
-            // Replicas and the control plane hear that we are busy, and not stuck.
+            // Shows replicas and the control plane that this node is busy, not stuck.
             self.next_cron = now.mono + Span::millis(100);
             self.serving.check(&self.config, &self.sessions, now.mono, out);
             self.heartbeat(now);
@@ -23,7 +23,7 @@ impl Node {
         }
         self.write_aof(now, out);
         self.emit_stream(now, out);
-        // An end that saves was asked for before the script began, which then only reads.
+        // A shutdown that saves was requested before the script began, so the script only reads.
         self.check_ending(now, out);
     }
 }

@@ -1,8 +1,8 @@
-//! The funnel: every change of the data, whoever made it, is handed to whom it matters.
+//! Propagates every change of the dataset to the replication stream and to key event consumers.
 //!
-//! Who changes keys tells [`Effects`](store::effects::Effects) what repeats the change elsewhere,
-//! and which key it was and what happened to it; then it calls `commit`. Commands of clients and of
-//! the stream do, and so do expiry, eviction and MIGRATE.
+//! Code that modifies keys records the commands to replicate and the key events in
+//! [`Effects`](store::effects::Effects), then calls `commit`. That covers client and replicated
+//! commands, expiry, eviction and MIGRATE.
 
 use super::telling::CACHED;
 use crate::node::Node;
@@ -12,14 +12,14 @@ use store::effects::Taken;
 use store::events::{Classes, Event};
 
 impl Node {
-    /// Ends a change: its effects go to whom they matter. `args` and `raw` are the request, the
-    /// latter as received if it came in one piece.
+    /// Propagates the recorded effects. `args` is the request, and `raw` its bytes if it arrived in
+    /// one piece.
     #[inline]
     pub(crate) fn commit(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) {
         self.commit_taking(db, args, raw);
     }
 
-    /// The same, and returns what was taken. The effects stay in `data.encoded`.
+    /// Like `commit`, and returns a summary. The effects stay in `data.encoded`.
     #[inline]
     pub(crate) fn commit_taking(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) -> Taken {
         let taken = self.data.effects.take(&mut self.data.encoded);
@@ -39,7 +39,7 @@ impl Node {
         taken
     }
 
-    /// Those who listen hear what happened to which keys.
+    /// Dispatches key events to blocked clients, tracking and keyspace notifications.
     #[cold]
     pub(crate) fn tell_happenings(&mut self) {
         let mut happenings = std::mem::take(&mut self.data.happenings);
@@ -56,14 +56,14 @@ impl Node {
         self.data.happenings = happenings;
     }
 
-    /// Has told what somebody listens for, and nothing else.
+    /// Records only the key events needed by blocked clients, tracking and keyspace notifications.
     pub(crate) fn derive_listening(&mut self) {
         let cached = if self.tracking.is_on() { CACHED } else { Classes::NONE };
         let wanted = self.blocking.wanted().and(cached).and(self.config.clients.notices.classes());
         self.data.effects.tell(wanted);
     }
 
-    /// Removes keys whose time has come and nobody asked for, on a primary.
+    /// Runs an active expiry cycle on a primary.
     pub(crate) fn expire(&mut self, units: u32, now: Now, out: &mut Out) {
         if self.following.is_on()
             || self.files.is_loading()
@@ -91,7 +91,7 @@ impl Node {
         }
     }
 
-    /// The same for what a replica's own clients made. A primary looks after all keys.
+    /// Expires the keys that clients wrote to this writable replica.
     pub(crate) fn expire_own_keys(&mut self, now: Now) {
         if !self.following.is_on() {
             return self.data.own_keys.forget();
@@ -106,28 +106,29 @@ impl Node {
     }
 }
 
-/// The stream that changes go into.
+/// The replication stream.
 impl Node {
-    /// Keeps it, from the first moment that somebody may want it.
+    /// Creates the backlog, if there is none, and starts recording effects.
     pub(crate) fn keep_stream(&mut self) {
         if self.stream.keep(self.config.repl_backlog_size) {
             self.data.effects.record(true);
         }
     }
 
-    /// At a turn's end: our primary is told how far we are, and replicas are handed what there is.
+    /// Acknowledges the offset to the primary and feeds the replicas, after each event-loop
+    /// iteration.
     pub(crate) fn emit_stream(&mut self, now: Now, out: &mut Out) {
         self.following.acknowledge(self.reached(), now.mono, out);
         self.answer_waits(now, out);
         if self.stream.has_messages() && self.scripting.paused().is_none() {
-            // Behind what the turn, or the script, has changed: who reads at a replica what a
-            // message is about finds it.
+            // Messages follow the writes of the iteration or script, so a subscriber on a replica
+            // can read the data that a message refers to.
             self.stream.emit_messages();
         }
         self.statistics.traffic.repl_output += self.serving.feed(&mut self.stream, out);
     }
 
-    /// Puts a heartbeat into the stream when it is time; only a primary without a primary does.
+    /// On a primary, appends a PING to the replication stream when one is due.
     pub(crate) fn heartbeat(&mut self, now: Now) {
         if !self.pause.stops_stream() && !self.following.is_on() {
             let period = Span::secs(self.config.repl_ping_period);
@@ -135,14 +136,14 @@ impl Node {
         }
     }
 
-    /// Asks all replicas for their positions.
+    /// Sends REPLCONF GETACK to all replicas.
     pub(crate) fn ask_positions(&mut self) {
         if !self.pause.is_on() && !self.following.is_on() {
             self.stream.pass_on(replication::GETACK);
         }
     }
 
-    /// Forgets the stream when nobody has wanted it for `repl-backlog-ttl`.
+    /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
     pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
         let read = !self.serving.replicas().is_empty() || self.files.aof().is_enabled();
         let wanted = self.following.is_on() || read;

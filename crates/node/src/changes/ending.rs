@@ -1,4 +1,4 @@
-//! The end of the process: by SHUTDOWN or a signal, when replicas and the file have everything.
+//! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
 use crate::ending::Exit;
 use crate::node::Node;
@@ -9,7 +9,7 @@ use front::Topic;
 use machine::{Action, Level, Now, Out, Signal, Span};
 use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
 
-/// When the process ends.
+/// Whether the process exits now or later.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Over {
     Now,
@@ -17,7 +17,7 @@ pub(crate) enum Over {
 }
 
 impl Node {
-    /// The system asks for the end.
+    /// Handles SIGINT or SIGTERM.
     pub(crate) fn signal(&mut self, signal: Signal, now: Now, out: &mut Out) {
         let paused = self.scripting.paused().is_some();
         let under_way = match paused {
@@ -35,14 +35,14 @@ impl Node {
         };
         out.log(Level::Notice, format_args!("Received {name} scheduling shutdown..."));
         if paused || self.switches.no_cron {
-            // What a script has done so far must not be saved. And Redis looks at signals in its
-            // cron: until that goes on, SHUTDOWN ABORT can undo it.
+            // A script's partial writes must not be saved. Also, Redis handles signals in its cron:
+            // until that resumes, SHUTDOWN ABORT can cancel the shutdown.
             return self.ending.postpone(signal);
         }
         self.obey(signal, now, out);
     }
 
-    /// Ends the process as a signal has asked for it.
+    /// Shuts down with the options configured for the signal.
     pub(crate) fn obey(&mut self, signal: Signal, now: Now, out: &mut Out) {
         let process = &self.config.process;
         let words = match signal {
@@ -52,8 +52,8 @@ impl Node {
         self.shut_down(Exit::from_words(words), now, out);
     }
 
-    /// Ends the process in order: when the replicas have everything, or `shutdown-timeout` is over,
-    /// and after a save if `exit` says so or save points are set. Asked again, it does not wait.
+    /// Starts a graceful shutdown: waits up to `shutdown-timeout` for replicas, then saves if
+    /// `exit` or the save points require it. A second request skips the wait.
     pub(crate) fn shut_down(&mut self, exit: Exit, now: Now, out: &mut Out) -> Over {
         let patience = Span::secs(self.config.process.shutdown_timeout);
         let again = self.ending.is_under_way();
@@ -68,7 +68,7 @@ impl Node {
         Over::Later
     }
 
-    /// Replicas that follow our stream and do not have all of it, and how many replicas there are.
+    /// Returns the number of lagging replicas and the total number of replicas.
     fn lagging_replicas(&self) -> (usize, usize) {
         if self.following.is_on() || self.files.is_loading() {
             return (0, self.serving.replicas().iter().count());
@@ -76,7 +76,7 @@ impl Node {
         self.serving.lagging(self.stream.end())
     }
 
-    /// At a turn's end: whether those who were waited for have everything, or time is over.
+    /// Continues the shutdown once the replicas have caught up or the timeout has expired.
     pub(crate) fn check_ending(&mut self, now: Now, out: &mut Out) {
         let Some(until) = self.ending.deadline() else { return };
         let (lagging, all) = self.lagging_replicas();
@@ -104,10 +104,10 @@ impl Node {
         }
         out.log(Level::Notice, format_args!("Saving the final RDB snapshot before exiting."));
         self.ending.await_save(exit);
-        // One that runs began before the last writes: another one has to follow.
+        // A running save misses the latest writes, so start a new one.
         self.abandon_snapshot(out);
         self.start_save(now, out);
-        // What is written from here on would be acknowledged and not be in the file.
+        // Later writes would be acknowledged but missing from the file.
         self.pause.hold(hold::SHUTDOWN, true);
         Over::Later
     }
@@ -145,7 +145,7 @@ impl Node {
         self.tell_listeners(out);
     }
 
-    /// A save has failed, perhaps the one that the process waits for.
+    /// Handles a failed save, which cancels a shutdown that waits for it unless FORCE was given.
     pub(super) fn last_save_failed(&mut self, out: &mut Out) {
         let Some(exit) = self.ending.take_saving() else { return };
         if exit.force {
@@ -157,7 +157,7 @@ impl Node {
         }
     }
 
-    /// SHUTDOWN ABORT: whether there was one to give up. Who asked for it hears that it failed.
+    /// SHUTDOWN ABORT: fails the pending shutdown. Returns whether there was one.
     pub(crate) fn abort_shutdown(&mut self, out: &mut Out) -> bool {
         if !self.ending.abort() {
             return false;

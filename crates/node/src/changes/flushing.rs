@@ -1,5 +1,5 @@
-//! FLUSHALL where there are save points: an empty dump takes the place of the last one before
-//! anybody hears of it, since what was removed must not come back.
+//! FLUSHALL with save points: an empty RDB file replaces the old one before the reply is sent, so
+//! that a restart cannot bring the keys back.
 
 use crate::file_owner::FileOwner;
 use crate::node::Node;
@@ -8,20 +8,19 @@ use front::{Awaited, Session};
 use machine::{ConnId, FileError, FileOp, FileOutput, Gate, Level, Now, Out, Span, Ticket};
 
 impl Node {
-    /// All data is gone: a save that still holds it is given up, and an empty dump is written.
-    /// `conn`: who waits for that.
+    /// Aborts a running save and writes an empty RDB file. `conn` is the client waiting for it.
     pub(super) fn forget_dump(
         &mut self,
         conn: Option<ConnId>,
         now: Now,
         out: &mut Out,
     ) -> Option<Ticket> {
-        // The last save of all goes on: the process ends with it.
+        // The final save of a shutdown continues.
         if self.files.is_loading() || self.ending.is_saving() {
             return None;
         }
         if self.snapshot.is_save() {
-            out.log(Level::Notice, format_args!("The running save is given up: all data is gone"));
+            out.log(Level::Notice, format_args!("Background save aborted by FLUSHALL"));
             self.abandon_snapshot(out);
             self.serving.drop_promised(out);
             if self.files.is_awaited() {
@@ -39,7 +38,7 @@ impl Node {
         Some(ticket)
     }
 
-    /// The same for a client; whether it is answered when that is done.
+    /// Writes the empty RDB file for a client's FLUSHALL. Returns whether the reply is deferred.
     pub(crate) fn await_empty_dump(
         &mut self,
         session: &mut Session,
@@ -51,7 +50,7 @@ impl Node {
         let conn = (!inside).then_some(session.conn);
         let Some(ticket) = self.forget_dump(conn, now, out) else { return false };
         if inside {
-            // EXEC answers for all of it.
+            // The reply to EXEC waits for the file.
             out.gate(session.conn, Gate::Ticket(ticket));
             return false;
         }
@@ -76,12 +75,12 @@ impl Node {
             Err(error) => {
                 self.files.failed(false, now.wall.secs());
                 out.log(Level::Warning, format_args!("Error saving the empty dump: {error}"));
-                // Who waits at the gate would wait for ever.
+                // Replies held for this write would never be released.
                 self.hang_up_waiting(out);
             }
         }
         if let Some(conn) = conn {
-            // Redis says so, too, whatever became of the dump.
+            // Like Redis, reply OK even if the write failed.
             self.sessions.answer_late(conn, Awaited::Save, b"+OK\r\n", out);
         }
     }

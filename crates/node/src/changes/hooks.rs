@@ -1,4 +1,4 @@
-//! What every part of the node is asked: to forget a client, and when it has work to do.
+//! Hooks into every component of the node: client disconnection and the next deadline.
 //!
 //! Both functions destructure [`Node`] without `..`, so a new field does not compile until it is
 //! listed in each. `_` states that the field has nothing to do there; a named one must be used.

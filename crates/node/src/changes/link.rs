@@ -1,4 +1,4 @@
-//! What our primary says: the link's bytes, and its stream as it is applied.
+//! A replica's link to its primary: handles input and applies the replication stream.
 
 use crate::following::{Applying, Spot, terms};
 use crate::node::Node;
@@ -32,13 +32,13 @@ impl Node {
         self.files.is_starting() || self.rescue.is_pending()
     }
 
-    /// How far we are, and our disk is, in what our primary has.
+    /// Returns the applied and fsynced offsets, for REPLCONF ACK.
     pub(super) fn reached(&self) -> Reached {
         let applied = self.stream.confirmed();
         Reached { applied, synced: self.files.aof().synced().map(|synced| synced.min(applied)) }
     }
 
-    /// What is due by time.
+    /// Runs the link's timers.
     pub(crate) fn tick_link(&mut self, now: Now, out: &mut Out) {
         if self.holds_link() || !self.following.is_on() {
             return;
@@ -50,19 +50,19 @@ impl Node {
         }
     }
 
-    /// Ends its connection; it is tried again.
+    /// Closes the connection to the primary. The link reconnects later.
     pub(crate) fn drop_link(&mut self, now: Now, out: &mut Out) {
         self.following.drop_link(now.mono, out);
         self.stream_read_out(now, out);
     }
 
-    /// Its connection ended.
+    /// Handles the loss of the connection to the primary.
     pub(crate) fn link_closed(&mut self, now: Now, out: &mut Out) {
         self.following.closed(now.mono, out);
         self.stream_read_out(now, out);
     }
 
-    /// Bytes of its connection.
+    /// Handles input from the primary.
     pub(crate) fn link_received(&mut self, bytes: &[u8], now: Now, out: &mut Out) {
         let terms = self.terms();
         let mut at = 0;
@@ -114,31 +114,31 @@ impl Node {
         out.consumed(at);
     }
 
-    /// The primary goes on from our position, maybe under a new id: it was promoted meanwhile.
+    /// Handles a partial resync. The ID is new if the primary was promoted meanwhile.
     fn continued(&mut self, id: Option<ReplicationId>, out: &mut Out) {
         self.following.continued();
         if let Some(id) = id.filter(|id| *id != self.stream.identity().id) {
             self.stream.rename(id);
             out.log(Level::Notice, format_args!("Master replication ID changed to {id}"));
-            // Our own replicas learn the new name when they ask again.
+            // Sub-replicas learn the new ID when they reconnect.
             self.serving.drop_all(out);
         }
     }
 }
 
-/// Commands of our primary's stream.
+/// Applies the commands of the primary's stream.
 struct OfPrimary<'n, 'o> {
     node: &'n mut Node,
     now: Now,
     out: &'o mut Out,
-    /// The position of the bytes at hand, unless they begin within something.
+    /// The offset of the current input, unless it starts inside a command.
     base: Option<u64>,
-    /// How many of them have been applied.
+    /// The number of input bytes applied so far.
     done: u64,
 }
 
 impl OfPrimary<'_, '_> {
-    /// Takes note of messages: they are no data.
+    /// Marks pub/sub messages, which the AOF omits.
     fn note(&mut self, args: &[&[u8]], spot: Spot) {
         let start = std::mem::replace(&mut self.done, spot.end as u64);
         let says = |name: &&[u8]| {
@@ -159,7 +159,7 @@ impl Applying for OfPrimary<'_, '_> {
         self.note(args, spot);
         self.node.apply_command(args, bodies, self.now, self.out);
         if !spot.more && self.node.blocking.is_ready() {
-            // Clients of a writable replica wait here, too.
+            // Clients can also block on a writable replica.
             self.node.serve_waiters(self.now, self.out);
         }
     }
@@ -167,10 +167,10 @@ impl Applying for OfPrimary<'_, '_> {
 
 /// The stream.
 impl Node {
-    /// Applies bytes of the stream, if that may be; how many are done with.
+    /// Applies the replication stream unless it is paused. Returns the number of bytes consumed.
     fn stream_received(&mut self, bytes: &[u8], now: Now, out: &mut Out) -> usize {
         if self.clustering.as_ref().is_some_and(|clustering| clustering.is_frozen()) {
-            // It was made after the freeze. Unread, nothing is lost with its end.
+            // The link connected after the freeze. Unread input is not lost when it closes.
             self.following.stop_reading(out);
             return 0;
         }
@@ -197,7 +197,7 @@ impl Node {
             && self.clustering.as_ref().is_none_or(|clustering| clustering.draining().is_none())
     }
 
-    /// Applies what is whole of the stream; how many bytes are done with.
+    /// Applies the complete commands in `bytes`. Returns the number of bytes consumed.
     fn apply_stream(&mut self, bytes: &[u8], now: Now, out: &mut Out) -> usize {
         let Some(mut applier) = self.following.take_applier() else { return bytes.len() };
         let base = applier.is_between_commands().then(|| self.stream.end());
@@ -220,7 +220,7 @@ impl Node {
                     format_args!("Protocol error from the primary's stream: {error}"),
                 );
                 self.drop_link(now, out);
-                // What follows cannot be understood: only a new snapshot helps.
+                // The rest of the stream cannot be parsed, so a full resync is needed.
                 self.stream.lose_place();
                 bytes.len()
             }

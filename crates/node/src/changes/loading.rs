@@ -1,4 +1,4 @@
-//! A file becomes our data: the saved state at the start, or a snapshot from our primary.
+//! Loads the dataset from files: the RDB file or AOF at startup, or the snapshot of a full sync.
 
 use crate::file_owner::FileOwner;
 use crate::files::{Fault, Loaded, Loading, Origin, Refused, Source};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use store::rdb::LoadOptions;
 use wire::request::Batch;
 
-/// Commands of the append-only file.
+/// Applies the commands of the AOF.
 struct Replaying<'n, 'o> {
     node: &'n mut Node,
     now: Now,
@@ -35,12 +35,12 @@ impl Applying for Replaying<'_, '_> {
 }
 
 impl Node {
-    /// Begins to load a file; clients are told to wait meanwhile.
+    /// Starts loading a file. Clients get LOADING errors meanwhile.
     pub(crate) fn load_file(&mut self, path: String, source: Source, now: Now, out: &mut Out) {
         self.load_files(vec![path], source, now, out);
     }
 
-    /// The same for several that make up the data.
+    /// Starts loading several files in sequence.
     pub(super) fn load_files(
         &mut self,
         paths: Vec<String>,
@@ -48,12 +48,11 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        // What has expired is for a primary to say, and it tells its replicas. In a cluster it is
-        // not known yet what we are.
+        // Only a primary expires keys. In cluster mode the role is not known yet.
         let follows = !self.config.replicaof.is_empty() || self.clustering.is_some();
         let options = LoadOptions {
             slotted: self.clustering.is_some(),
-            // Commands behind a base may still need what has expired since.
+            // Commands after an AOF base may need keys that have expired since.
             expired_before: (source == Source::Dump && !follows).then_some(now.wall.millis()),
             access: self.config.stamp(now),
         };
@@ -61,7 +60,7 @@ impl Node {
         self.files.load(source, files, settings, options, (now.mono, now.wall.secs()), out);
     }
 
-    /// Takes the end of a file operation, if it is the load's.
+    /// Handles the completion of a file operation of the loader.
     pub(crate) fn load_step(
         &mut self,
         ticket: Ticket,
@@ -74,7 +73,7 @@ impl Node {
         self.load_went(loading, loaded, now, out);
     }
 
-    /// At a turn's end: what has been read of a snapshot goes into the keyspace.
+    /// Inserts the decoded entries into the keyspace, at the end of an event-loop iteration.
     pub(crate) fn advance_load(&mut self, now: Now, out: &mut Out) {
         while let Some(mut loading) = self.files.take_ready() {
             let to = (&mut self.data.keyspace, &self.config.rdb);
@@ -115,8 +114,8 @@ impl Node {
                 out.log(
                     Level::Warning,
                     format_args!(
-                        "{why}. Nothing was changed. {manifest} says that this file is a part of \
-                         the data: put it back to start."
+                        "{why}. Nothing was changed. {manifest} lists this file as part of the \
+                         AOF: restore it and restart."
                     ),
                 );
                 out.act(Action::Exit { status: 1 });
@@ -140,7 +139,7 @@ impl Node {
         }
     }
 
-    /// The saved state has been loaded, if there is one: `any`.
+    /// Continues startup after loading. `any`: a file was found.
     fn saved_state_loaded(&mut self, any: bool, now: Now, out: &mut Out) {
         if self.config.aof.on {
             return self.open_aof(any, now, out);
@@ -148,14 +147,14 @@ impl Node {
         self.start_is_over(now, out);
     }
 
-    /// It is known which data we have. A link has waited for that, and for its place.
+    /// Finishes startup. The link to the primary has been waiting for the data and its offset.
     pub(super) fn start_is_over(&mut self, now: Now, out: &mut Out) {
         self.begin_recovery(now, out);
         self.tick_link(now, out);
         self.serves_if_loaded(out);
     }
 
-    /// A snapshot from our primary has been loaded.
+    /// Completes a disk-based full sync.
     fn sync_loaded(&mut self, now: Now, out: &mut Out) {
         let Some((path, settled)) = self.following.finish() else { return };
         // A primary that keeps no dump would load this one at its next start.
@@ -170,7 +169,7 @@ impl Node {
         self.settle_in(settled, now, out);
     }
 
-    /// Our data is what was saved at this place: the stream goes on from there.
+    /// Restores the replication ID and offset from the loaded file.
     fn restore_history(&mut self, origin: Origin, now: Now, out: &mut Out) {
         let Some(position) = origin.position.filter(|_| !self.stream.is_restored()) else {
             return;
@@ -188,7 +187,7 @@ impl Node {
         );
     }
 
-    /// A primary's replicas are told of the keys that were left out.
+    /// Propagates a DEL for each expired key that loading skipped.
     fn say_expired(&mut self, loading: &mut Loading, now: Now, out: &mut Out) {
         let gone = loading.take_gone();
         if gone.is_empty() {
@@ -202,8 +201,8 @@ impl Node {
         self.stream.trim();
     }
 
-    /// A damaged file ends the process: going on without the data would look like having none. A
-    /// primary's snapshot is asked for again; our own data has made room for it.
+    /// Exits on a corrupt file: continuing would look like an empty dataset. If the file came from
+    /// a full sync, the old data is already gone, and a new sync is requested instead.
     fn loading_failed(&mut self, loading: &Loading, fault: &Fault, now: Now, out: &mut Out) {
         let (why, path) = (&fault.why, loading.path());
         if loading.source() == Source::Sync {

@@ -1,4 +1,4 @@
-//! What the control plane says, and what it is told of replication.
+//! Messages between the node and the cluster's control plane.
 
 use crate::clustering::{Carrier, Clustering, common_slot};
 use crate::config;
@@ -14,18 +14,17 @@ use std::sync::Arc;
 use store::events::Event;
 use wire::slot::slot;
 
-/// How long writers wait for the lease of a primary that has just taken over, or begins to serve;
-/// without that they would be told in every failover that the cluster is down, and at the start
-/// that it is although CLUSTER INFO says it is not.
+/// How long writes wait for the lease after a promotion or startup. Otherwise clients would get
+/// CLUSTERDOWN in every failover, and at startup while CLUSTER INFO already reports `ok`.
 const LEASE_COMES: Span = Span::millis(3000);
 
 impl Node {
-    /// A message of the control plane.
+    /// Handles a message from the control plane.
     pub(crate) fn mail(&mut self, letter: Letter, now: Now, out: &mut Out) {
         let Ok(message) = letter.downcast::<ToNode>() else { return };
         let urgent = matches!(*message, ToNode::Lease(_) | ToNode::Tell);
         if !urgent && self.scripting.paused().is_some() {
-            // It is about the data as a whole, which there is when the script has ended.
+            // The message needs a consistent dataset, so it waits until the script has ended.
             return self.scripting.keep_letter(*message);
         }
         let Some(clustering) = &mut self.clustering else { return };
@@ -33,7 +32,7 @@ impl Node {
             ToNode::Topology(topology) => self.serve_by(topology, now, out),
             ToNode::Lease(lease) => self.take_lease(lease, now),
             ToNode::Freeze { epoch, to_the_end } => {
-                // Whoever only greets us is another process by now, or has sent nothing yet.
+                // A peer that is still in the handshake has restarted, or has sent no data yet.
                 let streams = |link: &Link| link.is_following() || link.is_syncing();
                 let open = self.following.link().is_some_and(streams);
                 if to_the_end && open && !clustering.is_frozen() {
@@ -48,7 +47,7 @@ impl Node {
                 clustering.tell(ToCluster::PausedAt { offset: self.stream.end() }, out);
             }
             ToNode::ResumeWrites => {
-                // A primary that nobody replaced has to ask for its lease anew.
+                // A primary that was not replaced has to acquire its lease again.
                 if !self.following.is_on() {
                     self.await_lease(now);
                 }
@@ -67,7 +66,7 @@ impl Node {
             }
             ToNode::Leave => {
                 self.take_role(now, out);
-                // As FLUSHALL does, replicas' keys too.
+                // Like FLUSHALL, this also empties the replicas.
                 self.data.clear();
                 self.data.effects.happened(Event::FLUSHED, 0, b"");
                 self.data.effects.command(1, &[b"FLUSHALL"]);
@@ -104,7 +103,7 @@ impl Node {
         self.promote("user request", now, out);
     }
 
-    /// There is another picture.
+    /// Applies a new topology.
     fn serve_by(&mut self, topology: Arc<Topology>, now: Now, out: &mut Out) {
         let Some(clustering) = &mut self.clustering else { return };
         let generation = topology.generation;
@@ -129,7 +128,7 @@ impl Node {
         self.redirect_listeners(before.as_deref(), out);
     }
 
-    /// Those who listen to a channel of a slot that has got another owner are told to listen there.
+    /// Unsubscribes clients from shard channels whose slot has a new owner.
     fn redirect_listeners(&mut self, before: Option<&Topology>, out: &mut Out) {
         let Some(after) = self.clustering.as_ref().and_then(Clustering::topology) else { return };
         let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.owners, &after.owners))
@@ -144,9 +143,9 @@ impl Node {
         self.subscriptions.lose(is_lost, &mut self.sessions, out);
     }
 
-    /// Those who wait for keys that are no longer here are told where to go. Until a slot has its
-    /// new owner, they stay where they came to: the lease of writers, and which keys are on which
-    /// side of a move, are looked at by whoever brings elements.
+    /// Redirects clients blocked on keys that this node no longer serves. They stay blocked until
+    /// the slot has its new owner: the command that pushes elements checks the write lease and the
+    /// migration state.
     fn redirect_blocked(&mut self, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
         let mut moved = Vec::new();
@@ -167,15 +166,15 @@ impl Node {
 
 /// The lease.
 impl Node {
-    /// Writers wait for it, if we have none.
+    /// Makes writes wait for the lease, if this node has none.
     fn await_lease(&mut self, now: Now) {
         if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
             self.pause.await_lease(now.mono + LEASE_COMES);
         }
     }
 
-    /// Writers that wait for a lease go on with it. If there was one and is none any more (of nodes
-    /// that have just met, links are made anew, and the lease with them), they wait for the next.
+    /// Applies a lease update and resumes waiting writes. If the lease was withdrawn (nodes that
+    /// have just met reconnect, which resets it), writes wait for the next one.
     fn take_lease(&mut self, lease: Lease, now: Now) {
         let Some(clustering) = &mut self.clustering else { return };
         let served = clustering.take_lease(lease, now.mono);
@@ -187,9 +186,9 @@ impl Node {
     }
 }
 
-/// How far the primary's stream is applied.
+/// Freezing the replication offset for an election.
 impl Node {
-    /// Applies nothing more of it, and says how far it was applied.
+    /// Stops applying the primary's stream and reports the offset reached.
     fn freeze(&mut self, epoch: u64, now: Now, out: &mut Out) {
         let (offset, data_age_ms) = (self.stream.confirmed(), self.data_age(now));
         self.following.stop_reading(out);
@@ -199,7 +198,7 @@ impl Node {
         }
     }
 
-    /// The stream has been read to its end, since the link has ended.
+    /// Completes a pending freeze once the link has closed and its stream is drained.
     pub(super) fn stream_read_out(&mut self, now: Now, out: &mut Out) {
         if let Some(epoch) = self.clustering.as_ref().and_then(Clustering::draining) {
             self.freeze(epoch, now, out);
@@ -212,7 +211,7 @@ impl Node {
         }
     }
 
-    /// How old our copy of the primary's data is; `None`: we have no copy.
+    /// Returns the age of the replicated data in ms, or `None` if there is none.
     fn data_age(&self, now: Now) -> Option<u64> {
         let copy = self.following.is_on() && self.stream.is_placed();
         let since = self.following.fresh().filter(|_| copy)?;
@@ -220,16 +219,16 @@ impl Node {
     }
 }
 
-/// What it is told.
+/// Messages to the control plane.
 impl Node {
-    /// How replication stands.
+    /// Reports the replication state to the control plane.
     pub(crate) fn tell_state(&mut self, now: Now, out: &mut Out) {
         let Some(clustering) = &self.clustering else { return };
         if self.files.is_loading() || self.recovery.is_copying() {
             return clustering.tell(ToCluster::Loading, out);
         }
         let data_age_ms = self.data_age(now);
-        // A replica with data from a file does not stand for election, so nobody must wait for it.
+        // A replica with data only from a file is no candidate, so others must not wait for it.
         let replica = self.following.is_on();
         let offset = if replica && data_age_ms.is_none() { 0 } else { self.stream.confirmed() };
         let aside = self.following.reads_aside() == Some(false);
@@ -247,7 +246,7 @@ impl Node {
         }
     }
 
-    /// Changed directives.
+    /// Sends the changed configuration to the control plane and the proxy.
     pub(super) fn tell_settings(&self, out: &mut Out) {
         if let Some(clustering) = &self.clustering {
             let config = config::cluster::control(&self.config);
@@ -256,14 +255,15 @@ impl Node {
         }
     }
 
-    /// Which packets to drop.
+    /// Tells the control plane which bus packets to drop, for DEBUG.
     pub(crate) fn tell_filter(&self, filter: Filter, out: &mut Out) {
         if let Some(clustering) = &self.clustering {
             clustering.tell(ToCluster::Filter(filter), out);
         }
     }
 
-    /// At a turn's end: notes for the replicas' control planes, and replies that wait for replicas.
+    /// Replicates notes for the replicas' control planes, and releases replies that waited for
+    /// them.
     pub(crate) fn advance_notes(&mut self, now: Now, out: &mut Out) {
         let Some(clustering) = &mut self.clustering else { return };
         let to = Carrier {

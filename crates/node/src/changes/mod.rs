@@ -1,11 +1,8 @@
-//! What concerns several parts at once: each file is one flow through them.
+//! Flows that involve several components of the node, one per file.
 //!
-//! `commit` is the funnel that every change of the data passes. `role` is whom we follow, `link`
-//! what our primary says, `syncs` are snapshots from it and to our replicas, `saving` and `loading`
-//! files, `aof` is the append-only one, `room` makes place in memory, `settings` takes over other
-//! ones, `mail` is the control plane's, `telling` is what clients are told unasked, `busy` what
-//! goes on beside a script, `recovery` applies the restart policy, `ending` is the end of the
-//! process.
+//! Every change of the dataset passes through `commit`. The other files cover replication (role
+//! changes, the link to the primary, full syncs), persistence (saving, loading, the AOF, restart
+//! recovery), eviction, reconfiguration, control plane messages, push messages and shutdown.
 
 mod aof;
 mod apply;

@@ -33,7 +33,7 @@ impl Node {
         self.tell_state(now, out);
     }
 
-    /// This node has become a replica for good, not just to copy lost writes.
+    /// Handles becoming a permanent replica, as opposed to copying back lost writes.
     pub(super) fn defer_to_primary(&mut self, now: Now, out: &mut Out) {
         self.recovery.demote();
         self.pause.hold(hold::RECONNECT, false);
@@ -122,7 +122,7 @@ impl Node {
 
 /// The restart record.
 impl Node {
-    /// Brings it up to date.
+    /// Brings the restart record up to date.
     pub(crate) fn update_record(&mut self, now: Now, out: &mut Out) {
         let role = match self.following.target() {
             Some(primary) => Role::Replica(self.following.is_up().then(|| primary.clone())),
@@ -135,7 +135,7 @@ impl Node {
         self.recovery.update_record((self.stream.identity(), role), &self.config, now.mono, out);
     }
 
-    /// Takes the result of a file operation, if it concerns the record or a rescued file.
+    /// Handles the completion of a file operation on the restart record.
     pub(crate) fn recovery_step(
         &mut self,
         ticket: Ticket,
@@ -170,7 +170,7 @@ impl Node {
         }
     }
 
-    /// At a turn's end: starts the save that is wanted, once no other snapshot runs.
+    /// Starts a requested rescue save once no other snapshot is running.
     pub(crate) fn advance_rescue(&mut self, now: Now, out: &mut Out) {
         if self.snapshot.is_on() || self.files.is_loading() || self.recovery.is_closing() {
             return;
@@ -182,7 +182,7 @@ impl Node {
         }
     }
 
-    /// That save is complete.
+    /// Handles the completion of a rescue save.
     pub(super) fn rescue_saved(&mut self, now: Now, out: &mut Out) {
         if self.rescue.saved(&self.config, out) == Some(Purpose::LateReplica) {
             self.following.accept_loss(now.mono);

@@ -1,5 +1,5 @@
-//! DEBUG LOADAOF: the append-only file takes the place of the data that it was written from, so
-//! that a test can compare them.
+//! DEBUG LOADAOF: replaces the dataset with the contents of the AOF, so that tests can compare
+//! them.
 
 use crate::files::Source;
 use crate::node::Node;
@@ -7,7 +7,7 @@ use front::{Awaited, Session};
 use machine::{ConnId, Level, Now, Out};
 
 impl Node {
-    /// A client asks for it; whether there is a file.
+    /// Schedules a reload for this client. Returns whether there is an AOF.
     pub(crate) fn load_aof(&mut self, session: &mut Session) -> bool {
         let known = !self.files.aof().parts(&self.config.aof).is_empty();
         if known {
@@ -17,13 +17,13 @@ impl Node {
         known
     }
 
-    /// The file has all that was written, and nothing is written any more.
+    /// Starts the reload, once all pending AOF writes have completed.
     #[cold]
     pub(super) fn begin_reload(&mut self, now: Now, out: &mut Out) {
         self.give_up_save(out);
         self.data.clear();
         self.tell_replaced();
-        // What is repeated is in the stream already.
+        // The replayed commands are already in the replication stream.
         self.data.effects.record(false);
         if let Some((conn, _)) = self.files.take_reloading() {
             self.files.reload(conn, self.stream.followed_db());
@@ -34,7 +34,7 @@ impl Node {
         self.load_files(parts, source, now, out);
     }
 
-    /// All of it is there.
+    /// Completes the reload and replies to the client.
     pub(super) fn reloaded(&mut self, (conn, db): (ConnId, u32), out: &mut Out) {
         self.stream.follow_db(db);
         self.data.effects.record(self.stream.is_kept() && !self.following.is_on());

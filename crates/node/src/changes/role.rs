@@ -1,4 +1,4 @@
-//! Whom we follow: as a replica by command, to hand our role over, or to get back what we lost.
+//! Role changes: REPLICAOF, promotion and FAILOVER.
 
 use crate::handover::{self, Request};
 use crate::node::Node;
@@ -9,7 +9,7 @@ use machine::{Action, Level, Now, Out};
 use replication::Target;
 
 impl Node {
-    /// Becomes a replica of `target`; the data stays until a snapshot has come whole.
+    /// Becomes a replica of `target`. The data is kept until a complete snapshot has arrived.
     pub(crate) fn follow(&mut self, target: Target, now: Now, out: &mut Out) {
         self.prepare_link(target, now, out);
         self.defer_to_primary(now, out);
@@ -18,7 +18,7 @@ impl Node {
 
     /// Takes the role of a replica of `target`. The link connects at its next tick.
     pub(super) fn prepare_link(&mut self, target: Target, now: Now, out: &mut Out) {
-        // What a transaction did before belongs to the history that ends here.
+        // A transaction's earlier writes belong to the replication ID that ends here.
         self.stream.end_transaction();
         self.following.end(now.mono, out);
         self.waits.end_all(&mut self.statistics, out);
@@ -35,8 +35,8 @@ impl Node {
         self.adjust_oom(out);
     }
 
-    /// Has those who wait for elements wait for the end of a pause, like those who come now.
-    /// Whoever has asked for it may send them elsewhere before they are refused.
+    /// Makes blocked clients wait for the end of the pause, like new requests. Whoever paused the
+    /// node can then redirect them before they get an error.
     fn postpone_waiters(&mut self) {
         for held in self.blocking.take_all() {
             let Some(session) = self.sessions.get_mut(held.conn) else { continue };
@@ -47,7 +47,7 @@ impl Node {
         }
     }
 
-    /// Becomes a primary, in a history of its own that goes on from here; `whose` is for the log.
+    /// Becomes a primary under a new replication ID. `whose` is the reason to log.
     pub(crate) fn promote(&mut self, whose: &str, now: Now, out: &mut Out) {
         if !self.following.is_on() {
             return;
@@ -56,7 +56,7 @@ impl Node {
         self.following.end(now.mono, out);
         out.act(Action::LogAs { role: 'M' });
         self.adjust_oom(out);
-        // Our own replicas learn the new name when they ask again.
+        // Sub-replicas learn the new ID when they reconnect.
         self.serving.drop_all(out);
         let id = new_id(&mut self.random);
         self.stream.branch(id);
@@ -71,7 +71,7 @@ impl Node {
 
 /// FAILOVER.
 impl Node {
-    /// Begins to hand the role over, or gives that up.
+    /// Starts or aborts a manual failover.
     pub(crate) fn begin_handover(
         &mut self,
         words: &[&[u8]],
@@ -102,15 +102,14 @@ impl Node {
         Ok(())
     }
 
-    /// At a turn's end: whether the role can be handed over, or time is up.
+    /// Advances a manual failover at the end of an event-loop iteration.
     pub(crate) fn check_handover(&mut self, now: Now, out: &mut Out) {
         let replicas = (&self.serving, &self.sessions);
         let deed = self.handover.check(self.stream.end(), replicas, now.mono, out);
         self.hand_over_role(deed, now, out);
     }
 
-    /// The link's other end does not let us have its stream; whether because it is a primary
-    /// already.
+    /// Handles a rejected PSYNC. `primary`: the target rejected it because it is already a primary.
     pub(super) fn rejected(&mut self, primary: bool, now: Now, out: &mut Out) {
         self.following.abandon_snapshot(out);
         let deed = self.handover.rejected(primary);
@@ -125,7 +124,7 @@ impl Node {
         }
     }
 
-    /// Gives a handover up. What had been handed over is taken back.
+    /// Aborts a manual failover, and promotes this node again if it was already demoted.
     fn abort_handover(&mut self, why: &str, now: Now, out: &mut Out) {
         let handed = self.handover.abort(why, out);
         self.pause.hold(hold::FAILOVER, false);
@@ -134,7 +133,7 @@ impl Node {
         }
     }
 
-    /// Our primary lets us have its stream. If we made it one, that is done.
+    /// Handles an accepted PSYNC, which completes a manual failover.
     pub(super) fn accepted_by_primary(&mut self) {
         if self.handover.done() {
             self.pause.hold(hold::FAILOVER, false);

@@ -1,4 +1,4 @@
-//! Room in memory: what goes when the limit is reached, and what is refused when nothing may.
+//! Enforces `maxmemory` and client buffer limits: evicts keys and clients, or reports OOM.
 
 use crate::clients::Limited;
 use crate::memory::{Beside, Memory, rule};
@@ -8,27 +8,26 @@ use machine::{ConnId, Level, Now, Out};
 use store::events::Event;
 use store::evict::Order;
 
-/// A command may evict so many keys in any case, or writes would outrun eviction.
+/// Each command may always evict this many keys, or writes would outrun eviction.
 const OWN_KEYS: u32 = 16;
 /// Keys evicted in one unit of background work.
 const KEYS_A_UNIT: u32 = 4;
-/// Pairs of segments looked at before a key goes, at the end of a turn.
+/// Segment pairs that are checked for merging before evicting at the end of an iteration.
 const PAIRS: u32 = 16;
 
-/// Whether there is room.
+/// The result of an eviction pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Room {
-    /// There is.
+    /// Memory use is within the limit.
     Enough,
-    /// There will be: more keys may go.
+    /// Still over the limit, but more can be freed.
     Soon,
-    /// There is not, and no key may go.
+    /// Over the limit, with nothing left to evict.
     Nowhere,
 }
 
 impl Node {
-    /// Takes over changed settings about memory; says so when a changed limit is too low for what
-    /// is in use.
+    /// Applies the memory directives. Warns if a changed `maxmemory` is below the current usage.
     pub(crate) fn obey_memory(&mut self, changed: bool, out: &mut Out) {
         let memory = &self.config.memory;
         let counters = &mut self.data.counters;
@@ -43,13 +42,13 @@ impl Node {
                 Level::Warning,
                 format_args!(
                     "WARNING: maxmemory is {limit} bytes, and {used} are in use: keys will be \
-                     evicted, or writes refused, as maxmemory-policy says"
+                     evicted, or writes rejected, according to maxmemory-policy"
                 ),
             );
         }
     }
 
-    /// Whether a command that may need memory has it: if not, keys go first.
+    /// Evicts keys if needed, and returns whether a command that may allocate can run.
     pub(crate) fn has_room(&mut self, now: Now, out: &mut Out) -> bool {
         let excess = self.excess(out);
         if excess == 0 {
@@ -62,7 +61,7 @@ impl Node {
         room != Room::Nowhere
     }
 
-    /// At a turn's end: makes room on account of whatever the turn brought, commands or not.
+    /// Evicts at the end of an event-loop iteration, whatever caused memory use to grow.
     pub(crate) fn keep_limit(&mut self, units: u32, now: Now, out: &mut Out) {
         let left = self.memory.next_turn(self.config.memory.tenacity);
         let excess = if self.closed & gate::MEMORY == 0 { 0 } else { self.excess(out) };
@@ -70,11 +69,11 @@ impl Node {
             return self.memory.set_exceeded(false, now);
         }
         if self.tracking.has_post() {
-            // What clients are told of keys that have gone takes memory until it is sent: other
-            // keys must not go for that.
+            // Pending invalidations use memory until they are sent. Do not evict more keys for
+            // them.
             return out.more_work(25);
         }
-        // Where most keys are gone, buckets are what takes memory.
+        // After most keys are evicted, empty buckets account for the memory.
         let saved = self.data.keyspace.shrink(PAIRS.saturating_add(units), true) as u64;
         let excess = excess.saturating_sub(saved);
         if excess == 0 {
@@ -86,15 +85,15 @@ impl Node {
         }
     }
 
-    /// Ten times a second: tables give buckets back that they do not need any more.
+    /// Shrinks sparse hash tables. Called from cron.
     pub(crate) fn shrink_tables(&mut self) {
-        // A snapshot would have to take what is moved.
+        // A running snapshot would have to capture the moved entries.
         if !self.snapshot.is_on() {
             self.data.keyspace.shrink(4 * PAIRS, false);
         }
     }
 
-    /// What takes memory beside the data.
+    /// Returns the components that use memory outside the dataset.
     pub(crate) fn beside(&self) -> Beside<'_> {
         Beside {
             stream: &self.stream,
@@ -111,9 +110,9 @@ impl Node {
         self.memory.excess(limit, &self.data.keyspace, &self.beside(), out)
     }
 
-    /// Evicts clients, or up to `most` keys; how many.
+    /// Evicts clients, or up to `most` keys. Returns the result and the number of evicted keys.
     fn make_room(&mut self, excess: u64, most: u32, now: Now, out: &mut Out) -> (Room, u32) {
-        // Nothing may change the data now.
+        // The dataset must not change during a pause.
         if self.pause.is_on() {
             return (Room::Enough, 0);
         }
@@ -152,7 +151,7 @@ impl Node {
     }
 }
 
-/// Clients that take too much.
+/// Client limits.
 impl Node {
     fn limited(&mut self) -> (&mut crate::clients::Limits, Limited<'_>) {
         let clients = Limited {
@@ -164,13 +163,13 @@ impl Node {
         (&mut self.limits, clients)
     }
 
-    /// What is looked after a few times a second.
+    /// Checks client timeouts and buffer limits. Called from cron.
     pub(crate) fn check_clients(&mut self, now: Now, out: &mut Out) {
         let (limits, mut clients) = self.limited();
         limits.check(&mut clients, now.mono, out);
     }
 
-    /// After a client's requests: whether their replies are beyond the hard limit at once.
+    /// Checks the hard output buffer limit right after a client's requests.
     #[cold]
     pub(crate) fn check_output(&mut self, conn: ConnId, out: &mut Out) {
         let (limits, mut clients) = self.limited();
@@ -182,7 +181,7 @@ impl Node {
         limits.evict(&mut clients, out)
     }
 
-    /// A portion of the list of clients that was asked for first.
+    /// Advances the oldest pending CLIENT LIST.
     pub(crate) fn advance_listing(&mut self, units: u32, now: Now, out: &mut Out) {
         let (sessions, serving) = (&mut self.sessions, &self.serving);
         let sent = self.listings.advance(units, sessions, serving, now.mono, out);

@@ -1,4 +1,4 @@
-//! Saves: begun, advanced, and what follows from their success or failure.
+//! Starts and advances snapshots to files (RDB saves and AOF bases), and handles their results.
 
 use crate::files::Origin;
 use crate::files::aof::place;
@@ -20,7 +20,7 @@ impl Node {
 
     /// Begins to write a new base of the append-only file.
     pub(super) fn start_base(&mut self, path: String, now: Now, out: &mut Out) {
-        // Beside it: there is nobody else's, and the folder may be on a disk of its own.
+        // In the same directory as the base: it is this node's alone, and may be on another disk.
         let temporary = format!("{path}.{}.tmp", self.vitals.pid);
         let form = self.base_form(now);
         self.start_file(temporary, path, form, now, out);
@@ -46,7 +46,7 @@ impl Node {
         self.snapshot.share_time(&mut self.data.keyspace, out);
     }
 
-    /// The form of a file with all data; `base`: of the append-only file.
+    /// Returns the RDB format for a full snapshot. `base`: the file is an AOF base.
     pub(super) fn saved_form(&self, base: bool, now: Now) -> Form {
         self.form_with(Origin::fields(&self.stream, self.following.is_on()), base, now)
     }
@@ -73,7 +73,7 @@ impl Node {
         Form::rdb(self.config.rdb_options(now), &aux, &self.data.keyspace.functions)
     }
 
-    /// The form of a new base of the append-only file.
+    /// Returns the format of a new AOF base.
     pub(super) fn base_form(&self, now: Now) -> Form {
         if self.config.aof.preamble {
             return self.saved_form(true, now);
@@ -95,10 +95,10 @@ impl Node {
         }
     }
 
-    /// At a turn's end: the running snapshot gets its units, and what it holds is weighed.
+    /// Gives the running snapshot its work units and checks how much memory it retains.
     pub(crate) fn advance_snapshot(&mut self, units: u32, now: Now, out: &mut Out) {
         self.files.empty_dumps().note_changes(self.data.changes);
-        // While data is being replaced there is none that could be saved.
+        // Nothing can be saved while the dataset is being replaced.
         if self.files.is_scheduled() && !self.snapshot.is_on() && !self.files.is_loading() {
             self.start_save(now, out);
         }
@@ -117,7 +117,7 @@ impl Node {
         }
     }
 
-    /// Whoever asked for it takes the result of a job.
+    /// Passes the result of a background job to the component that submitted it.
     pub(crate) fn job_done(&mut self, ticket: Ticket, result: Letter, now: Now, out: &mut Out) {
         let keyspace = &mut self.data.keyspace;
         let Some(result) = self.files.job_done(ticket, result) else { return };
@@ -130,7 +130,7 @@ impl Node {
         self.snapshot_over(outcome, now, out);
     }
 
-    /// Takes the end of a file operation, if it is the save's.
+    /// Handles the completion of a snapshot's file operation.
     pub(crate) fn save_step(
         &mut self,
         ticket: Ticket,
@@ -182,7 +182,7 @@ impl Node {
         self.save_over(false, now, out);
     }
 
-    /// Gives up a running save, or a snapshot to replicas: its data is being replaced.
+    /// Aborts a running save or diskless sync, and fails the clients waiting for it.
     pub(crate) fn give_up_save(&mut self, out: &mut Out) {
         let awaited = !self.snapshot.is_base() && !self.rescue.is_running();
         if self.abandon_snapshot(out) && awaited {
@@ -191,7 +191,7 @@ impl Node {
         }
     }
 
-    /// The same, and nobody hears of it; whether there was one.
+    /// Aborts the running snapshot without replying to clients. Returns whether there was one.
     pub(super) fn abandon_snapshot(&mut self, out: &mut Out) -> bool {
         let running = self.snapshot.is_on();
         if running {
@@ -208,14 +208,14 @@ impl Node {
         running
     }
 
-    /// Lets go of what a snapshot held that is over.
+    /// Releases the memory that a finished or aborted snapshot retained.
     pub(super) fn drop_snapshot(&mut self) {
         self.rescue.interrupt();
         let held = self.snapshot.clear(&mut self.data.keyspace);
         self.memory.settle(held);
     }
 
-    /// A save has ended: those who waited for it hear so, and the process ends if it was the last.
+    /// Replies to the clients waiting for the save, and continues a shutdown that waited for it.
     fn save_over(&mut self, ok: bool, now: Now, out: &mut Out) {
         self.files.answer(ok, &mut self.sessions, out);
         if !ok {

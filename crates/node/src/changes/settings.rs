@@ -1,4 +1,4 @@
-//! Other settings are taken over, at once or when what they ask for is so.
+//! Applies configuration changes, either at once or after the I/O that they need has succeeded.
 
 use crate::config::{self, Config};
 use crate::listening::{Listened, Moved};
@@ -7,11 +7,11 @@ use crate::node::Node;
 use front::Awaited;
 use machine::{Action, FileError, FileOutput, HostSettings, Level, Out, Span, Ticket};
 
-/// The least that `repl-backlog-size` may be: below it is raised to this.
+/// The minimum `repl-backlog-size`. Smaller values are raised to this.
 const MIN_BACKLOG: u64 = 16 << 10;
 
 impl Node {
-    /// The settings in force, with the primary that is followed by now.
+    /// Returns the effective configuration, with `replicaof` set to the current primary.
     pub(crate) fn settings(&self) -> Config {
         let mut config = self.config.clone();
         if self.clustering.is_none() {
@@ -22,7 +22,7 @@ impl Node {
         config
     }
 
-    /// Goes on with other settings.
+    /// Switches to a new configuration.
     pub(crate) fn adopt(&mut self, config: Config, out: &mut Out) {
         let limit = config.memory.limit;
         let old_title = &self.config.process.face.title;
@@ -51,7 +51,7 @@ impl Node {
         }
     }
 
-    /// Takes over a changed `loglevel`.
+    /// Applies `loglevel`.
     pub(crate) fn set_log_level(&self, out: &mut Out) {
         out.set_log_level(match self.config.process.loglevel.as_str() {
             "debug" => Some(Level::Debug),
@@ -62,7 +62,7 @@ impl Node {
         });
     }
 
-    /// Takes over a changed `slowlog-log-slower-than` or `latency-monitor-threshold`.
+    /// Applies `slowlog-log-slower-than` and `latency-monitor-threshold`.
     pub(crate) fn set_slow_ticks(&mut self) {
         self.slowlog.threshold = match u64::try_from(self.config.slow.log_from) {
             Ok(micros) => self.statistics.ticks(micros),
@@ -76,7 +76,7 @@ impl Node {
         self.statistics.thresholds.notable = self.slowlog.threshold.min(watched);
     }
 
-    /// A listener has answered.
+    /// Acts on the outcome of a listener event.
     pub(crate) fn listened(&mut self, listened: Listened, out: &mut Out) {
         match listened {
             Listened::Going => {}
@@ -96,13 +96,13 @@ impl Node {
         }
     }
 
-    /// Has the score by which the system ends processes follow the settings and the role.
+    /// Updates `oom_score_adj` for the current configuration and role.
     pub(crate) fn adjust_oom(&mut self, out: &mut Out) {
         self.oom.follow(&self.config);
         self.grant_wishes(out);
     }
 
-    /// Works on what is wanted of the score.
+    /// Processes the queued `oom_score_adj` updates.
     pub(crate) fn grant_wishes(&mut self, out: &mut Out) {
         let replica = self.following.is_on();
         while let Some(granted) = self.oom.advance(&self.config, replica, &mut self.file_ids, out) {
@@ -110,7 +110,7 @@ impl Node {
         }
     }
 
-    /// Takes the end of a file operation, if it is one on the score.
+    /// Handles the completion of a file operation on `oom_score_adj`.
     pub(crate) fn oom_step(
         &mut self,
         ticket: Ticket,
@@ -123,12 +123,12 @@ impl Node {
         self.grant_wishes(out);
     }
 
-    /// The score is as settings say, or could not be made so.
+    /// Completes a CONFIG SET that waited for an `oom_score_adj` update.
     fn granted(&mut self, granted: Granted, out: &mut Out) {
         let Granted { conn: Some(conn), changes, done } = granted else { return };
         let reply = if done {
             let config = self.config.with(&changes);
-            // It need not be followed any more.
+            // Already applied, so `adopt` must not see it as a change.
             self.config.process.face.oom = config.process.face.oom.clone();
             self.adopt(config, out);
             String::from("+OK\r\n")
@@ -143,7 +143,7 @@ impl Node {
         self.sessions.answer_late(conn, Awaited::Score, reply.as_bytes(), out);
     }
 
-    /// Takes the end of a file operation, if it is CONFIG REWRITE's.
+    /// Handles the completion of a file operation of CONFIG REWRITE.
     pub(crate) fn rewrite_step(
         &mut self,
         ticket: Ticket,

@@ -1,4 +1,4 @@
-//! Snapshots: from our primary, which replace the data, and to our replicas.
+//! Full syncs: receiving a snapshot from the primary, and sending snapshots to replicas.
 
 use crate::file_owner::FileOwner;
 use crate::files::{Origin, Source};
@@ -13,19 +13,19 @@ use replication::{Identity, Offer, Target};
 use restart::{Late, Loss};
 use store::rdb::{LoadOptions, Settings};
 
-/// From our primary.
+/// The replica's side.
 impl Node {
-    /// How what is read is to be held.
+    /// Returns the settings that loaded values are encoded with.
     pub(crate) fn reading(&self) -> Settings {
         Settings::new(&self.data.keyspace, &self.config.memory.thresholds)
     }
 
-    /// A snapshot is about to come.
+    /// Prepares to receive the snapshot that the primary has announced.
     pub(super) fn receive(&mut self, offer: Offer, now: Now, out: &mut Out) {
         self.following.abandon_snapshot(out);
         if self.recovery.expects_more(offer.position) {
-            let text = "Our replica has less by now than it said it had";
-            out.log(Level::Warning, format_args!("{text}: its snapshot is refused"));
+            let text = "The replica to recover from offers a lower offset than it reported";
+            out.log(Level::Warning, format_args!("{text}: rejecting its snapshot"));
             return self.decline(None, now, out);
         }
         if self.is_behind(offer) && self.protects(Loss::Behind) {
@@ -54,7 +54,7 @@ impl Node {
         self.following.receive(incoming);
     }
 
-    /// The offer is not taken; the link is tried again, less and less often.
+    /// Rejects the full sync. The link reconnects with increasing delays.
     fn decline(&mut self, why: Option<Loss>, now: Now, out: &mut Out) {
         self.following.decline(why, now.mono, out);
         self.stream_read_out(now, out);
@@ -97,8 +97,8 @@ impl Node {
         !offer.checked && offer.id != self.stream.identity().id
     }
 
-    /// Whether an older Holdfast primary is in a history that began before this replica's last
-    /// write. Offsets of Redis and Valkey cannot be compared in this way.
+    /// Whether an older Holdfast primary's replication ID began before this replica's last write.
+    /// Offsets of Redis and Valkey cannot be compared in this way.
     fn is_behind(&self, offer: Offer) -> bool {
         let previous = self.stream.identity().previous;
         self.is_suspect(offer)
@@ -108,7 +108,7 @@ impl Node {
             && offer.began.unwrap_or(offer.position) < self.stream.settled()
     }
 
-    /// Bytes of the snapshot: checked, and put where they go.
+    /// Validates and stores a chunk of the incoming snapshot.
     pub(super) fn take_snapshot(&mut self, part: &[u8], end: bool, now: Now, out: &mut Out) {
         let databases = self.data.keyspace.databases();
         let (offer, keys) = match self.following.take_snapshot(part, end, databases, out) {
@@ -131,7 +131,7 @@ impl Node {
         }
     }
 
-    /// Takes the end of a file operation, if it is the incoming snapshot's.
+    /// Handles the completion of a file operation of the incoming snapshot.
     pub(crate) fn incoming_step(
         &mut self,
         ticket: Ticket,
@@ -155,20 +155,20 @@ impl Node {
         }
     }
 
-    /// The whole snapshot is here: it takes the place of the data.
+    /// Replaces the dataset with the completely received snapshot.
     pub(crate) fn switch_data(&mut self, now: Now, out: &mut Out) {
         if self.scripting.paused().is_some() {
-            // It ends on the data that it began with, and then has this done.
+            // The script must finish on the old data. This is called again when it ends.
             return;
         }
         if self.ending.is_saving() {
-            // The last save is of the data we have.
+            // The final save of a shutdown needs the current data.
             return self.drop_link(now, out);
         }
         out.log(Level::Notice, format_args!("MASTER <-> REPLICA sync: Flushing old data"));
-        // A save of data that is being replaced has lost its meaning.
+        // A save of the old data is obsolete.
         self.give_up_save(out);
-        // The data leaves its history, and our own replicas cannot follow it into the new one.
+        // The replication ID changes, so sub-replicas need a full sync too.
         self.serving.drop_all(out);
         self.stream.lose_place();
         match self.following.switch(out) {
@@ -191,10 +191,10 @@ impl Node {
         }
     }
 
-    /// The data is the snapshot's: from here on we are in the primary's history.
+    /// Completes a full sync by adopting the primary's replication ID and offset.
     pub(super) fn settle_in(&mut self, settled: Settled, now: Now, out: &mut Out) {
         let Settled { offer, origin } = settled;
-        // Of a primary that is itself a replica: its stream goes on in the database it was in.
+        // If the primary is itself a replica, its stream continues without a new SELECT.
         let limit = self.config.repl_backlog_size;
         self.stream.adopt(offer.id, offer.position, origin.db(), limit);
         self.data.effects.record(false);
@@ -204,17 +204,18 @@ impl Node {
     }
 }
 
-/// To our replicas.
+/// The primary's side.
 impl Node {
-    /// Starts a snapshot for the replicas that wait for one. Called between turns' commands, so
-    /// that position and data belong together.
+    /// Starts a snapshot for the waiting replicas. Called between commands, so that the offset
+    /// matches the data.
     pub(crate) fn start_sync(&mut self, now: Now, out: &mut Out) {
         if self.serving.waiting().is_empty() || self.files.is_loading() {
             return;
         }
         self.send_keyless(now, out);
         if self.snapshot.is_on() {
-            // Others wait for the same file already, so the stream from its position on is kept.
+            // Other replicas already wait for this file, so the backlog from its offset is
+            // retained.
             if let Some(position) = self.snapshot.promised() {
                 let waiting = self.serving.waiting();
                 self.offer_snapshot(&waiting, position, true, out);
@@ -226,7 +227,7 @@ impl Node {
             return;
         };
         let position = self.stream.end();
-        // The next effect names its database: the snapshot's reader has selected none.
+        // The replica has no database selected after loading, so the next write emits a SELECT.
         self.stream.select_anew();
         self.offer_snapshot(&replicas, position, !straight, out);
         let count = replicas.len();
@@ -245,7 +246,7 @@ impl Node {
         self.snapshot.begin_replicas(keyspace, form, (replicas, mark), now.mono, out);
     }
 
-    /// Whoever wants no keys has its snapshot at once: functions are few.
+    /// Sends a functions-only snapshot, which is small, at once to clients that asked for no keys.
     fn send_keyless(&mut self, now: Now, out: &mut Out) {
         let waiting = self.serving.waiting_keyless();
         if waiting.is_empty() {
@@ -264,14 +265,14 @@ impl Node {
         self.serving.sent(&waiting, true, now.mono, out);
     }
 
-    /// What ends a snapshot of unknown length.
+    /// Generates the EOF mark of a diskless transfer.
     fn new_mark(&mut self) -> [u8; 40] {
         let mut mark = [0; 40];
         mark.copy_from_slice(new_id(&mut self.random).as_str().as_bytes());
         mark
     }
 
-    /// The fields beside the keys of a snapshot for replicas.
+    /// Returns the RDB aux fields of a snapshot for replicas.
     fn sync_fields(&self, now: Now) -> Vec<(&'static str, String)> {
         let mut aux = vec![
             ("redis-ver", crate::REDIS_VERSION.to_string()),
@@ -283,20 +284,20 @@ impl Node {
         aux
     }
 
-    /// Says to replicas what their snapshot will be, and whether it comes by way of a file.
+    /// Sends FULLRESYNC to the replicas. `file`: the sync is disk-based.
     fn offer_snapshot(&mut self, conns: &[ConnId], position: u64, file: bool, out: &mut Out) {
         let Identity { id, began, .. } = self.stream.identity();
         self.serving.offer(conns, &Announced { id, position, began, file }, out);
     }
 
-    /// Reads on in files that are sent to replicas.
+    /// Reads the next chunks of the RDB files that are being sent to replicas.
     pub(crate) fn advance_files(&mut self, now: Now, out: &mut Out) {
         if self.serving.advance_files(now.mono, out) {
             self.discard_sync_file(out);
         }
     }
 
-    /// With `rdb-del-sync-files`, a file that was made for replicas only goes when none needs it.
+    /// With `rdb-del-sync-files`, deletes an RDB file that no replica needs any more.
     fn discard_sync_file(&mut self, out: &mut Out) {
         if self.config.keeps_no_files() {
             out.log(Level::Notice, format_args!("Removing the RDB file used to feed replicas"));
@@ -305,10 +306,10 @@ impl Node {
         }
     }
 
-    /// A connection ended: it may have been a replica's.
+    /// Cleans up after a closed connection, if it was a replica's.
     pub(crate) fn replica_closed(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         if self.serving.has_returned(conn) {
-            // It has what it wanted, and serves again.
+            // The restarted primary has copied its data back and is serving again.
             self.following.hurry(now.mono);
         }
         let Some(gone) = self.serving.remove(conn, out) else { return };

@@ -1,5 +1,4 @@
-//! What clients are told without asking: messages on channels, events of keys, and which keys have
-//! changed that they have cached.
+//! Push messages: pub/sub delivery, keyspace notifications and CLIENT TRACKING invalidations.
 
 use crate::node::Node;
 use front::{Session, Topic};
@@ -7,14 +6,14 @@ use machine::Out;
 use store::events::{Classes, Event};
 use wire::command::{self, Command};
 
-/// The events that change what a client may have read.
+/// The key events that invalidate client-side caches.
 pub(super) const CACHED: Classes = Classes::CHANGES.and(Classes::WHOLE);
 
-/// Of the time, in percent, for what can be done bit by bit.
+/// The percentage of time that incremental cleanup may use.
 const SHARE: u8 = 25;
 
 impl Node {
-    /// At a turn's end.
+    /// Sends pending pub/sub messages and invalidations at the end of an event-loop iteration.
     #[inline]
     pub(crate) fn tell_listeners(&mut self, out: &mut Out) {
         if let Some(clustering) = &mut self.clustering {
@@ -39,7 +38,7 @@ impl Node {
         }
     }
 
-    /// An event of a key, on the channels that are named after the key and after the event.
+    /// Publishes a notification on the `__keyspace@` and `__keyevent@` channels.
     pub(super) fn notify(&mut self, event: Event, db: u32, key: &[u8]) {
         let mut say = |kind: &str, name: &[u8], message: &[u8]| {
             let channel = [format!("__{kind}@{db}__:").as_bytes(), name].concat();
@@ -53,7 +52,7 @@ impl Node {
         }
     }
 
-    /// Something has happened to a key, or to a whole database, that clients may have cached.
+    /// Queues invalidations for a changed key or a flushed database.
     pub(super) fn tell_caches(&mut self, event: Event, key: &[u8]) {
         if event.class == Classes::WHOLE {
             self.tracking.all_changed(self.acting);
@@ -62,8 +61,8 @@ impl Node {
         }
     }
 
-    /// Other data takes the place of ours: nothing that clients have cached holds, and
-    /// what they wait for may be there.
+    /// After the dataset is replaced, invalidates all client caches and rechecks all blocked
+    /// clients.
     pub(super) fn tell_replaced(&mut self) {
         self.blocking.mark_all();
         if self.tracking.is_on() {
@@ -71,7 +70,7 @@ impl Node {
         }
     }
 
-    /// A client that caches has read these keys.
+    /// Records the keys that a tracking client has read.
     #[cold]
     pub(crate) fn remember_read(&mut self, row: &Command, session: &Session, args: &[&[u8]]) {
         for key in command::key_positions(row, args) {
