@@ -1,12 +1,9 @@
-//! How a machine reaches another server, logs in and speaks to it.
+//! Outgoing connections for state machines: connecting, authenticating and reading reply lines.
 //!
-//! [`Reach`] is one attempt to connect to a [`Target`]. Over the connection go requests, AUTH with
-//! [`Credentials`] first, and replies come back by the [`line()`]. When to try again, how long to
-//! wait and what a reply means is the caller's business.
+//! [`Reach`] is one attempt to connect to a [`Target`]. [`Credentials`] encodes AUTH, and
+//! [`line()`] splits replies. Retries, timeouts and the meaning of replies are up to the caller.
 //!
-//! Whoever watches over servers tells by a [`Route`] which of them a port stands for.
-//!
-//! Knows no clock, and nothing of what is asked for.
+//! A Sentinel sends a [`Route`] to tell the proxy which server a port forwards to.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;

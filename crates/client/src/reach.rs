@@ -1,10 +1,10 @@
-//! The way to a server: its name is looked up, then it is connected to.
+//! Connects to a server, resolving its host name first if needed.
 
 use alloc::string::String;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use machine::{Action, NetError, Out, Token};
 
-/// Where a server is.
+/// The address of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Target {
     /// Host name or address; or the path of a Unix socket, which begins with a slash.
@@ -16,8 +16,8 @@ pub struct Target {
 /// One attempt to connect to a server.
 ///
 /// All its events carry its token. `Resolved` goes to [`Reach::resolved`]; `Connected` and
-/// `ConnectFailed` end the attempt, as dropping it does. A connection that comes to stand after
-/// that is nobody's: whoever gets it closes it.
+/// `ConnectFailed` end the attempt, as dropping it does. The caller must close a connection that is
+/// established after that.
 #[derive(Debug)]
 pub struct Reach {
     token: Token,
@@ -27,8 +27,7 @@ pub struct Reach {
 }
 
 impl Reach {
-    /// Begins one. `token` must be new; `source` is the local address to connect from, if it
-    /// matters.
+    /// Starts an attempt. `token` must be unused; `source` is an optional local address to bind.
     pub fn begin(target: &Target, source: Option<IpAddr>, token: Token, out: &mut Out) -> Self {
         let mut reach = Reach { token, port: target.port, source, resolving: false };
         if target.host.starts_with('/') {
@@ -42,10 +41,10 @@ impl Reach {
         reach
     }
 
-    /// Begins one to addresses that the caller has looked up itself.
+    /// Starts an attempt with addresses that the caller has resolved.
     ///
     /// # Errors
-    /// There is no address.
+    /// `addresses` is empty.
     pub fn to_addresses(
         (addresses, port): (&[IpAddr], u16),
         source: Option<IpAddr>,
@@ -56,7 +55,7 @@ impl Reach {
         reach.resolved(addresses, out).map(|()| reach)
     }
 
-    /// What its events are known by.
+    /// Returns the token that identifies its events.
     pub fn token(&self) -> Token {
         self.token
     }
@@ -66,8 +65,8 @@ impl Reach {
         self.resolving
     }
 
-    /// The look-up ended: connects to the first address that accepts. Without an address the
-    /// attempt has failed.
+    /// Handles the DNS result by connecting to the first address that accepts. Fails if there is
+    /// none.
     pub fn resolved(&mut self, addresses: &[IpAddr], out: &mut Out) -> Result<(), NetError> {
         match addresses {
             [] => return Err(NetError::NotFound),
@@ -88,8 +87,8 @@ impl Reach {
     }
 }
 
-/// The address that a host is; none: it is a name. An IPv6 address may stand in brackets, as where
-/// a port follows it: no name has any, so nothing else can be meant.
+/// Parses `host` as an IP address; `None` means a host name. An IPv6 address may be in brackets,
+/// which no name contains.
 fn address(host: &str) -> Option<IpAddr> {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     match bare {

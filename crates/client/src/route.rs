@@ -1,15 +1,15 @@
-//! What a port stands for.
+//! Routing messages to the proxy.
 
 use crate::Target;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Where connections to a port are to be passed on: a message to whoever does that.
+/// Tells the proxy where to forward the connections to a port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {
-    /// What it is called.
+    /// The name of the route.
     pub name: String,
-    /// The port; 0: there is none any more.
+    /// The port to listen on; 0 removes the route.
     pub port: u16,
     /// The server.
     pub target: Target,

@@ -1,19 +1,19 @@
-//! What is said over a connection: requests, the first of which is AUTH, and lines in reply.
+//! Protocol helpers for outgoing connections: AUTH and reply lines.
 
 use alloc::vec::Vec;
 use wire::request::encode;
 
-/// Who we are to a server that wants to know.
+/// The user name and password for AUTH.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Credentials {
-    /// None: the user that is called default.
+    /// `None`: the default user.
     pub user: Option<Vec<u8>>,
     /// Password.
     pub password: Vec<u8>,
 }
 
 impl Credentials {
-    /// Appends AUTH; one line answers it.
+    /// Appends the AUTH request. Its reply is one line.
     pub fn encode(&self, into: &mut Vec<u8>) {
         match &self.user {
             Some(user) => encode::<[u8]>(&[b"AUTH", user, &self.password], into),
@@ -22,12 +22,12 @@ impl Credentials {
     }
 }
 
-/// A line did not end where it should have: the other end does not speak our protocol.
+/// A line exceeded the length limit, so the peer does not speak RESP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Endless;
 
-/// The first line of `bytes` without its end, and how many bytes it takes with it; none: it has not
-/// come whole. More than `longest` bytes without a line's end are refused.
+/// Returns the first line without its terminator and the number of bytes consumed, or `None` if it
+/// is incomplete. Fails after more than `longest` bytes without a terminator.
 pub fn line(bytes: &[u8], longest: usize) -> Result<Option<(&[u8], usize)>, Endless> {
     match bytes.iter().position(|byte| *byte == b'\n') {
         Some(end) => {

@@ -194,8 +194,8 @@ pub fn resolve(
     if row.accepts(args.len()) { Ok(row) } else { Err(wrong_arity(row)) }
 }
 
-/// Ends a session whose unknown command `name` is part of an HTTP request; whether it was. A web
-/// page can make a browser send one, with commands in its body.
+/// Closes a session whose unknown command `name` is part of an HTTP request, and returns whether it
+/// was. A web page can make a browser send one, with commands in its body.
 #[cold]
 pub fn reject_http(name: &[u8], session: &mut Session, out: &mut Out) -> bool {
     if !name.eq_ignore_ascii_case(b"post") && !name.eq_ignore_ascii_case(b"host:") {

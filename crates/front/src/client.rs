@@ -1,4 +1,4 @@
-//! CLIENT: what a session says of itself, how sessions are shown, and which are meant.
+//! CLIENT subcommands on the caller's own session, CLIENT LIST formatting, and client filters.
 
 use crate::session::{Replies, Session, Side, write_end};
 use crate::speak::Spoken;
@@ -9,12 +9,12 @@ use wire::command::CommandId;
 use wire::number;
 use wire::reply::{Protocol, Reply};
 
-/// What a client is to the server.
+/// A client's type, as in CLIENT LIST TYPE.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// An ordinary client.
     Normal,
-    /// Our primary.
+    /// This node's primary.
     Primary,
     /// A replica.
     Replica,
@@ -23,7 +23,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind of this name, in any case.
+    /// Parses a type name, ignoring case.
     pub fn by_name(name: &[u8]) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_slice() {
             b"normal" => Kind::Normal,
@@ -35,18 +35,18 @@ impl Kind {
     }
 }
 
-/// What the server knows of a session beside the session itself.
+/// The statistics of a client that its session does not hold.
 #[derive(Clone, Copy, Debug)]
 pub struct Figures {
-    /// What it is.
+    /// The client's type.
     pub kind: Kind,
-    /// It waits for something that other clients do.
+    /// It is blocked.
     pub blocked: bool,
     /// One of its watched keys has changed.
     pub dirty: bool,
-    /// Bytes of the request at hand, with its framing, and of its arguments alone.
+    /// Bytes of the current request with its framing, and of its arguments alone.
     pub request: (usize, usize),
-    /// Bytes of output in its buffer, and in shared pieces, and how many those are.
+    /// Output bytes in its buffer, output bytes in shared chunks, and the number of those chunks.
     pub output: (usize, usize, usize),
     /// Bytes of memory that its output takes.
     pub held: usize,
@@ -67,8 +67,8 @@ impl Figures {
     }
 }
 
-/// Appends a session as CLIENT LIST shows it, with the end of the line. There may be very many of
-/// them, so nothing is allocated for one.
+/// Appends a session's CLIENT LIST line. It does not allocate, because there may be very many
+/// sessions.
 pub fn describe(session: &Session, figures: &Figures, now: Instant, line: &mut Vec<u8>) {
     let seconds = |since| now.since(since).0 / 1_000_000_000;
     let (buffer, shared, pieces) = figures.output;
@@ -166,28 +166,28 @@ fn write_flags(session: &Session, figures: &Figures, line: &mut Vec<u8>) {
     }
 }
 
-/// Which sessions CLIENT LIST or CLIENT KILL means.
+/// The filter of CLIENT LIST or CLIENT KILL.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Filter {
-    /// These ids.
+    /// ID.
     pub ids: Option<Vec<u64>>,
-    /// This kind.
+    /// TYPE.
     pub kind: Option<Kind>,
-    /// This other end.
+    /// ADDR: the client's address.
     pub addr: Option<String>,
-    /// This end of ours.
+    /// LADDR: the local address.
     pub laddr: Option<String>,
-    /// At least so many seconds old.
+    /// MAXAGE: matches clients at least this many seconds old.
     pub max_age: Option<u64>,
-    /// The asking session as well.
+    /// Whether the caller itself can match (SKIPME no).
     pub myself: bool,
 }
 
 impl Filter {
-    /// Reads the words after CLIENT LIST.
+    /// Parses the arguments of CLIENT LIST.
     ///
     /// # Errors
-    /// The error reply for what is not understood.
+    /// The error reply for invalid arguments.
     pub fn of_list(words: &[&[u8]]) -> Result<Self, String> {
         let mut filter = Filter { myself: true, ..Filter::default() };
         match words {
@@ -206,10 +206,10 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Reads the words after CLIENT KILL: one address, or pairs.
+    /// Parses the arguments of CLIENT KILL: one address, or option-value pairs.
     ///
     /// # Errors
-    /// The error reply for what is not understood.
+    /// The error reply for invalid arguments.
     pub fn of_kill(words: &[&[u8]]) -> Result<Self, String> {
         let text = |word: &[u8]| Some(String::from_utf8_lossy(word).into_owned());
         if let [address] = words {
@@ -246,7 +246,7 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Whether a session of this kind is meant.
+    /// Whether a session of this type matches.
     pub fn takes(&self, session: &Session, kind: Kind, now: Instant) -> bool {
         let age = now.since(session.times.since).0 / 1_000_000_000;
         self.ids.as_ref().is_none_or(|ids| ids.contains(&session.id))
@@ -307,7 +307,7 @@ fn switch(word: &[u8], mode: &mut bool, reply: &mut Reply<'_>) {
     reply.ok();
 }
 
-/// CLIENT REPLY: itself it is answered only when replies are wanted.
+/// CLIENT REPLY. OFF and SKIP get no reply themselves.
 fn set_replies(word: &[u8], session: &mut Session, reply: &mut Reply<'_>) {
     let replies = &mut session.modes.replies;
     match word.to_ascii_lowercase().as_slice() {

@@ -1,9 +1,8 @@
-//! Which conditions a command must pass before it runs, as bits.
+//! Admission checks ("gates"): the conditions for running a command, as bits.
 //!
-//! A command row *demands* things (to be authenticated, to be allowed to write …); a session has
-//! gates that are *closed* at the moment. When the two words have no bit in common, which is the
-//! rule, one AND admits the command. Otherwise the slow path looks at the gates in Redis's order,
-//! because which error wins is visible.
+//! A command *demands* some gates (authentication, permission to write and so on), and a session
+//! has some gates *closed*. Normally the two masks share no bit, and one AND admits the command.
+//! Otherwise the slow path checks the gates in Redis's order, because clients see which error wins.
 
 use wire::command::{Command, CommandId, flag};
 
@@ -28,22 +27,22 @@ pub const UNSUBSCRIBED: u32 = 1 << 7;
 pub const KEYS: u32 = 1 << 8;
 /// Is refused inside MULTI.
 pub const SINGLE: u32 = 1 << 9;
-/// Reads or changes keys: refused where only the stream or MONITOR may be followed.
+/// Accesses keys: rejected on replica and MONITOR connections.
 pub const KEYSPACE: u32 = 1 << 10;
 /// Not to run while the data is about to be replaced.
 pub const SETTLED: u32 = 1 << 12;
-/// Needs a switch in the settings: closed unless everybody may.
+/// Must be enabled in the configuration: closed unless all clients are allowed.
 pub const PROTECTED: u32 = 1 << 11;
-/// Tells whether the server is well: refused after a failed save, as writes are.
+/// A health check (PING): rejected after a failed save, as writes are.
 pub const SOUND: u32 = 1 << 13;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
-/// Why a session that listens is refused a command, whose name stands before it.
+/// The end of the error for a command that a subscriber may not run.
 pub const SUBSCRIBED: &str = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \
     are allowed in this context";
 
-/// The error for a command that a session that listens may not run.
+/// Returns the error for a command that a RESP2 subscriber may not run.
 pub fn subscribed(row: &Command) -> String {
     format!("ERR Can't execute '{}': {SUBSCRIBED}", row.full_name())
 }
@@ -57,7 +56,7 @@ pub fn is_subscription(row: &Command) -> bool {
     )
 }
 
-/// What a command demands.
+/// Returns the gates that a command must pass.
 pub fn demands(row: &Command) -> u32 {
     let has = |bit: u32| row.flags.has(bit);
     let rules = [

@@ -1,4 +1,4 @@
-//! COMMAND: what the server can do, told to clients; and HELP of the commands with subcommands.
+//! COMMAND and its subcommands, and the generated HELP of container commands.
 
 use crate::speak::{Mode, Spoken};
 use wire::command::arguments::Argument;
@@ -8,7 +8,7 @@ use wire::command::{self, Command, CommandId, KeyPositions, KeySpec, flag};
 use wire::glob;
 use wire::reply::Reply;
 
-/// Runs COMMAND and its subcommands, and HELP. Only commands that are built are shown.
+/// Runs COMMAND, its subcommands or HELP. Only implemented commands are shown.
 pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Spoken {
     let names = args.get(2..).unwrap_or_default();
     match id {
@@ -47,7 +47,7 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
     Spoken::Done
 }
 
-/// HELP of a command with subcommands: what there is, as the table has it.
+/// Writes a container command's HELP from the command table.
 fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Spoken {
     let row = command::get(id);
     let Some(parent) = row.parent.map(command::get).filter(|_| row.name == "help") else {
@@ -69,7 +69,7 @@ fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Spoken {
 /// Whether a server of this kind has a command.
 pub fn exists(row: &Command, mode: Mode) -> bool {
     match mode {
-        // What only Sentinels have is not among what servers with data have built.
+        // Sentinel-only commands are not marked as implemented, because data nodes lack them.
         Mode::Sentinel => {
             let own = row.flags.has(flag::ONLY_SENTINEL);
             own || row.built && row.flags.has(flag::SENTINEL)
@@ -155,7 +155,7 @@ fn use_names(bits: u16, reply: &mut Reply<'_>) {
     named().for_each(|(_, name)| reply.simple(name));
 }
 
-/// How some of a command's keys are found, as COMMAND INFO tells it.
+/// Writes a key specification for COMMAND INFO.
 fn key_spec(spec: &KeySpec, reply: &mut Reply<'_>) {
     reply.map(3);
     reply.bulk(b"flags");
@@ -181,7 +181,7 @@ fn key_spec(spec: &KeySpec, reply: &mut Reply<'_>) {
     }
 }
 
-/// A step of a search: its type and its figures, a word before them if there is one.
+/// Writes one step of a key specification: its type, an optional keyword and its numbers.
 fn typed(kind: &str, numbers: &[(&str, i16)], word: Option<(&str, &str)>, reply: &mut Reply<'_>) {
     reply.map(2);
     reply.bulk(b"type");

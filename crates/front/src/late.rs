@@ -1,14 +1,14 @@
-//! Answers that come in a later turn than the request, and ends that clients did not ask for.
+//! Deferred replies, and disconnection of clients by the server.
 
 use crate::session::{Awaited, Replies, Sessions};
 use machine::{Action, ConnId, Gate, Out};
 
 impl Sessions {
-    /// Answers a request that was worked on over several turns, if its client is still there and
-    /// wants to hear it; the client goes on.
+    /// Sends a deferred reply, if the client is still connected and wants replies, and ends its
+    /// wait.
     pub fn answer_late(&mut self, conn: ConnId, awaited: Awaited, reply: &[u8], out: &mut Out) {
         if self.is_heard(conn) {
-            // It may tell of what is not safe yet.
+            // The reply may reflect writes that are not durable yet.
             let written = self.get(conn).map(|session| session.written).unwrap_or_default();
             if written.batch > 0 {
                 out.gate(conn, Gate::Offset(written.batch));
@@ -21,7 +21,7 @@ impl Sessions {
         self.end_wait(conn, awaited, out);
     }
 
-    /// Whether a client that waits is there and wants the answer that comes now.
+    /// Whether a waiting client is connected and wants this reply. Consumes a CLIENT REPLY SKIP.
     pub fn is_heard(&mut self, conn: ConnId) -> bool {
         let Some(session) = self.get_mut(conn) else { return false };
         match session.modes.replies {
@@ -35,7 +35,7 @@ impl Sessions {
         }
     }
 
-    /// What a client waited for has come; it goes on if it waits for nothing else.
+    /// Ends one wait, and resumes the client if it has no other.
     pub fn end_wait(&mut self, conn: ConnId, awaited: Awaited, out: &mut Out) {
         if let Some(session) = self.get_mut(conn)
             && session.waiting.end(awaited)
@@ -44,7 +44,7 @@ impl Sessions {
         }
     }
 
-    /// Closes a client's connection at once; nothing more of it is run.
+    /// Closes a client's connection immediately. None of its remaining requests run.
     pub fn hang_up(&mut self, conn: ConnId, out: &mut Out) {
         if let Some(session) = self.get_mut(conn) {
             session.closing = true;

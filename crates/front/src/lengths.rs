@@ -1,8 +1,8 @@
-//! How long certain texts are, so that those can be looked up that another text begins with.
+//! Tracks the lengths of a set of prefixes, so that a lookup tries only those lengths.
 
 use std::collections::BTreeMap;
 
-/// Lengths, each with how many texts have it.
+/// The number of prefixes of each length.
 #[derive(Default)]
 pub(crate) struct Lengths(BTreeMap<usize, usize>);
 
@@ -20,7 +20,7 @@ impl Lengths {
         }
     }
 
-    /// The beginnings of a text that have such a length, the shortest first.
+    /// Returns the prefixes of `text` that have a tracked length, shortest first.
     pub(crate) fn beginnings<'a>(&'a self, text: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
         self.0.range(..=text.len()).map(|(len, _)| &text[..*len])
     }

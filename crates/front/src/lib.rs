@@ -1,7 +1,7 @@
-//! A server's face: sessions, and the commands that are about a session rather than about data.
+//! Client sessions, admission checks, pub/sub, tracking, and the connection commands.
 //!
-//! A session belongs to one client connection: its decoder, protocol, database, name and what it
-//! may do. Knows nothing of data, replication or sockets.
+//! A session belongs to one client connection and holds its decoder, protocol, database, name and
+//! permissions. This crate knows nothing of data, replication or sockets.
 #![forbid(unsafe_code)]
 
 pub mod admission;

@@ -1,29 +1,29 @@
-//! Patterns of channels, found by what they begin with.
+//! An index of PSUBSCRIBE patterns by literal prefix.
 //!
-//! A channel is compared only with patterns whose first characters, up to the first that is not
-//! plain, are its own: a million of the kind `user:1000:*` cost as much as one.
+//! A channel is matched only against patterns whose text before the first special character is a
+//! prefix of it, so a million patterns like `user:1000:*` cost as much as one.
 
 use crate::lengths::Lengths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wire::glob;
 
-/// See the module's documentation.
+/// The subscribed patterns, indexed by literal prefix.
 #[derive(Default)]
 pub(crate) struct Patterns {
-    /// By their plain beginnings.
+    /// The patterns for each literal prefix.
     beginnings: BTreeMap<Box<[u8]>, Alike>,
     lengths: Lengths,
 }
 
-/// Patterns that begin alike: mostly there is one, which then takes no set.
+/// Patterns with the same prefix. Usually there is one, which needs no set.
 struct Alike {
     one: Arc<[u8]>,
     others: BTreeSet<Arc<[u8]>>,
 }
 
 impl Alike {
-    /// Takes one out; whether it was the last.
+    /// Removes a pattern. Returns whether it was the last.
     fn remove(&mut self, pattern: &[u8]) -> bool {
         if *self.one != *pattern {
             self.others.remove(pattern);
@@ -56,7 +56,7 @@ impl Patterns {
         }
     }
 
-    /// Those that match a channel.
+    /// Returns the patterns that match a channel.
     pub(crate) fn matching<'a>(&'a self, channel: &'a [u8]) -> impl Iterator<Item = &'a Arc<[u8]>> {
         self.lengths
             .beginnings(channel)
@@ -66,7 +66,7 @@ impl Patterns {
     }
 }
 
-/// The part of a pattern that stands for itself.
+/// Returns a pattern's literal prefix.
 fn beginning(pattern: &[u8]) -> &[u8] {
     let special = pattern.iter().position(|byte| b"*?[\\".contains(byte));
     &pattern[..special.unwrap_or(pattern.len())]

@@ -1,20 +1,20 @@
-//! `rename-command`: commands under other names, or none.
+//! `rename-command`: renamed and disabled commands.
 
 use std::collections::BTreeMap;
 use wire::command::{self, Command, CommandId};
 
-/// What names mean that are not what they were.
+/// The command names that `rename-command` has changed.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Renames {
-    /// By name in small letters; none: a command that is known under another name, or no more.
+    /// By lowercase name. `None`: the command has been renamed or disabled.
     names: BTreeMap<Vec<u8>, Option<CommandId>>,
 }
 
 impl Renames {
-    /// Gives a command another name, or with an empty one takes it away.
+    /// Renames a command, or disables it if `new` is empty.
     ///
     /// # Errors
-    /// Redis's words when there is no such command, or the new name is taken.
+    /// Redis's message if there is no such command or the new name is taken.
     pub fn add(&mut self, old: &[u8], new: &[u8]) -> Result<(), String> {
         let row = self.find(old);
         let row = row.ok_or_else(|| String::from("No such command in rename-command"))?;

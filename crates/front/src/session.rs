@@ -1,4 +1,4 @@
-//! One client connection, and all of them.
+//! The state of a client connection, and the table of all sessions.
 
 use crate::gate;
 use crate::subscriptions::Subscribed;
@@ -13,7 +13,7 @@ use wire::number;
 use wire::reply::Protocol;
 use wire::request::Decoder;
 
-/// What a server knows of one client.
+/// The server's state for one client.
 pub struct Session {
     /// Reads its requests.
     pub decoder: Decoder,
@@ -23,27 +23,27 @@ pub struct Session {
     pub db: u32,
     /// Gates closed for this session alone (see [`gate`]).
     pub closed: u32,
-    /// Number that CLIENT ID answers; rises over the server's life.
+    /// The CLIENT ID, which increases over the server's lifetime.
     pub id: u64,
     /// Its connection.
     pub conn: ConnId,
-    /// Both ends.
+    /// The remote and local addresses.
     pub peer: Peer,
-    /// When we heard of it.
+    /// The times of its connection and last request.
     pub times: Times,
-    /// What it calls itself.
+    /// Its name and client library.
     pub label: Label,
-    /// The last command's full name.
+    /// The last command it ran.
     pub last: Option<wire::command::CommandId>,
-    /// What it has written last.
+    /// The offsets of its last write.
     pub written: Written,
-    /// What it has asked for that is not the rule.
+    /// Its per-connection flags.
     pub modes: Modes,
-    /// What it is told without asking.
+    /// Its subscriptions and tracking state.
     pub hearing: Hearing,
     /// MULTI and WATCH.
     pub transaction: Transaction,
-    /// Why none of its next requests is run now.
+    /// What blocks its next request.
     pub waiting: Waiting,
     /// No more requests are read; the connection closes when its output is written.
     pub closing: bool,
@@ -52,21 +52,21 @@ pub struct Session {
 /// What a session may wait for before its next request is run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Awaited {
-    /// Enough replicas have a write: WAIT.
+    /// WAIT or WAITAOF: enough replicas acknowledge a write.
     Replicas,
-    /// The end of CLIENT PAUSE, or of the reasons we have to hold requests back.
+    /// The end of CLIENT PAUSE or of an internal pause.
     Pause,
     /// A save has ended: SAVE and SHUTDOWN.
     Save,
     /// The configuration file is written: CONFIG REWRITE.
     Rewrite,
-    /// The server listens elsewhere: CONFIG SET of an address.
+    /// CONFIG SET of `bind` or `port`: the new sockets are open.
     Listeners,
-    /// It is known whether there can be an append-only file: CONFIG SET of `appendonly`.
+    /// CONFIG SET of `appendonly` or `dir`: the directory has been tested.
     Folder,
     /// The control plane has answered: CLUSTER.
     Cluster,
-    /// A snapshot holds less of what was overwritten beside it.
+    /// The memory that a snapshot retains for overwritten values has shrunk.
     Memory,
     /// The disk has caught up with the AOF.
     Disk,
@@ -74,42 +74,42 @@ pub enum Awaited {
     Bus,
     /// All clients are listed: CLIENT LIST.
     Listing,
-    /// The system knows how soon to end us: CONFIG SET of `oom-score-adj`.
+    /// CONFIG SET of `oom-score-adj`: the score has been written.
     Score,
-    /// Keys have arrived elsewhere: MIGRATE.
+    /// MIGRATE: the target has the keys.
     Target,
-    /// Keys that a request would change are no longer on their way.
+    /// The migration of the keys that a request would modify has ended.
     Keys,
-    /// A key holds something to take: BLPOP.
+    /// A blocking command such as BLPOP: a key is ready.
     Elements,
-    /// Its script goes on: EVAL.
+    /// EVAL or FCALL: the yielded script ends.
     Script,
 }
 
-/// How far others have to be to have what a session wrote last.
+/// The progress that replicas and the AOF must reach to cover a session's last write.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Written {
-    /// The position of the replication stream after it, for WAIT; none: it has written nothing.
+    /// The replication offset after the write, for WAIT. `None`: no write yet.
     pub position: Option<u64>,
-    /// The batch of the append-only file that its replies wait for: also for what it has read.
+    /// The AOF batch that its replies wait for, which also covers the data it has read.
     pub batch: u64,
     /// The commit that its replies wait for during a slot migration: see `Gate::Replicated`.
     pub commit: u64,
 }
 
-/// All that a session waits for. It goes on when nothing is left of it, not before: one who ends
-/// one of the waits knows nothing of the others.
+/// The set of things that a session waits for. It resumes only when the set is empty, so each wait
+/// can be ended independently.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Waiting {
     awaited: u16,
-    /// The request that is kept meanwhile, to be run when the wait is over.
+    /// The size of the stored request that runs when the wait ends.
     kept: Kept,
 }
 
-/// What a kept request takes.
+/// The size of a stored request.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 struct Kept {
-    /// The wait for which it is kept.
+    /// The wait that it belongs to.
     awaited: u16,
     args: usize,
     bytes: usize,
@@ -127,12 +127,12 @@ impl Waiting {
         self.awaited & 1 << what as u8 != 0
     }
 
-    /// Begins to wait.
+    /// Adds a wait.
     pub fn begin(&mut self, what: Awaited) {
         self.awaited |= 1 << what as u8;
     }
 
-    /// Begins to wait with a request that is to be run then.
+    /// Adds a wait, and accounts for the request that runs when it ends.
     pub fn begin_with(&mut self, what: Awaited, args: &[&[u8]]) {
         self.begin(what);
         let bytes = args.iter().map(|arg| arg.len()).sum();
@@ -149,7 +149,7 @@ impl Waiting {
         self.kept.bytes + self.kept.args * size_of::<usize>()
     }
 
-    /// Ends a wait; whether nothing is left to wait for.
+    /// Ends a wait. Returns whether none is left.
     pub fn end(&mut self, what: Awaited) -> bool {
         self.awaited &= !(1 << what as u8);
         if self.kept.awaited == 1 << what as u8 {
@@ -159,7 +159,7 @@ impl Waiting {
     }
 }
 
-/// Whether somebody is on this host, and says so by a loopback address.
+/// Whether a peer is connected over loopback or a Unix socket.
 pub fn is_local(peer: &Peer) -> bool {
     match peer {
         Peer::Tcp { remote, .. } => remote.ip().to_canonical().is_loopback(),
@@ -172,7 +172,7 @@ pub fn is_local(peer: &Peer) -> bool {
 pub enum Side {
     /// The client's.
     Remote,
-    /// Ours.
+    /// The server's.
     Local,
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn write_end(peer: &Peer, side: Side, text: &mut Vec<u8>) {
     }
 }
 
-/// When a client was heard.
+/// A client's connection and activity times.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
     /// When it connected.
@@ -211,16 +211,16 @@ pub struct Times {
     pub active: Instant,
 }
 
-/// What a client is told without asking.
+/// A client's sources of push messages.
 #[derive(Default, Debug)]
 pub struct Hearing {
-    /// What it listens to, if it does.
+    /// Its pub/sub subscriptions, if any.
     pub subscribed: Option<Box<Subscribed>>,
-    /// How it caches keys, if it does.
+    /// Its tracking state, if tracking is on.
     pub tracked: Option<Box<Tracked>>,
 }
 
-/// What a client calls itself.
+/// A client's name and library.
 #[derive(Clone, Default, Debug)]
 pub struct Label {
     /// CLIENT SETNAME.
@@ -229,10 +229,10 @@ pub struct Label {
     pub library: [String; 2],
 }
 
-/// What a session has asked for that is not the rule.
+/// A session's per-connection flags.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Modes {
-    /// READONLY was said: a cluster replica may answer reads.
+    /// READONLY: a cluster replica may serve reads.
     pub readonly: bool,
     /// Which replies it wants.
     pub replies: Replies,
@@ -240,13 +240,13 @@ pub struct Modes {
     pub no_evict: bool,
     /// CLIENT NO-TOUCH.
     pub no_touch: bool,
-    /// MONITOR: it is shown all commands.
+    /// MONITOR: it receives all commands.
     pub monitor: bool,
-    /// ASKING: its next command may use a slot that is being taken over.
+    /// ASKING: its next command may use a slot that is being imported.
     pub asking: bool,
-    /// PSYNC: it is a replica, and sent the stream.
+    /// PSYNC: it is a replica and receives the replication stream.
     pub replica: bool,
-    /// The command at hand is a script's.
+    /// The current command comes from a script.
     pub script: bool,
 }
 
@@ -258,9 +258,9 @@ pub enum Replies {
     All,
     /// None: CLIENT REPLY OFF.
     None,
-    /// All but the next one: CLIENT REPLY SKIP was said just now.
+    /// CLIENT REPLY SKIP has just run: skip the next command's reply.
     SkipNext,
-    /// All but that of the command at hand.
+    /// Skip the current command's reply.
     Skip,
 }
 
@@ -300,7 +300,7 @@ impl Session {
         }
     }
 
-    /// Whether the client is on this host, and says so by a loopback address.
+    /// Whether the client is connected over loopback or a Unix socket.
     pub fn is_local(&self) -> bool {
         is_local(&self.peer)
     }
@@ -312,10 +312,9 @@ impl Session {
         String::from_utf8_lossy(&text).into_owned()
     }
 
-    /// Whether that end of its connection is written so.
+    /// Whether the address of that side, formatted as Redis does, equals `address`.
     pub fn is_at(&self, side: Side, address: &str) -> bool {
-        // The longest written IPv6 address fits, so that asking many sessions allocates once each
-        // at the most.
+        // The longest IPv6 address fits, so there is at most one allocation per session.
         let mut text = Vec::with_capacity(64);
         write_end(&self.peer, side, &mut text);
         text == address.as_bytes()
@@ -330,18 +329,18 @@ impl Session {
         self.closed = if authenticated { 0 } else { gate::AUTH };
     }
 
-    /// Closes the gates that its modes and its transaction ask for, and opens the others.
+    /// Recomputes the session's gates from its modes and transaction.
     pub fn set_gates(&mut self) {
         let queueing = self.transaction.queue.is_some();
         self.set_closed(gate::QUEUED | gate::SINGLE, queueing);
         let modes = &self.modes;
         let special = modes.replies != Replies::All || modes.no_touch || modes.replica;
-        // What it reads is remembered.
+        // Tracking reads needs the slow path.
         let reads = |tracked: &Tracked| tracked.caches != Caches::Broadcast;
         let special = special || modes.asking || self.hearing.tracked.as_deref().is_some_and(reads);
         self.set_closed(gate::ALL, queueing || special);
         self.set_closed(gate::KEYSPACE, self.modes.monitor || self.modes.replica);
-        // In RESP3 messages cannot be taken for replies.
+        // In RESP3, messages cannot be mistaken for replies.
         let listens = self.hearing.subscribed.is_some() && self.protocol == Protocol::Resp2;
         self.set_closed(gate::UNSUBSCRIBED, listens);
     }
@@ -393,7 +392,7 @@ impl Sessions {
         self.by_conn.get(conn.0 as usize)?.as_deref()
     }
 
-    /// A session by its connection, for changing.
+    /// Returns a connection's session mutably.
     pub fn get_mut(&mut self, conn: ConnId) -> Option<&mut Session> {
         self.by_conn.get_mut(conn.0 as usize)?.as_deref_mut()
     }
@@ -414,18 +413,17 @@ impl Sessions {
         self.by_id.get(&id).copied()
     }
 
-    /// The sessions with these ids, in their order, with those ids; `None` for one that is taken
-    /// out.
+    /// Iterates over the IDs in a range with their sessions; `None` for one that is taken out.
     pub fn range(&self, ids: RangeInclusive<u64>) -> impl Iterator<Item = (u64, Option<&Session>)> {
         self.by_id.range(ids).map(|(id, conn)| (*id, self.get(*conn)))
     }
 
-    /// The highest id that was given out.
+    /// Returns the highest ID assigned so far.
     pub fn last_id(&self) -> u64 {
         self.last_id
     }
 
-    /// How many there are.
+    /// Returns the number of sessions.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }

@@ -1,4 +1,4 @@
-//! The commands about a session: HELLO, AUTH, PING, SELECT, CLIENT and the like.
+//! Connection commands: AUTH, HELLO, PING, ECHO, SELECT, RESET, QUIT and the cluster read modes.
 
 use crate::admission::Admission;
 use crate::client::{BAD_NAME, client, is_printable};
@@ -8,7 +8,7 @@ use wire::command::CommandId;
 use wire::number;
 use wire::reply::{Protocol, Reply};
 
-/// What a session's commands need to know of the server.
+/// The server state that connection commands need.
 #[derive(Clone, Copy)]
 pub struct Login<'a> {
     /// The password and the names of commands.
@@ -19,14 +19,14 @@ pub struct Login<'a> {
     pub mode: Mode,
     /// `master` or `replica`, for HELLO.
     pub role: &'static str,
-    /// The version HELLO tells.
+    /// The version that HELLO reports.
     pub version: &'static str,
 }
 
-/// What kind of server answers.
+/// The server mode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
-    /// One by itself, or with replicas.
+    /// A primary or replica outside a cluster.
     Standalone,
     /// A node of a cluster: it has database 0 only.
     Cluster,
@@ -35,7 +35,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// As HELLO and INFO call it.
+    /// Returns the name that HELLO and INFO show.
     pub fn name(self) -> &'static str {
         match self {
             Mode::Standalone => "standalone",
@@ -45,16 +45,16 @@ impl Mode {
     }
 }
 
-/// Whether a command was one of a session's own.
+/// Whether a command was handled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Spoken {
-    /// It was, and has been answered.
+    /// It was a connection command, and has been answered.
     Done,
-    /// It is somebody else's.
+    /// The caller must run it.
     Foreign,
 }
 
-/// Runs a command that is about the session.
+/// Runs a connection command, a CLIENT subcommand on the own session, or COMMAND.
 pub fn speak(
     id: CommandId,
     args: &[&[u8]],
@@ -97,7 +97,7 @@ pub fn speak(
         CommandId::Asking | CommandId::Readonly | CommandId::Readwrite => {
             reply.error("ERR This instance has cluster support disabled");
         }
-        // Only a node in cluster mode tells about it.
+        // CLUSTER HELP is available only in cluster mode, which the caller checks.
         CommandId::ClusterHelp => return Spoken::Foreign,
         CommandId::CommandInfo | CommandId::CommandDocs => {
             return introspect::command(id, &usual_names(args, login), login.mode, reply);
@@ -119,7 +119,7 @@ fn usual_names<'a>(args: &[&'a [u8]], login: Login<'_>) -> Vec<&'a [u8]> {
 }
 
 fn ping(args: &[&[u8]], session: &Session, reply: &mut Reply<'_>) {
-    // Who listens takes whatever comes for a message.
+    // A RESP2 subscriber expects every reply in the form of a message.
     let listens = session.closed & crate::gate::UNSUBSCRIBED != 0;
     match args {
         [_] | [_, _] if listens => {
@@ -156,13 +156,13 @@ const WRONGPASS: &str = "WRONGPASS invalid username-password pair or user is dis
 
 /// Whether a name and password are those of the default user.
 fn verify(name: &[u8], password: &[u8], login: Login<'_>) -> bool {
-    // Without a password the default user takes any.
+    // Without `requirepass` the default user accepts any password.
     name == b"default"
         && (login.admission.password.is_empty()
             || equal_in_constant_time(password, &login.admission.password))
 }
 
-/// Compares without telling by its time where the first difference is.
+/// Compares without revealing through timing where the first difference is.
 fn equal_in_constant_time(given: &[u8], want: &[u8]) -> bool {
     let difference = (0..given.len().max(want.len())).fold(0u8, |all, i| {
         all | given.get(i).copied().unwrap_or(0) ^ want.get(i).copied().unwrap_or(0)

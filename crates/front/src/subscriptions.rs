@@ -1,11 +1,11 @@
-//! Who listens to which channels, and the messages on their way to them.
+//! Pub/sub: subscriptions and pending messages.
 //!
 //! ```text
-//! publish ─► letters, encoded once a version of the protocol ─turn's end─► every listener
+//! publish ─► batches, encoded once per RESP version ─end of iteration─► every subscriber
 //! ```
 //!
-//! Messages to the same channel one after another are one letter: however many a turn brings, each
-//! listener is handed them once.
+//! Consecutive messages to the same channel form one batch, so each subscriber gets one append
+//! however many an event-loop iteration publishes.
 
 use crate::patterns::Patterns;
 use crate::session::{Session, Sessions};
@@ -15,19 +15,19 @@ use std::sync::Arc;
 use wire::glob;
 use wire::reply::{Protocol, Reply};
 
-/// What can be listened to.
+/// The kind of a subscription.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Topic {
     /// A channel.
     Channel,
     /// All channels that match a pattern.
     Pattern,
-    /// A channel that belongs to a slot.
+    /// A shard channel, which belongs to a slot.
     Shard,
 }
 
 impl Topic {
-    /// How those who listen are told that they do, that they no longer do, and of a message.
+    /// Returns the push message types for subscribe, unsubscribe and a published message.
     fn words(self) -> [&'static [u8]; 3] {
         match self {
             Topic::Channel => [b"subscribe", b"unsubscribe", b"message"],
@@ -37,38 +37,38 @@ impl Topic {
     }
 }
 
-/// What a session listens to, by [`Topic`].
+/// A session's subscriptions, by [`Topic`].
 #[derive(Clone, Default, Debug)]
 pub struct Subscribed {
     names: [BTreeSet<Arc<[u8]>>; 3],
 }
 
 impl Subscribed {
-    /// How many channels, patterns and shard channels there are.
+    /// Returns the numbers of channels, patterns and shard channels.
     pub fn counts(&self) -> [usize; 3] {
         self.names.each_ref().map(BTreeSet::len)
     }
 
-    /// The number that confirms a change: channels and patterns count together.
+    /// Returns the count in a confirmation, where channels and patterns count together.
     fn count(&self, topic: Topic) -> i64 {
         let [channels, patterns, shards] = self.counts();
         if topic == Topic::Shard { shards as i64 } else { (channels + patterns) as i64 }
     }
 
-    /// Takes out one of them.
+    /// Removes and returns one subscription.
     fn pop(&mut self) -> Option<(Topic, Arc<[u8]>)> {
         let topics = [Topic::Channel, Topic::Pattern, Topic::Shard];
         topics.into_iter().find_map(|topic| Some((topic, self.names[topic as usize].pop_first()?)))
     }
 
-    /// Bytes of memory it takes, about. The names are shared with the other listeners.
+    /// Returns the approximate memory use in bytes. Names are shared with other subscribers.
     pub(crate) fn footprint(&self) -> usize {
         let names: usize = self.counts().iter().sum();
         size_of::<Self>() + names * 2 * size_of::<Arc<[u8]>>()
     }
 }
 
-/// The ids of those who listen to one thing, by the version of the protocol they speak.
+/// The client IDs subscribed to one channel or pattern, by RESP version.
 #[derive(Default)]
 struct Listeners([BTreeSet<u64>; 2]);
 
@@ -90,34 +90,34 @@ fn index(protocol: Protocol) -> usize {
     usize::from(protocol == Protocol::Resp3)
 }
 
-/// Messages to all who listen to one thing.
+/// Consecutive messages for the subscribers of one channel or pattern.
 struct Letter {
     topic: Topic,
     name: Arc<[u8]>,
-    /// For each version of the protocol.
+    /// The encoded messages, per RESP version.
     texts: [Vec<u8>; 2],
-    /// It tells of data, which may not be safe yet.
+    /// These are keyspace notifications, whose writes may not be on disk yet.
     of_data: bool,
 }
 
-/// A letter does not grow beyond this, in bytes: what a slow reader has not taken of it is kept.
+/// The size limit of a batch in bytes. A slow subscriber keeps the whole batch in memory.
 const LETTER: usize = 256 << 10;
-/// Longer texts are shared by their receivers, not copied, in bytes.
+/// Batches of at least this many bytes are shared between subscribers, not copied.
 const SHARED_FROM: usize = 1024;
 
-/// See the module's documentation.
+/// All subscriptions of a server, and the messages waiting for delivery.
 #[derive(Default)]
 pub struct Subscriptions {
     topics: [BTreeMap<Arc<[u8]>, Listeners>; 3],
     patterns: Patterns,
     post: Vec<Letter>,
-    /// Those who listen no longer, and are still to be taken out.
+    /// Departed clients whose subscriptions are still to be removed.
     leaving: Vec<(u64, Subscribed)>,
 }
 
-/// Who listens.
+/// Subscribing and unsubscribing.
 impl Subscriptions {
-    /// A session begins to listen; each name is confirmed.
+    /// Subscribes a session and confirms each name.
     pub fn subscribe(
         &mut self,
         topic: Topic,
@@ -148,7 +148,7 @@ impl Subscriptions {
         name
     }
 
-    /// A session ends to listen, to everything where no names are given; each name is confirmed.
+    /// Unsubscribes a session, from everything if `names` is empty, and confirms each name.
     pub fn unsubscribe(
         &mut self,
         topic: Topic,
@@ -189,14 +189,14 @@ impl Subscriptions {
         }
     }
 
-    /// A session listens to nothing any more, since its client asked for RESET.
+    /// Removes all subscriptions of a session immediately, for RESET.
     pub fn forget(&mut self, session: &mut Session) {
         self.leave(session);
         while self.sweep() {}
         session.set_gates();
     }
 
-    /// A session has ended. If it listened to very much, it is taken out bit by bit: see
+    /// Removes the subscriptions of a closed session. Large sets are removed incrementally by
     /// [`Subscriptions::sweep`].
     pub fn leave(&mut self, session: &mut Session) {
         if let Some(subscribed) = session.hearing.subscribed.take() {
@@ -211,9 +211,9 @@ impl Subscriptions {
         !self.leaving.is_empty()
     }
 
-    /// Takes out some of what those listened to who do so no longer; whether more is left.
+    /// Removes some subscriptions of departed clients. Returns whether more remain.
     pub fn sweep(&mut self) -> bool {
-        /// What takes about a tenth of a millisecond.
+        /// About 0.1 ms of work.
         const AT_ONCE: usize = 200;
         for _ in 0..AT_ONCE {
             let Some((id, subscribed)) = self.leaving.last_mut() else { return false };
@@ -226,7 +226,7 @@ impl Subscriptions {
         !self.leaving.is_empty()
     }
 
-    /// A session speaks another version of the protocol than it did.
+    /// Updates a session's subscriptions after it has changed its RESP version.
     pub fn respeak(&mut self, session: &mut Session) {
         session.set_gates();
         let Some(subscribed) = &session.hearing.subscribed else { return };
@@ -239,7 +239,7 @@ impl Subscriptions {
         }
     }
 
-    /// Shard channels whose slots are lost: their listeners are told so, and listen no longer.
+    /// Unsubscribes and notifies the subscribers of shard channels whose slot has moved.
     pub fn lose(
         &mut self,
         is_lost: impl Fn(&[u8]) -> bool,
@@ -266,7 +266,7 @@ impl Subscriptions {
     }
 }
 
-/// Confirms that a session listens to something, or no longer does.
+/// Writes a subscribe or unsubscribe confirmation.
 fn confirm(word: &[u8], name: Option<&[u8]>, count: i64, reply: &mut Reply<'_>) {
     reply.push(3);
     reply.bulk(word);
@@ -279,8 +279,8 @@ fn confirm(word: &[u8], name: Option<&[u8]>, count: i64, reply: &mut Reply<'_>) 
 
 /// Messages.
 impl Subscriptions {
-    /// A message for those who listen to a channel; how many they are. `of_data`: it tells of what
-    /// happened to a key.
+    /// Queues a message and returns the number of receivers. `of_data`: it is a keyspace
+    /// notification.
     pub fn publish(
         &mut self,
         topic: Topic,
@@ -306,15 +306,15 @@ impl Subscriptions {
         reached
     }
 
-    /// Whether there are letters to be sent.
+    /// Whether there are messages to deliver.
     #[inline]
     pub fn has_post(&self) -> bool {
         !self.post.is_empty()
     }
 
-    /// Hands all letters to those who listen now. The session whose requests run has its output
-    /// lent out: what is for it goes into `own`. What tells of data waits for `gate`. Gives those
-    /// who have got `limit` bytes of output or more, unless that is 0.
+    /// Delivers all batches to the current subscribers. Messages for the calling session go into
+    /// its borrowed buffer, `own`. Keyspace notifications wait for `gate`. Returns the connections
+    /// with at least `limit` bytes of output, unless `limit` is 0.
     #[cold]
     pub fn send(
         &mut self,
@@ -355,7 +355,7 @@ impl Subscriptions {
     }
 }
 
-/// Writes a message to these listeners, into the last letter if that is theirs.
+/// Encodes a message for these subscribers, appending to the last batch if it is theirs.
 fn write(
     post: &mut Vec<Letter>,
     (topic, name, of_data): (Topic, &Arc<[u8]>, bool),
@@ -383,19 +383,19 @@ fn write(
     }
 }
 
-/// What is asked about them.
+/// Queries.
 impl Subscriptions {
-    /// How many channels, patterns and shard channels anybody listens to.
+    /// Returns the numbers of channels, patterns and shard channels that have subscribers.
     pub fn counts(&self) -> [usize; 3] {
         self.topics.each_ref().map(BTreeMap::len)
     }
 
-    /// How many listen to one of them.
+    /// Returns the number of subscribers of a channel or pattern.
     pub fn listeners(&self, topic: Topic, name: &[u8]) -> usize {
         self.topics[topic as usize].get(name).map_or(0, Listeners::len)
     }
 
-    /// The names that anybody listens to, those that match if a pattern is given.
+    /// Returns the names that have subscribers, optionally filtered by a glob pattern.
     pub fn names<'a>(
         &'a self,
         topic: Topic,

@@ -1,8 +1,8 @@
-//! Client-side caching: who has read which keys, and what they are told when those change.
+//! Client-side caching: the tracking table and invalidation messages.
 //!
-//! A key that has changed is forgotten together with its readers, who are told at the turn's end:
-//! after the replies of that turn, so that whoever changed it reads the answer first. Those in
-//! broadcasting mode have no keys remembered; they name beginnings of keys instead.
+//! A changed key leaves the table, and its readers get an invalidation at the end of the event-loop
+//! iteration, so that the writer sees its reply first. Clients in BCAST mode register prefixes
+//! instead of keys.
 
 use crate::lengths::Lengths;
 use crate::session::{Session, Sessions};
@@ -11,39 +11,39 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use wire::reply::{Protocol, Reply};
 
-/// Which keys a session caches.
+/// A session's tracking mode.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Caches {
-    /// What it reads.
+    /// Track every key that it reads.
     #[default]
     Read,
-    /// What it reads right after CLIENT CACHING YES.
+    /// Track only reads right after CLIENT CACHING YES.
     OptIn,
-    /// What it reads, but for what comes right after CLIENT CACHING NO.
+    /// Track all reads except right after CLIENT CACHING NO.
     OptOut,
-    /// Whatever begins with one of its prefixes.
+    /// Track every key with one of its prefixes.
     Broadcast,
 }
 
-/// What a session wants to be told.
+/// A session's CLIENT TRACKING state.
 #[derive(Clone, Default, Debug)]
 pub struct Tracked {
-    /// Which keys it is about.
+    /// The tracking mode.
     pub caches: Caches,
-    /// The client that is told instead; 0: itself.
+    /// The ID of the client that receives the invalidations; 0: the session itself.
     pub redirect: u64,
-    /// Not of what it changes itself.
+    /// NOLOOP: no invalidations for its own writes.
     pub no_loop: bool,
-    /// CLIENT CACHING was said: it holds for the next command, or for a transaction.
+    /// CLIENT CACHING was sent. It applies to the next command or transaction.
     pub caching: bool,
-    /// The client that was to be told is gone.
+    /// The redirect target has disconnected.
     pub broken: bool,
-    /// With [`Caches::Broadcast`]: how its keys begin.
+    /// The key prefixes, with [`Caches::Broadcast`].
     pub prefixes: BTreeSet<Box<[u8]>>,
 }
 
 impl Tracked {
-    /// Whether keys that it reads now are remembered.
+    /// Whether the keys of its next read are tracked.
     fn remembers(&self) -> bool {
         match self.caches {
             Caches::Read => true,
@@ -54,56 +54,56 @@ impl Tracked {
     }
 }
 
-/// Who is told of keys that begin alike.
+/// The BCAST clients of one prefix.
 #[derive(Default)]
 struct Audience {
     clients: BTreeSet<u64>,
-    /// What has changed, and who did it last; 0: no client.
+    /// The changed keys, each with the ID of its last writer; 0: no client.
     changed: BTreeMap<Box<[u8]>, u64>,
 }
 
-/// Something to be told.
+/// A pending invalidation.
 struct Notice {
-    /// Nothing: all keys have changed.
+    /// `None`: all keys.
     key: Option<Box<[u8]>>,
-    /// Ids of clients; of all that cache, if it is about all keys.
+    /// The client IDs to notify. Unused if `key` is `None`, which goes to all tracking clients.
     readers: Vec<u64>,
-    /// Who changed it; 0: no client.
+    /// The ID of the writer; 0: no client.
     by: u64,
 }
 
-/// See the module's documentation.
+/// The server's tracking table, BCAST prefixes and pending invalidations.
 #[derive(Default)]
 pub struct Tracking {
-    /// Ids of those who cache.
+    /// The IDs of the clients with tracking on.
     clients: BTreeSet<u64>,
     readers: Readers,
-    /// Readers of all keys together.
+    /// The total number of readers over all keys.
     items: usize,
     audiences: BTreeMap<Box<[u8]>, Audience>,
     lengths: Lengths,
     notices: Vec<Notice>,
-    /// The key that had to make room last.
+    /// The key last evicted from the table.
     hand: Box<[u8]>,
-    /// What is forgotten, and takes long to be freed.
+    /// A discarded table that is slow to free.
     garbage: Option<Readers>,
 }
 
-/// Ids of those who have read keys.
+/// The IDs of each key's readers.
 type Readers = BTreeMap<Box<[u8]>, Vec<u64>>;
 
-/// Where those are told who speak RESP2, which has no other messages.
+/// The channel for invalidations in RESP2, which has no push messages.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
 
-/// Who caches.
+/// Tracking clients.
 impl Tracking {
-    /// Whether anybody does.
+    /// Whether any client has tracking on.
     #[inline]
     pub fn is_on(&self) -> bool {
         !self.clients.is_empty()
     }
 
-    /// A session caches from now on, or goes on with other wishes.
+    /// Turns tracking on for a session, or updates its options.
     pub fn begin(&mut self, session: &mut Session, mut wishes: Tracked) {
         let old = session.hearing.tracked.take().unwrap_or_default();
         wishes.prefixes.extend(old.prefixes);
@@ -122,7 +122,7 @@ impl Tracking {
         session.set_gates();
     }
 
-    /// A session caches no longer, or is gone. Its keys are forgotten when they change.
+    /// Turns tracking off for a session. Its keys leave the table when they change.
     pub fn end(&mut self, session: &mut Session) {
         let Some(tracked) = session.hearing.tracked.take() else { return };
         for prefix in &tracked.prefixes {
@@ -141,15 +141,15 @@ impl Tracking {
         session.set_gates();
     }
 
-    /// How many cache, how many keys and readers of keys are remembered, and how many prefixes.
+    /// Returns the numbers of tracking clients, keys, readers of keys, and prefixes.
     pub fn counts(&self) -> [usize; 4] {
         [self.clients.len(), self.readers.len(), self.items, self.audiences.len()]
     }
 }
 
-/// What happens to keys.
+/// Reads and writes of keys.
 impl Tracking {
-    /// A session has read a key.
+    /// Records that a session has read a key.
     pub fn remember(&mut self, session: &Session, key: &[u8]) {
         if !session.hearing.tracked.as_ref().is_some_and(|tracked| tracked.remembers()) {
             return;
@@ -164,7 +164,7 @@ impl Tracking {
         }
     }
 
-    /// A key has changed. `by`: the client that did it; 0: none.
+    /// Queues invalidations for a changed key. `by` is the writer's ID, or 0.
     pub fn changed(&mut self, key: &[u8], by: u64) {
         for beginning in self.lengths.beginnings(key) {
             if let Some(audience) = self.audiences.get_mut(beginning) {
@@ -174,7 +174,7 @@ impl Tracking {
         self.give_up(key, by);
     }
 
-    /// Its readers are told, and forgotten.
+    /// Removes a key from the table and queues an invalidation for its readers.
     fn give_up(&mut self, key: &[u8], by: u64) {
         if let Some((key, readers)) = self.readers.remove_entry(key) {
             self.items -= readers.len();
@@ -182,26 +182,26 @@ impl Tracking {
         }
     }
 
-    /// All keys of a database have changed: it is not remembered in which one a key was read.
+    /// Invalidates all keys after a flush. The table does not record a key's database.
     pub fn all_changed(&mut self, by: u64) {
         if !self.readers.is_empty() {
             self.garbage = Some(std::mem::take(&mut self.readers));
         }
         self.items = 0;
-        // Several databases may be emptied at once: it is said once.
+        // Several databases may be flushed at once; one message is enough.
         if self.notices.last().is_none_or(|last| last.key.is_some()) {
             self.notices.push(Notice { key: None, readers: Vec::new(), by });
         }
     }
 
-    /// What was forgotten at once, to be freed elsewhere.
+    /// Takes a discarded table, to be freed on another thread.
     #[inline]
     pub fn take_garbage(&mut self) -> Option<impl Send + 'static> {
         self.garbage.take()
     }
 
-    /// Keeps at most so many keys; 0: any number. Those who have read the others are told as if
-    /// these had changed. Whether there are still too many, since a turn must not take long.
+    /// Evicts keys beyond `most` (0: no limit), invalidating them for their readers. The work per
+    /// call is bounded; returns whether too many keys remain.
     pub fn limit(&mut self, most: usize) -> bool {
         const AT_ONCE: usize = 1000;
         let over = if most == 0 { 0 } else { self.readers.len().saturating_sub(most) };
@@ -217,9 +217,10 @@ impl Tracking {
     }
 }
 
-/// What is told.
+/// Delivery.
 impl Tracking {
-    /// At a turn's end, when all sessions are in their places: tells what there is.
+    /// Sends the pending invalidations. All sessions must be in `sessions`, as they are at the end
+    /// of an event-loop iteration.
     #[cold]
     pub fn send(&mut self, sessions: &mut Sessions, out: &mut Out) {
         for Notice { key, readers, by } in std::mem::take(&mut self.notices) {
@@ -257,7 +258,7 @@ impl Tracking {
         }
     }
 
-    /// Whether there is something to be told.
+    /// Whether there are invalidations to send.
     #[inline]
     pub fn has_post(&self) -> bool {
         self.is_on()
@@ -266,7 +267,7 @@ impl Tracking {
     }
 }
 
-/// Tells a session, or whom it wants to be told, that keys have changed; `None`: all have.
+/// Sends an invalidation to a session or its redirect target. `None`: all keys.
 fn tell(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, out: &mut Out) {
     let Some(session) = sessions.by_id(id) else { return };
     let redirect = session.hearing.tracked.as_ref().map_or(0, |tracked| tracked.redirect);

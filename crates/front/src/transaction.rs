@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use wire::command::Command;
 
-/// Requests kept for later, in bytes of their own.
+/// Owned copies of requests that run later.
 ///
 /// Small arguments share one buffer; those that arrived in allocations of their own stay there.
 #[derive(Default)]
@@ -24,11 +24,11 @@ struct Kept {
     bodies: Vec<Arc<[u8]>>,
 }
 
-/// A kept request: its row, its arguments, and the latter as shared bytes if they came that way.
+/// A stored request: its command, its arguments, and their shared allocations if they have any.
 type Borrowed<'r> = (&'static Command, Vec<&'r [u8]>, &'r [Arc<[u8]>]);
 
 impl Requests {
-    /// Keeps a request. `bodies` are its arguments as shared bytes, if they came that way.
+    /// Stores a request. `bodies` holds its arguments if they arrived in allocations of their own.
     pub fn push(&mut self, row: &'static Command, args: &[&[u8]], bodies: &[Arc<[u8]>]) {
         let first = self.ends.len();
         let mut count = 0;
@@ -44,7 +44,7 @@ impl Requests {
         self.kept.push(Kept { row, first, count, bodies: bodies.to_vec() });
     }
 
-    /// How many there are.
+    /// Returns the number of requests.
     pub fn len(&self) -> usize {
         self.kept.len()
     }
@@ -54,7 +54,7 @@ impl Requests {
         self.kept.is_empty()
     }
 
-    /// One of them.
+    /// Returns the request at `index`.
     pub fn get(&self, index: usize) -> Borrowed<'_> {
         let kept = &self.kept[index];
         if !kept.bodies.is_empty() {
@@ -75,7 +75,7 @@ impl Requests {
         self.bytes.len() + self.apart
     }
 
-    /// Memory they take.
+    /// Returns the memory use in bytes.
     pub fn footprint(&self) -> usize {
         self.bytes.capacity()
             + self.ends.capacity() * size_of::<usize>()
@@ -84,14 +84,14 @@ impl Requests {
     }
 }
 
-/// What was said since MULTI.
+/// The commands queued since MULTI.
 #[derive(Default)]
 pub struct Queue {
     /// The queued requests.
     pub requests: Requests,
-    /// What they demand together (see [`crate::gate`]).
+    /// The union of their admission checks (see [`crate::gate`]).
     pub demands: u32,
-    /// One was refused: EXEC will run none.
+    /// A request was rejected, so EXEC will fail.
     pub aborted: bool,
 }
 
@@ -102,9 +102,9 @@ pub struct Watching {
     pub db: u32,
     /// Key.
     pub key: Box<[u8]>,
-    /// How often it had been touched.
+    /// The key's modification count at WATCH.
     pub touched: u64,
-    /// It was there, and had not expired.
+    /// The key existed and had not expired at WATCH.
     pub live: bool,
 }
 
@@ -115,7 +115,7 @@ pub struct Transaction {
     pub queue: Option<Box<Queue>>,
     /// Keys on which the next EXEC depends.
     pub watched: Vec<Watching>,
-    /// EXEC is at work on so many requests: none of them may wait.
+    /// The number of requests that the running EXEC has. None of them may block.
     pub running: Option<usize>,
 }
 
@@ -125,13 +125,13 @@ impl Transaction {
         self.queue.as_ref().map(|queue| queue.requests.len()).or(self.running)
     }
 
-    /// Memory it takes.
+    /// Returns the memory use in bytes.
     pub fn footprint(&self) -> usize {
         let watched: usize = self.watched.iter().map(|w| size_of::<Watching>() + w.key.len()).sum();
         watched + self.queue.as_ref().map_or(0, |queue| queue.requests.footprint())
     }
 
-    /// A request was refused: it spoils the transaction it belongs to.
+    /// Makes EXEC fail, because a request was rejected.
     pub fn abort(&mut self) {
         if let Some(queue) = &mut self.queue {
             queue.aborted = true;

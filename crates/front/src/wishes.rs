@@ -1,4 +1,4 @@
-//! CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR: what a session says of its cache.
+//! CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 use crate::client::SYNTAX;
 use crate::session::{Session, Sessions};
@@ -8,10 +8,10 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use wire::number;
 use wire::reply::Reply;
 
-/// Runs CLIENT TRACKING; `words` follow it.
+/// Runs CLIENT TRACKING with the arguments `words`.
 ///
 /// # Errors
-/// The error reply for what is not understood or does not go together.
+/// The error reply for invalid or conflicting options.
 pub fn track(
     words: &[&[u8]],
     session: &mut Session,
@@ -31,7 +31,7 @@ pub fn track(
     Ok(())
 }
 
-/// What was asked for: several ways of caching may be, of which one must be left.
+/// The options of CLIENT TRACKING, before they are validated.
 #[derive(Default)]
 struct Wishes {
     tracked: Tracked,
@@ -72,7 +72,7 @@ fn read(mut words: &[&[u8]], session: &Session, sessions: &Sessions) -> Result<W
     Ok(wishes)
 }
 
-/// What was asked for, if it goes together, and with what holds already.
+/// Validates the options against each other and against the session's current tracking state.
 fn agreed(wishes: Wishes, old: Option<&Tracked>) -> Result<Tracked, String> {
     let Wishes { mut tracked, broadcast, opt_in, opt_out, prefixes } = wishes;
     let held = old.map(|old| old.caches);
@@ -109,7 +109,7 @@ fn agreed(wishes: Wishes, old: Option<&Tracked>) -> Result<Tracked, String> {
     Ok(tracked)
 }
 
-/// Two prefixes of a session must not stand for the same key.
+/// Rejects overlapping prefixes.
 fn check_prefixes(prefixes: &[Box<[u8]>], old: Option<&Tracked>) -> Result<(), String> {
     let said = |which: &str, one: &[u8], other: &[u8]| {
         let (one, other) = (String::from_utf8_lossy(one), String::from_utf8_lossy(other));
@@ -129,10 +129,10 @@ fn check_prefixes(prefixes: &[Box<[u8]>], old: Option<&Tracked>) -> Result<(), S
     Ok(())
 }
 
-/// The one among these, of which none begins with another, that begins with the prefix or the other
-/// way round.
+/// Returns the element of `held` that overlaps `prefix`. The elements do not overlap each other.
 fn overlapping<'a>(held: &'a BTreeSet<Box<[u8]>>, prefix: &[u8]) -> Option<&'a [u8]> {
-    // Whatever sorts between two of which one begins with the other begins with it, too.
+    // Only neighbours can overlap: whatever sorts between a string and its prefix has that prefix
+    // too.
     let after = held
         .range::<[u8], _>((Included(prefix), Unbounded))
         .next()
@@ -168,7 +168,7 @@ pub(crate) fn set_caching(word: &[u8], session: &mut Session, reply: &mut Reply<
     reply.ok();
 }
 
-/// The client that is told of changed keys: as CLIENT GETREDIR answers, and CLIENT LIST shows.
+/// Returns the redirect ID that CLIENT GETREDIR and CLIENT LIST show; -1 if tracking is off.
 pub(crate) fn redirect(session: &Session) -> i64 {
     session.hearing.tracked.as_ref().map_or(-1, |tracked| tracked.redirect as i64)
 }

@@ -193,8 +193,7 @@ impl Node {
     }
 }
 
-/// `propagation-error-behavior` wants the process to end rather than go on with other data than its
-/// primary's.
+/// Aborts the process: `propagation-error-behavior` prefers that to diverging from the primary.
 fn panic_over(name: &str, out: &mut Out) {
     out.log(
         Level::Warning,

@@ -1,4 +1,4 @@
-//! Channels: who listens, and what is said on them.
+//! Pub/sub commands: PUBLISH, SUBSCRIBE, PUBSUB and their variants.
 
 use crate::node::Node;
 use crate::request::Visit;
@@ -8,13 +8,13 @@ use machine::{Gate, Out};
 use wire::command::CommandId;
 use wire::reply::Reply;
 
-/// Whether a command begins or ends to listen to something. Its answers are messages: they come
-/// whichever replies are wanted.
+/// Whether a command subscribes or unsubscribes. Its confirmations are push messages, which CLIENT
+/// REPLY does not suppress.
 pub(crate) fn is_subscription(id: CommandId) -> bool {
     subscription(id).is_some()
 }
 
-/// What it is about, and whether it begins.
+/// Returns the kind of subscription, and whether the command subscribes.
 fn subscription(id: CommandId) -> Option<(Topic, bool)> {
     Some(match id {
         CommandId::Subscribe => (Topic::Channel, true),
@@ -45,14 +45,14 @@ impl Node {
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
                 clustering.publish(message, session, visit.out);
             }
-            // A replica's own clients are heard by its other clients, and nobody else.
+            // A message published on a replica reaches only that replica's subscribers.
             None if self.following.is_on() || self.serving.replicas().is_empty() => {}
             None => self.stream.say(args),
         }
         Reply::new(visit.buffer, session.protocol).integer(reached as i64);
     }
 
-    /// A command about subscriptions; whether it is one.
+    /// Runs a subscribe or unsubscribe command. Returns false for any other command.
     pub(super) fn listen(
         &mut self,
         id: CommandId,
@@ -72,12 +72,11 @@ impl Node {
         true
     }
 
-    /// Hands messages to those who listen. What is for the client whose request runs goes into its
-    /// buffer.
+    /// Delivers pending messages. Those for the calling client go into its borrowed buffer.
     #[cold]
     pub(crate) fn send_messages(&mut self, own: Option<(&Session, &mut Vec<u8>)>, out: &mut Out) {
         let limit = self.config.clients.output.pubsub.hard;
-        // Nobody hears of what the disk may still lose.
+        // Keyspace notifications wait until the write is on disk.
         let gate = self.files.aof().unsafe_batch(&self.stream).map(Gate::Offset);
         let own = own.map(|(session, buffer)| (session.id, buffer));
         for conn in self.subscriptions.send(&self.sessions, own, (gate, limit), out) {

@@ -1,4 +1,4 @@
-//! CLIENT and MONITOR: what clients ask about clients.
+//! MONITOR, and the CLIENT subcommands that need server state.
 
 use crate::clients::{Listing, Listings, figures, kind};
 use crate::node::Node;
@@ -11,25 +11,25 @@ use wire::number;
 use wire::reply::Reply;
 use wire::request::encode;
 
-/// Clients counted.
+/// Client counts for INFO.
 #[derive(Default)]
 pub(super) struct Census {
     /// Without replicas.
     pub(super) connected: usize,
-    /// Those that wait for something that others do, and those of them that wait for a time only.
+    /// Blocked clients, and those of them that have a timeout.
     pub(super) blocked: usize,
     pub(super) timed: usize,
-    /// Those that watch keys, and how many keys.
+    /// Clients that watch keys, and the number of watched keys.
     pub(super) watching: usize,
     pub(super) watched: usize,
-    /// The most that one holds of unfinished requests.
+    /// The largest query buffer, in bytes.
     pub(super) largest_input: usize,
-    /// Bytes that all take, their output apart.
+    /// Bytes used by all clients, excluding output.
     pub(super) memory: usize,
 }
 
 impl Node {
-    /// Counts the clients, the one that asks included.
+    /// Counts the clients, including the caller.
     pub(super) fn census(&self) -> Census {
         let (waiting, bounded) = self.waits.count();
         let replicas = self.serving.replicas().iter().count();
@@ -54,7 +54,7 @@ impl Node {
         census
     }
 
-    /// Runs a subcommand of CLIENT that concerns others as well.
+    /// Runs a CLIENT subcommand that needs server state.
     pub(super) fn client_command(
         &mut self,
         id: CommandId,
@@ -98,7 +98,8 @@ impl Node {
         }
     }
 
-    /// Those of the session whose request is at hand; `buffered` bytes of output are lent out.
+    /// Returns the statistics of the calling session, whose output buffer of `buffered` bytes is
+    /// borrowed.
     fn own_figures(
         &self,
         session: &Session,
@@ -117,12 +118,12 @@ impl Node {
         figures
     }
 
-    /// Closes the clients that are meant, and says how many.
+    /// Closes the clients that match the filter, and returns their number.
     fn kill(&mut self, filter: &Filter, session: &mut Session, visit: &mut Visit<'_>) -> i64 {
         let now = visit.now.mono;
         let mut killed = 0;
         if filter.myself && filter.takes(session, kind(session, &self.serving), now) {
-            // It gets its answer first.
+            // The caller gets its reply first.
             session.closing = true;
             killed += 1;
         }
@@ -132,7 +133,7 @@ impl Node {
         let others: Vec<ConnId> = self.sessions.iter().filter(takes).map(|s| s.conn).collect();
         for conn in others {
             killed += 1;
-            // What it has asked for is not run if a pause ends before its connection does.
+            // Its postponed request must not run if the pause ends before the connection closes.
             self.pause.forget(conn);
             self.sessions.hang_up(conn, visit.out);
         }
@@ -143,7 +144,7 @@ impl Node {
         killed
     }
 
-    /// Whether the link to our primary is meant: by its kind, or by the address it leads to.
+    /// Whether the filter matches the link to the primary, by type or address.
     fn is_link_meant(&self, filter: &Filter) -> bool {
         let target = self.following.target().filter(|_| self.following.conn().is_some());
         let Some(Target { host, port }) = target else { return false };
@@ -209,7 +210,7 @@ impl Node {
         let Ok(millis) = u64::try_from(millis) else {
             return reply.error("ERR timeout is negative");
         };
-        // As far as the clock reaches.
+        // Clamped so that the deadline cannot overflow.
         self.pause.begin(Span::millis(millis.min(u64::MAX / 4_000_000)), all, now.mono);
         reply.ok();
     }
@@ -230,7 +231,7 @@ impl Node {
             self.list_ids(ids, session, &own, visit)
         } else {
             let listing = Listing::new(session, filter, own, self.sessions.last_id());
-            // A transaction is answered in one turn.
+            // A transaction must complete in one event-loop iteration.
             if !Listings::is_short(&self.sessions) && session.transaction.running.is_none() {
                 return self.listings.begin(listing, session, visit.out);
             }
@@ -239,7 +240,7 @@ impl Node {
         Reply::new(visit.buffer, session.protocol).verbatim(*b"txt", &text);
     }
 
-    /// The lines of these clients, in the order they were asked for.
+    /// Returns the CLIENT LIST lines for these IDs, in the given order.
     fn list_ids(&self, ids: &[u64], session: &Session, own: &[u8], visit: &Visit<'_>) -> Vec<u8> {
         let mut text = Vec::new();
         for id in ids {

@@ -1,4 +1,4 @@
-//! CLUSTER: reads are answered from the picture being served, changes go to the control plane.
+//! CLUSTER: queries are answered from the current topology, and changes go to the control plane.
 
 use crate::clustering::{assigned_slot, nodes, slot_number};
 use crate::node::Node;
@@ -46,7 +46,8 @@ impl Node {
                 reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
-            // A tool that reads "none" gives the slot away, with what our replicas have of it.
+            // A tool that sees no keys would reassign the slot, losing the keys that replicas still
+            // hold.
             CommandId::ClusterCountkeysinslot | CommandId::ClusterGetkeysinslot
                 if topology.recovering =>
             {
@@ -79,7 +80,7 @@ impl Node {
         self.data.keyspace.table(Place::new(0, slot)).map_or(0, |table| table.len())
     }
 
-    /// Hands a changing CLUSTER command to the control plane; the client waits.
+    /// Forwards a CLUSTER command to the control plane. The client waits for the reply.
     fn ask_cluster(&mut self, args: &[&[u8]], session: &mut Session, out: &mut Out) {
         let command = (words(args), self.held_for(args));
         if let Some(clustering) = &mut self.clustering {
@@ -87,7 +88,7 @@ impl Node {
         }
     }
 
-    /// All commands of a transaction, as one.
+    /// Forwards the commands of a transaction to the control plane as one request.
     pub(crate) fn ask_cluster_all(&mut self, queue: &Queue, session: &mut Session, out: &mut Out) {
         let mut commands = Vec::new();
         for index in 0..queue.requests.len() {
@@ -99,8 +100,8 @@ impl Node {
         }
     }
 
-    /// What the control plane has to know of our data for a command. What it depends on does not
-    /// change until the answer.
+    /// Returns the facts about the dataset that the control plane needs for a command. They stay
+    /// valid until its reply.
     fn held_for(&mut self, args: &[&[u8]]) -> Held {
         let slot = assigned_slot(args);
         if let (Some(slot), Some(clustering)) = (slot, &self.clustering) {
@@ -140,7 +141,7 @@ impl Node {
     }
 }
 
-/// The words after CLUSTER.
+/// Copies the arguments after CLUSTER.
 fn words(args: &[&[u8]]) -> Vec<Vec<u8>> {
     args[1..].iter().map(|word| word.to_vec()).collect()
 }

@@ -1,4 +1,4 @@
-//! CONFIG.
+//! CONFIG GET, SET and REWRITE.
 
 use crate::config::{Access, Change, Config, Extent, Row, find, matching};
 use crate::files::Tried;
@@ -10,17 +10,17 @@ use machine::{ConnId, FileError, FileOutput, Level, Out, Ticket};
 use std::path::{Path, PathBuf};
 use wire::reply::Reply;
 
-/// What stays as it is while data is loaded.
+/// The directives that cannot change while loading.
 const SETTLED: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
 
-/// The reason follows it.
+/// The prefix of the error for `dir`. The cause is appended.
 const NO_DIR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
 /// The append-only file cannot be turned on.
 const NO_LOG: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable \
     to turn on AOF. Check server logs.";
 
 impl Node {
-    /// Sets many directives, all or none.
+    /// CONFIG SET: applies all the directives or none.
     pub(super) fn config_set(
         &mut self,
         words: &[&[u8]],
@@ -71,7 +71,7 @@ impl Node {
                 Err(why) => reply.error(&format!("{NO_DIR}{why}")),
             };
         }
-        // A transaction is answered in one turn, and a trial takes longer.
+        // A transaction must complete in one event-loop iteration, so it cannot test the directory.
         if alone && config.aof.on && !self.config.aof.on {
             session.waiting.begin(Awaited::Folder);
             return self.files.trials().begin(asked, &config.aof, visit.out);
@@ -80,7 +80,7 @@ impl Node {
         match self.pursue(config, asked, alone, visit.out) {
             Ok(Some(awaited)) => session.waiting.begin(awaited),
             Ok(None) => match &mut self.clustering {
-                // Its answer comes behind the settings, when CLUSTER NODES shows them.
+                // The reply waits until CLUSTER NODES shows the new settings.
                 Some(clustering) if announced && alone && clustering.topology().is_some() => {
                     clustering.await_picture(session, visit.out);
                 }
@@ -90,7 +90,7 @@ impl Node {
         }
     }
 
-    /// Begins to change the working directory; else why that is not possible.
+    /// Starts changing the working directory, or returns why that is not possible.
     fn change_dir(
         &mut self,
         config: &Config,
@@ -99,7 +99,7 @@ impl Node {
         out: &mut Out,
     ) -> Result<(), &'static str> {
         if config.aof.on {
-            // Its manifest and its parts would end up in two directories.
+            // The AOF's manifest and files would end up in two directories.
             return Err("set 'appendonly no' first, and 'appendonly yes' afterwards");
         }
         if !alone {
@@ -115,8 +115,8 @@ impl Node {
         Ok(())
     }
 
-    /// Goes on with settings that a client wants: what it has to wait for until they hold, if they
-    /// do not at once. `alone`: outside a transaction, which cannot wait.
+    /// Applies a client's settings, or returns what the client must wait for until they apply.
+    /// `alone`: outside a transaction, which cannot wait.
     fn pursue(
         &mut self,
         config: Config,
@@ -140,8 +140,7 @@ impl Node {
         Ok(None)
     }
 
-    /// Takes the end of a file operation, if it is one of a trial: settings that turn the
-    /// append-only file on are pursued, or refused.
+    /// Handles a file operation that tests a directory, and continues or fails the CONFIG SET.
     pub(crate) fn trial_step(
         &mut self,
         ticket: Ticket,
@@ -174,7 +173,7 @@ impl Node {
         self.sessions.answer_late(conn, Awaited::Folder, reply.as_bytes(), out);
     }
 
-    /// Refuses more clients than the system has files for.
+    /// Rejects a `maxclients` above the file descriptor limit.
     fn can_serve(&self, config: &Config) -> Result<(), String> {
         let (wanted, possible) = (config.admission.max_clients, config.clients.possible);
         if wanted <= self.config.admission.max_clients || u64::from(wanted) <= possible {
@@ -198,8 +197,8 @@ impl Node {
             let why = "ERR The server is running without a config file";
             return Reply::new(visit.buffer, session.protocol).error(why);
         }
-        // A transaction is answered in one turn, before the file is written. Sentinels rewrite it
-        // in one, so that the role outlives a restart.
+        // A transaction gets its reply before the file is written. Sentinels send CONFIG REWRITE in
+        // a transaction, so that a new role survives a restart.
         let in_transaction = session.transaction.running.is_some();
         if in_transaction {
             Reply::new(visit.buffer, session.protocol).ok();
@@ -224,7 +223,7 @@ pub(super) fn get(config: &Config, patterns: &[&[u8]], reply: &mut Reply<'_>) {
     }
 }
 
-/// Whether a name, old spelling or not, means this directive.
+/// Whether `name` is this directive or an alias of it.
 fn is_same(name: &[u8], directive: &Row) -> bool {
     std::str::from_utf8(name).ok().and_then(find).is_some_and(|other| other.name == directive.name)
 }

@@ -31,7 +31,7 @@ impl Node {
         }
     }
 
-    /// The function, how many keys it is given, and what it may do; else why it does not run.
+    /// Returns the function, its number of keys and its restrictions, or the error reply.
     fn prepare_function(
         &mut self,
         id: CommandId,
@@ -109,7 +109,7 @@ impl Node {
             Ok(None) => reply.ok(),
             Err(why) => return reply.error(&format!("ERR {why}")),
         }
-        // Replicas and the file are told the same.
+        // Propagate the command unchanged.
         self.data.effects.verbatim(1);
     }
 
@@ -218,7 +218,7 @@ fn restore_policy(words: &[&[u8]]) -> Result<Policy, String> {
     }
 }
 
-/// Whether FUNCTION FLUSH is called as it may be. Libraries are few: either way they go at once.
+/// Validates the arguments of FUNCTION FLUSH. Libraries are few, so ASYNC is also synchronous.
 fn flushes(words: &[&[u8]]) -> Result<(), String> {
     match words {
         [] => Ok(()),

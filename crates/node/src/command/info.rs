@@ -1,4 +1,4 @@
-//! INFO.
+//! The INFO command and its sections.
 
 use crate::memory::Figures;
 use crate::node::Node;
@@ -11,7 +11,7 @@ use std::fmt::Write;
 use wire::command::CommandId;
 use wire::words::one_line;
 
-/// The sections in the order INFO shows them, and whether they are shown without being asked for.
+/// The sections in INFO's order, and whether each is shown by default.
 const SECTIONS: [(&str, bool); 13] = [
     ("server", true),
     ("clients", true),
@@ -29,12 +29,12 @@ const SECTIONS: [(&str, bool); 13] = [
 ];
 
 impl Node {
-    /// What kind of server this is.
+    /// Returns the server mode: standalone or cluster.
     pub(crate) fn mode(&self) -> Mode {
         if self.clustering.is_some() { Mode::Cluster } else { Mode::Standalone }
     }
 
-    /// What the control plane has last counted on the cluster bus.
+    /// Returns the latest cluster bus counters from the control plane.
     pub(crate) fn bus_traffic(&self) -> cluster::Traffic {
         let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
         topology.map(|topology| topology.traffic).unwrap_or_default()
@@ -57,7 +57,7 @@ impl Node {
                 if !text.is_empty() {
                     text.push_str("\r\n");
                 }
-                // Measuring looks at every table: only who wants the figures waits for that.
+                // Measuring visits every table, so it is done only for this section.
                 let memory = (name == "memory").then(|| self.measure_memory(asking, out));
                 self.section(name, &memory.unwrap_or_default(), now, out, &mut text);
             }
@@ -103,7 +103,7 @@ impl Node {
                     field(&format!("errorstat_{word}"), &format!("count={count}"));
                 }
             }
-            // There are none.
+            // Modules are not supported.
             "modules" => {}
             "cluster" => field("cluster_enabled", &u8::from(self.clustering.is_some())),
             _ => self.keyspace_section(now, &mut field),
@@ -125,7 +125,7 @@ impl Node {
         field("monotonic_clock", &"POSIX clock_gettime");
         field("multiplexing_api", &"epoll");
         field("atomicvar_api", &"rust");
-        // What Redis says when another compiler made it.
+        // Redis reports this when it was not built with GCC.
         field("gcc_version", &"0.0.0");
         field("process_id", &self.vitals.pid);
         field("process_supervised", &self.config.process.face.supervised);
@@ -134,7 +134,7 @@ impl Node {
         field("server_time_usec", &now.wall.0);
         field("uptime_in_seconds", &uptime);
         field("uptime_in_days", &(uptime / 86_400));
-        // What is due by time is looked after ten times a second, whatever `hz` says.
+        // Cron runs ten times a second, regardless of `hz`.
         field("hz", &10);
         let hz = config::find("hz").map(|row| self.config.value(row)).unwrap_or_default();
         field("configured_hz", &String::from_utf8_lossy(hz.as_ref()));
@@ -174,7 +174,7 @@ impl Node {
         field("async_loading", &u8::from(aside == Some(true)));
         field("current_cow_peak", &peak);
         field("current_cow_size", &held);
-        // It is counted now, not sampled in another process.
+        // The value is current, not sampled in a child process.
         field("current_cow_size_age", &0);
         field("current_fork_perc", &format!("{:.2}", taken as f64 * 100.0 / all.max(1) as f64));
         field("current_save_keys_processed", &taken);
@@ -245,7 +245,7 @@ impl Node {
         field("migrate_cached_sockets", &self.migrations.connections());
         field("total_error_replies", &statistics.error_replies);
         field("unexpected_error_replies", &statistics.unexpected);
-        // Every payload is looked through before anything is made of it.
+        // Every payload is validated before use.
         let payloads = [CommandId::Restore, CommandId::RestoreAsking];
         let payloads: u64 = payloads.into_iter().map(|id| statistics.calls(id)).sum();
         field("dump_payload_sanitizations", &payloads);
@@ -267,7 +267,7 @@ impl Node {
         ] {
             field(name, &format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000));
         }
-        // Nothing here forks.
+        // Holdfast never forks.
         for name in ["used_cpu_sys_children", "used_cpu_user_children"] {
             field(name, &"0.000000");
         }
@@ -317,7 +317,7 @@ impl Node {
     }
 }
 
-/// A number for this version.
+/// `redis_build_id`: a hash of the version.
 const BUILD: u64 = {
     let (text, mut hash, mut at) = (VERSION.as_bytes(), 0xCBF2_9CE4_8422_2325_u64, 0);
     while at < text.len() {
@@ -327,7 +327,7 @@ const BUILD: u64 = {
     hash
 };
 
-/// What does not happen here: nothing forks or defragments, and one thread serves clients.
+/// Fields that are always 0: there is no fork or defragmentation, and one thread serves clients.
 const NOTHING: &[&str] = &[
     "latest_fork_usec",
     "total_forks",

@@ -1,4 +1,4 @@
-//! LATENCY.
+//! The LATENCY command.
 
 use crate::node::Node;
 use crate::request::Visit;
@@ -10,17 +10,17 @@ use wire::reply::Reply;
 const HELP: &[&str] = &[
     "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "DOCTOR",
-    "    Explain in words what was slow and what to do about it.",
+    "    Return a latency analysis with advice.",
     "GRAPH <event>",
-    "    Draw the latest times of an event.",
+    "    Draw a graph of an event's latest latency samples.",
     "HISTOGRAM [COMMAND ...]",
-    "    Show how the times of commands are distributed, in microseconds.",
+    "    Show the latency distribution of commands, in microseconds.",
     "HISTORY <event>",
-    "    Show the latest times of an event.",
+    "    Show an event's latest latency samples.",
     "LATEST",
-    "    Show the last time of each event.",
+    "    Show the latest latency sample of each event.",
     "RESET [<event> ...]",
-    "    Forget the times of some events, or of all.",
+    "    Reset the latency samples of these events, or of all.",
     "HELP",
     "    Print this help.",
 ];

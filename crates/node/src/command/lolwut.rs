@@ -1,4 +1,4 @@
-//! LOLWUT: a picture, and the version. The picture is a keep: as many towers as there are words.
+//! LOLWUT: draws a castle with one tower per argument, followed by the version.
 
 use wire::number;
 use wire::reply::Reply;
@@ -8,7 +8,7 @@ const NO_INTEGER: &str = "ERR value is not an integer or out of range";
 /// The most towers, and the most floors of one.
 const MOST: u64 = 12;
 
-/// Draws one tower of so many floors for each number given; three towers for none.
+/// Draws one tower per argument, with that many floors. The default is three towers.
 pub(crate) fn draw(words: &[&[u8]], reply: &mut Reply<'_>) {
     let words = match words {
         [version, rest @ ..] if version.eq_ignore_ascii_case(b"version") => match rest {

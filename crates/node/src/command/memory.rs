@@ -29,7 +29,7 @@ impl Node {
         }
     }
 
-    /// Takes the figures about memory. `asking` is the session that is taken out meanwhile.
+    /// Measures memory use. `asking` is the caller's session, which is out of the table.
     pub(super) fn measure_memory(&mut self, asking: &Session, out: &mut Out) -> Figures {
         self.scripting.libraries().follow(&self.data.keyspace.functions, out);
         let clients = (&self.sessions, asking);

@@ -1,4 +1,4 @@
-//! MIGRATE: begun here, and settled when the keys have arrived.
+//! MIGRATE: starts the transfer, and deletes the keys once the target has them.
 
 use crate::clustering::Clustering;
 use crate::migrate::{Arrival, Words};
@@ -21,7 +21,7 @@ impl Node {
             Err(error) => return Reply::new(visit.buffer, session.protocol).error(error),
         };
         if session.transaction.running.is_some() {
-            // Its answer would come too late for its place among the replies.
+            // Its reply would arrive too late to be part of EXEC's.
             return Reply::new(visit.buffer, session.protocol)
                 .error("ERR Command not allowed inside a transaction");
         }
@@ -35,14 +35,14 @@ impl Node {
         self.migrations.begin(asked, keys, &self.data.keyspace, visit.now, visit.out);
     }
 
-    /// Looks a key up as a read does.
+    /// Whether a key exists. The lookup counts as a read.
     fn is_here(&mut self, db: u32, key: &[u8], visit: &Visit<'_>) -> bool {
         let (place, hash) = (self.data.place(db, key), self.data.keyspace.hash(key));
         let when = (visit.now, visit.stamp);
         self.data.at(place, when, &self.config.memory.thresholds).read(hash, key).is_some()
     }
 
-    /// At a turn's end: removes what has arrived, and runs what waited for that.
+    /// Completes finished migrations and runs the requests that waited for their keys.
     pub(crate) fn settle_arrivals(&mut self, now: Now, out: &mut Out) {
         if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
             // A successor may have migrated these keys since, and the target have newer values.
@@ -58,7 +58,7 @@ impl Node {
         }
     }
 
-    /// A command is over: removes what has arrived, and answers.
+    /// Deletes the migrated keys and replies to the client.
     fn settle(&mut self, arrival: Arrival, now: Now, out: &mut Out) {
         let Arrival { asker, mut reply, db, moved } = arrival;
         if !moved.is_empty() {

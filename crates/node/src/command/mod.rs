@@ -1,4 +1,4 @@
-//! The commands about the server, and about what it is to others.
+//! Server commands: administration, replication, cluster, pub/sub and functions.
 
 mod channels;
 mod client;
@@ -28,7 +28,7 @@ use wire::number;
 use wire::reply::Reply;
 
 impl Node {
-    /// Runs a command about the server.
+    /// Runs a server command.
     pub(crate) fn serve(
         &mut self,
         id: CommandId,
@@ -92,12 +92,12 @@ impl Node {
                     reply.ok();
                 }
             }
-            // A row marked built without code to run is a fault of the program, not of the client.
-            _ => reply.error("ERR this command is not built"),
+            // A command marked as implemented with no handler is a bug in the server.
+            _ => reply.error("ERR this command is not implemented"),
         }
     }
 
-    /// Runs a command that does something about the session it comes from; whether it is one.
+    /// Runs a server command that needs the whole request context. Returns false for any other.
     fn serve_session(
         &mut self,
         id: CommandId,
@@ -149,7 +149,7 @@ impl Node {
         true
     }
 
-    /// Empties databases; whether the words allow it.
+    /// Empties the databases. Returns false, after an error reply, if the arguments are invalid.
     fn flush(
         &mut self,
         databases: std::ops::Range<u32>,
@@ -171,7 +171,7 @@ impl Node {
             self.data.keyspace.clear(db);
             self.data.effects.happened(Event::FLUSHED, db, b"");
         }
-        // Replicas are told also if there was nothing: they may have what we have not.
+        // Propagate even if there were no keys: replicas may have some.
         self.data.effects.verbatim(keys.max(1));
         true
     }

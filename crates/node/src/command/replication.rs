@@ -1,4 +1,4 @@
-//! The commands between primaries and replicas, and what ROLE and INFO tell of both.
+//! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
 use crate::node::Node;
 use crate::recovery::WAYS_OUT;
@@ -10,7 +10,7 @@ use std::fmt::{Display, Write};
 use wire::number;
 use wire::reply::Reply;
 
-/// Whom to follow.
+/// Role changes.
 impl Node {
     /// REPLICAOF and SLAVEOF.
     pub(super) fn replicaof(&mut self, args: &[&[u8]], session: &Session, visit: &mut Visit<'_>) {
@@ -54,7 +54,7 @@ impl Node {
         }
     }
 
-    /// Our primary asks us to take its role.
+    /// PSYNC FAILOVER: promotes this replica at its primary's request.
     fn take_over(
         &mut self,
         id: &[u8],
@@ -64,7 +64,7 @@ impl Node {
         let id = String::from_utf8_lossy(id).into_owned();
         visit.out.log(Level::Warning, format_args!("Failover request received for replid {id}."));
         if self.clustering.is_some() {
-            return Err("ERR PSYNC FAILOVER is not for cluster mode.");
+            return Err("ERR PSYNC FAILOVER not allowed in cluster mode.");
         }
         if !self.following.is_on() {
             return Err("ERR PSYNC FAILOVER can't be sent to a master.");
@@ -79,7 +79,7 @@ impl Node {
     }
 }
 
-/// What replicas ask.
+/// Commands that replicas send.
 impl Node {
     /// REPLCONF.
     pub(super) fn replconf(&mut self, args: &[&[u8]], session: &Session, visit: &mut Visit<'_>) {
@@ -88,17 +88,17 @@ impl Node {
         match answer {
             Answer::Ok => reply.ok(),
             Answer::Error(text) => reply.error(&text),
-            // Only our own primary may ask for an acknowledgement, and that is answered where the
-            // stream is applied.
+            // Only this node's primary may send GETACK, which is handled where its stream is
+            // applied.
             Answer::Silence | Answer::Acknowledge => {}
         }
         self.replica_introduced(session, visit.now, visit.out);
     }
 
-    /// PSYNC: goes on from where the replica is, or leaves it to wait for a snapshot.
+    /// PSYNC: accepts a partial resync, or queues the replica for a full one.
     pub(super) fn psync(&mut self, args: &[&[u8]], session: &mut Session, visit: &mut Visit<'_>) {
         if self.serving.is_attached(session.conn) {
-            // It is a replica already, and what it is being sent must not be mixed up.
+            // Already a replica: a reply would corrupt its stream.
             return;
         }
         let word = args.get(3).filter(|word| word.eq_ignore_ascii_case(b"failover"));
@@ -125,7 +125,7 @@ impl Node {
             let text = "ERR value is not an integer or out of range";
             return Reply::new(visit.buffer, session.protocol).error(text);
         };
-        // On the wire a position is the number of the next byte, counted from one.
+        // PSYNC names the next byte it wants, counted from one.
         let next = next.checked_sub(1).and_then(|next| u64::try_from(next).ok());
         let asked = ReplicationId::parse(args[1]).zip(next);
         let placed = self.become_source(session, visit);
@@ -150,7 +150,7 @@ impl Node {
         }
     }
 
-    /// SYNC: as PSYNC without a position, from who does not know PSYNC.
+    /// SYNC: a full sync for clients that predate PSYNC.
     pub(super) fn sync(&mut self, session: &mut Session, visit: &mut Visit<'_>) {
         if self.serving.is_attached(session.conn) {
             return;
@@ -164,7 +164,7 @@ impl Node {
         self.serving.sync(session.conn, visit.now.mono);
     }
 
-    /// Why this replica cannot have our stream now.
+    /// Returns the error reply if this node cannot serve a sync now.
     fn no_sync_now(&self, session: &Session, visit: &Visit<'_>) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
         if recovering || self.recovery.is_undecided() {
@@ -174,11 +174,11 @@ impl Node {
             return Some("NOMASTERLINK Can't SYNC while failing over");
         }
         let linked = !self.following.is_on() || self.following.is_up();
-        // A primary of ours that lost what we have wants it as it is.
+        // A restarted primary copies back its lost writes while the link to it is down.
         if !linked && !self.serving.has_returned(session.conn) {
             return Some("NOMASTERLINK Can't SYNC while not connected with my master");
         }
-        // Replies to what was said before would be taken for a part of the snapshot.
+        // Pending replies would be mistaken for part of the snapshot.
         if !visit.buffer.is_empty() || visit.out.queued(session.conn) > 0 {
             return Some("ERR SYNC and PSYNC are invalid with pending output");
         }
@@ -186,8 +186,8 @@ impl Node {
         endless.then_some("ERR Filtered replica requires EOF capability")
     }
 
-    /// From here on every change is in the stream, and the session's connection is a replica's.
-    /// Whether our data had a place in the stream's history before.
+    /// Creates the backlog and marks the connection as a replica's. Returns whether the dataset
+    /// already belonged to the replication ID.
     fn become_source(&mut self, session: &mut Session, visit: &mut Visit<'_>) -> bool {
         self.keep_stream();
         session.modes.replica = true;
@@ -201,7 +201,7 @@ impl Node {
     }
 }
 
-/// What is told.
+/// ROLE and INFO.
 impl Node {
     /// ROLE.
     pub(super) fn role(&self, reply: &mut Reply<'_>) {
@@ -220,7 +220,7 @@ impl Node {
         self.serving.list(&self.sessions, reply);
     }
 
-    /// The section of INFO, as `name:value` lines.
+    /// Returns the replication section of INFO, as `name:value` lines.
     pub(super) fn replication_section(&self, now: Now) -> String {
         let mut text = String::new();
         let mut line = |name: &str, value: &dyn Display| {
@@ -265,7 +265,7 @@ impl Node {
         line("repl_backlog_histlen", &length);
         text
     }
-    /// The lines of INFO about the link to our primary.
+    /// Writes the INFO fields about the link to the primary.
     fn link_lines(&self, link: &Link, now: Now, line: &mut dyn FnMut(&str, &dyn Display)) {
         let up = link.is_following();
         line("role", &"slave");

@@ -10,7 +10,7 @@ use machine::{Now, Out};
 use wire::reply::Reply;
 
 impl Node {
-    /// BGSAVE; inside a transaction it waits for the end of the turn.
+    /// BGSAVE. Inside a transaction it starts at the end of the event-loop iteration.
     pub(super) fn bgsave(
         &mut self,
         words: &[&[u8]],
@@ -42,7 +42,7 @@ impl Node {
         reply.simple("Background saving scheduled");
     }
 
-    /// BGREWRITEAOF; it begins at the turn's end, or when another snapshot is done.
+    /// BGREWRITEAOF. It starts at the end of the event-loop iteration, or after a running snapshot.
     pub(super) fn bgrewriteaof(&mut self, session: &Session, now: Now, reply: &mut Reply<'_>) {
         if self.rewrite_progress(now) == Progress::Running {
             let text = "ERR Background append only file rewriting already in progress";
@@ -56,7 +56,7 @@ impl Node {
         });
     }
 
-    /// SAVE: the client waits, nobody else does.
+    /// SAVE. It blocks only the calling client.
     pub(super) fn save(
         &mut self,
         session: &mut Session,
@@ -72,7 +72,7 @@ impl Node {
         self.files.wait(session.conn);
     }
 
-    /// SHUTDOWN: without an answer when it succeeds.
+    /// SHUTDOWN. On success there is no reply.
     pub(super) fn shutdown(
         &mut self,
         words: &[&[u8]],

@@ -1,4 +1,5 @@
-//! WAIT and WAITAOF: answered at once, when enough others have what a client wrote, or in time.
+//! WAIT and WAITAOF: block until enough replicas or disks have a client's writes, or until the
+//! timeout.
 
 use crate::node::Node;
 use crate::request::Visit;
@@ -83,7 +84,7 @@ impl Node {
         }
     }
 
-    /// At a turn's end: answers those who need wait no longer.
+    /// Replies to the waits that are satisfied or have timed out, after each event-loop iteration.
     pub(crate) fn answer_waits(&mut self, now: Now, out: &mut Out) {
         if !self.waits.is_empty() {
             let holders = Holders::new(&self.serving, &self.files, &self.config);
@@ -92,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Ends a client's wait before its time; whether there was one.
+    /// Ends a client's wait early, for CLIENT UNBLOCK. Returns whether it was waiting.
     pub(super) fn end_wait(&mut self, conn: ConnId, failing: bool, out: &mut Out) -> bool {
         let holders = Holders::new(&self.serving, &self.files, &self.config);
         let answering = (&mut self.sessions, &mut self.statistics);
@@ -100,11 +101,11 @@ impl Node {
     }
 }
 
-/// Reads how many milliseconds a client waits at most; 0 is for ever.
+/// Parses a timeout in milliseconds. 0 means no timeout.
 fn timeout(word: &[u8], now: Now) -> Result<Span, &'static str> {
     let millis = number::parse_i64(word).ok_or("ERR timeout is not an integer or out of range")?;
     let millis = u64::try_from(millis).map_err(|_| "ERR timeout is negative")?;
-    // Redis adds what its clock says.
+    // Redis rejects a timeout that overflows when added to the current time.
     if millis > i64::MAX as u64 - now.wall.millis() {
         return Err("ERR timeout is out of range");
     }

@@ -1,4 +1,4 @@
-//! A client connects.
+//! Accepts client connections.
 
 use crate::node::Node;
 use machine::{ConnId, Now, Out, Peer};

@@ -1,4 +1,5 @@
-//! Whether a command may run now. The quick answer is one AND in `execute`; this is the slow one.
+//! The slow path of admission, which finds the error for a rejected command. The fast path is one
+//! AND in `execute`.
 
 use super::Visit;
 use crate::clustering::Refusal;
@@ -7,12 +8,12 @@ use front::{Session, gate};
 use script::Flags;
 use wire::command::{Command, CommandId};
 
-/// Why a request does not run.
+/// Why a request is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Refused {
-    /// For this reason.
+    /// An ordinary error.
     Because(String),
-    /// Another node is to be asked, or the cluster does not serve its keys.
+    /// A cluster redirect, or the cluster cannot serve the keys.
     Elsewhere(String),
 }
 
@@ -23,15 +24,15 @@ impl From<Refusal> for Refused {
 }
 
 impl Refused {
-    /// The error as a client gets it.
+    /// Returns the error reply.
     pub(crate) fn text(&self) -> &str {
         let (Refused::Because(text) | Refused::Elsewhere(text)) = self;
         text
     }
 }
 
-/// The first gate that a command demands and finds closed, as an error, in Redis's order.
-/// `closed` are the gates closed for every session.
+/// Returns the error of the first admission check that fails, in Redis's order. `closed` holds the
+/// checks that are active for every session.
 pub(crate) fn refusal(
     session: &Session,
     closed: u32,
@@ -45,22 +46,22 @@ pub(crate) fn refusal(
         .map(|(_, _, error)| *error)
 }
 
-/// Why a gate that several states can close is closed.
+/// The states behind admission checks that have more than one possible cause.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reasons {
     /// The append-only file cannot be written.
     pub(crate) unwritten: bool,
     /// The last save failed.
     pub(crate) misconf: bool,
-    /// Too few replicas follow.
+    /// Fewer than `min-replicas-to-write` good replicas are connected.
     pub(crate) lonely: bool,
-    /// We are a read-only replica.
+    /// This node is a read-only replica.
     pub(crate) readonly: bool,
     /// This replica could not apply a command of its primary.
     pub(crate) diverged: bool,
 }
 
-/// What EXEC demands for the requests it will run.
+/// Returns the admission checks that EXEC needs for its queued requests.
 #[cold]
 pub(crate) fn demands_of_queue(id: CommandId, session: &Session) -> u32 {
     match &session.transaction.queue {
@@ -69,7 +70,8 @@ pub(crate) fn demands_of_queue(id: CommandId, session: &Session) -> u32 {
     }
 }
 
-/// What a script demands that has said what it does. Others are stopped when they do it.
+/// Returns the admission checks for a script's declared flags. A script without flags is checked
+/// per command.
 pub(crate) fn demands_of_script(flags: Flags) -> u32 {
     let writes = flags.declared && !flags.no_writes;
     let rules = [
@@ -81,13 +83,14 @@ pub(crate) fn demands_of_script(flags: Flags) -> u32 {
 }
 
 impl Node {
-    /// What a request demands that is queued: its command's row, and its script.
+    /// Returns the admission checks of a queued request: those of its command and its script.
     pub(super) fn demands_in_queue(&self, row: &Command, args: &[&[u8]]) -> u32 {
         let script = self.scripting.flags(row.id, args).map_or(0, demands_of_script);
         self.specs[row.id as usize].demands | script
     }
 
-    /// What a command demands, once memory has been looked at: nothing of it where there is room.
+    /// Evicts if needed, and returns `demands` with the memory check set only if memory is
+    /// exhausted.
     pub(super) fn weigh_memory(
         &mut self,
         id: CommandId,
@@ -96,7 +99,7 @@ impl Node {
         visit: &mut Visit<'_>,
     ) -> u32 {
         use CommandId::{Discard, Exec, Quit, Reset};
-        // A queue takes memory, whatever it holds.
+        // Queueing uses memory, whatever the command.
         let queued = session.transaction.queue.is_some()
             && !matches!(id, Discard | Exec | Quit | Reset)
             && session.is_authenticated();
@@ -110,7 +113,7 @@ impl Node {
         }
     }
 
-    /// Why gates are closed.
+    /// Returns the current causes of closed gates.
     pub(crate) fn reasons(&self) -> Reasons {
         Reasons {
             unwritten: self.files.aof().broken().is_some(),
@@ -126,7 +129,7 @@ impl Node {
 
 type Gate = (u32, fn(Reasons) -> bool, &'static str);
 
-/// What is answered while data is loaded.
+/// The error while the dataset is loading.
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 
 const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently \
@@ -135,7 +138,7 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
     (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
     error.";
 
-/// The reason follows it.
+/// The prefix of the error for a failed AOF write. The cause is appended.
 pub(crate) const UNWRITTEN: &str = "MISCONF Errors writing to the AOF file: ";
 
 /// Gates and their errors, in the order in which Redis checks them after
@@ -145,7 +148,7 @@ const GATES: [Gate; 14] = [
     (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
     (gate::WRITE, |reasons| reasons.misconf, MISCONF),
     (gate::WRITE, |reasons| reasons.unwritten, UNWRITTEN),
-    // Health checks and Sentinels look at nothing else.
+    // Health checks and Sentinels only send PING.
     (gate::SOUND, |reasons| reasons.unwritten && !reasons.misconf, UNWRITTEN),
     (gate::SOUND, |_| true, MISCONF),
     (gate::WRITE, |reasons| reasons.lonely, "NOREPLICAS Not enough good replicas to write."),

@@ -1,8 +1,7 @@
-//! Looking ahead: what is known of requests before they run, and the memory that they will need.
+//! Looks up requests before they run and prefetches the memory that they will access.
 //!
-//! Memory is asked for in sweeps over several requests, so that it has time to arrive: what leads
-//! to the tables of a cluster's slots, the tables, buckets, entries, members. Nothing here changes
-//! anything that can be seen.
+//! Prefetching runs in passes over a batch, so that cache misses overlap: slots, tables, buckets,
+//! entries, members. It has no visible effect.
 
 use crate::node::Node;
 use machine::ConnId;
@@ -13,24 +12,24 @@ use wire::command::{self, Command};
 use wire::request::{BATCH, Batch};
 use wire::slot::slot;
 
-/// What is known of a request before it runs.
+/// The command and first key of a request, looked up before it runs.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Ahead {
     pub(super) row: Option<&'static Command>,
-    /// Of its first key; the default if there is none.
+    /// The hash of the first key; the default if there is none.
     pub(super) hash: Hash,
     pub(super) place: Place,
 }
 
 impl Node {
-    /// Has memory fetched for connections that have sent one request each. A pipeline looks ahead
-    /// by itself. Returns a bit for each input that may take long: a pipeline, and what depends on
-    /// more than the request's own size.
+    /// Prefetches for connections that have sent one request each; a pipeline does its own. Returns
+    /// a bit for each input that may be slow: a pipeline, or a command whose cost is not bounded by
+    /// the request's size.
     pub(crate) fn expect_requests(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         if !self.stages.prefetch {
             return !0;
         }
-        // Sessions are out of the cache, too: they are looked at side by side.
+        // Sessions miss the cache too, so they are loaded in one pass.
         let mut databases = [None; BATCH];
         for (db, (conn, _)) in databases.iter_mut().zip(inputs) {
             *db = self.sessions.get(*conn).map(|session| session.db);
@@ -50,7 +49,7 @@ impl Node {
         lasting
     }
 
-    /// The same for commands of a stream that is repeated here.
+    /// Prefetches for a batch from the replication stream or the AOF.
     pub(crate) fn expect_stream(&self, batch: &Batch<'_>) {
         let (mut ahead, db) = ([Ahead::default(); BATCH], self.stream.followed_db());
         for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
@@ -62,7 +61,7 @@ impl Node {
         self.fetch(batch, &ahead[..batch.len()]);
     }
 
-    /// Finds a request's row, and the place of its first key.
+    /// Looks up a request's command, and the hash and slot of its first key.
     #[inline]
     pub(super) fn look_ahead(&self, db: u32, args: &[&[u8]]) -> Ahead {
         let renames = &self.config.admission.renames;
@@ -72,7 +71,7 @@ impl Node {
         self.look_ahead_as(row, db, args)
     }
 
-    /// The same for a request whose row is known.
+    /// Like `look_ahead`, for a request whose command is known.
     #[inline]
     pub(super) fn look_ahead_as(&self, row: &'static Command, db: u32, args: &[&[u8]]) -> Ahead {
         let key = match row.first_key {
@@ -85,20 +84,20 @@ impl Node {
         Ahead { row: Some(row), hash: self.data.keyspace.hash(key), place }
     }
 
-    /// The first key of a command that has it at no fixed place: OBJECT ENCODING, LMPOP, XREAD.
+    /// Finds the first key of a command with no fixed key index: OBJECT ENCODING, LMPOP, XREAD.
     #[inline]
     fn key_elsewhere<'r, 'a>(&self, row: &Command, args: &'r [&'a [u8]]) -> Option<&'r &'a [u8]> {
         if !row.subcommands.is_empty() {
             let index = command::lookup_sub(row, args.get(1)?)?.first_key;
             return args.get(usize::from(index)).filter(|_| index > 0);
         }
-        // Such handlers hash their keys themselves, and only need to be told the slot.
+        // Such handlers hash their keys themselves, and need only the slot.
         self.specs[row.id as usize].handler.filter(|_| self.clustering.is_some())?;
         args.get(command::key_positions(row, args).first()?.index)
     }
 
-    /// Has fetched what these requests will look at. Each sweep is short: the processor then waits
-    /// for several pieces of memory at once.
+    /// Prefetches what these requests will access. Each pass is short, so that the CPU waits for
+    /// several cache misses at once.
     #[inline]
     pub(super) fn fetch(&self, batch: &Batch<'_>, ahead: &[Ahead]) {
         let keyspace = &self.data.keyspace;
@@ -109,7 +108,7 @@ impl Node {
         }
         keyed().for_each(|(_, ahead)| keyspace.prefetch_bucket(ahead.place, ahead.hash));
         for (i, ahead) in keyed() {
-            // A new value is about as long as the old one, and a read one as the last ones.
+            // Guess the entry's size from the new value, or for a read from recent replies.
             let len = batch.args(i).get(2).map_or(self.usual_reply, |value| value.len());
             keyspace.prefetch_entry(ahead.place, ahead.hash, len);
         }

@@ -1,4 +1,5 @@
-//! Requests that wait for elements, and those that bring them.
+//! Blocking commands (BLPOP, XREAD BLOCK and others): blocks clients and serves them when keys are
+//! ready.
 
 use super::{Call, Visit};
 use crate::node::Node;
@@ -10,8 +11,8 @@ use wire::command::Command;
 use wire::reply::Reply;
 
 impl Node {
-    /// Keeps a request until there is something for it, and takes its reply back. Within a
-    /// transaction nobody waits: there the reply holds. Whether it waits.
+    /// Blocks the client and discards the provisional reply. Inside a transaction nothing blocks,
+    /// and that reply stands. Returns whether the client blocked.
     pub(super) fn block(
         &mut self,
         row: &'static Command,
@@ -46,8 +47,7 @@ impl Node {
         true
     }
 
-    /// Runs anew what waits for keys that were written to, unless that is within a transaction or
-    /// beside a script.
+    /// Serves clients blocked on keys that were written, unless a transaction or script is running.
     #[inline]
     pub(super) fn serve_ready(&mut self, session: &Session, visit: &mut Visit<'_>) {
         if self.blocking.is_ready()
@@ -62,10 +62,10 @@ impl Node {
         }
     }
 
-    /// Runs anew what waits for keys that were written to.
+    /// Re-runs the requests of clients blocked on keys that were written.
     #[cold]
     pub(crate) fn serve_waiters(&mut self, now: Now, out: &mut Out) {
-        // Large values in the reply at hand wait for their place meanwhile.
+        // Set aside the large values that belong to the current reply.
         let splices = std::mem::take(&mut self.data.splices);
         self.blocking.serve(true);
         while let Some((name, waiting)) = self.blocking.next_ready() {
@@ -78,7 +78,8 @@ impl Node {
         self.data.splices = splices;
     }
 
-    /// The first of these clients for whom a key has an answer. If its time has come, it goes.
+    /// Returns the first of these clients that the key can serve. Removes the key if it has
+    /// expired.
     fn next_served(
         &mut self,
         name @ (key, db): &Name,

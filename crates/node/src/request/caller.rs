@@ -1,4 +1,4 @@
-//! A server as the script that runs on it sees it.
+//! The server side of `redis.call`: admits and runs the commands of a script.
 
 use super::admit;
 use super::{Call, Visit};
@@ -13,7 +13,7 @@ use store::command::Request;
 use wire::command::{Command, flag};
 use wire::reply::{Protocol, Reply};
 
-/// See the module's documentation.
+/// The script engine's interface to the node, for one run of a client's script.
 pub(super) struct Caller<'c> {
     node: &'c mut Node,
     session: &'c mut Session,
@@ -30,12 +30,12 @@ impl<'c> Caller<'c> {
         run: &'c mut Run,
         (out, (now, stamp)): (&'c mut Out, (Now, Stamp)),
     ) -> Self {
-        // For what it asks of keys no time passes; leases run out all the same.
+        // Key expiry sees a frozen clock during a script, but leases still expire.
         let now = Now { wall: run.began.wall, ..now };
         Caller { node, session, run, out, now, stamp }
     }
 
-    /// Whether a command may run; else why not, in Redis's order.
+    /// Checks whether a command may run, in Redis's order.
     fn admit(&mut self, row: &'static Command, call: &Call<'_>) -> Result<(), String> {
         let args = call.request.args;
         if !row.accepts(args.len()) {
@@ -67,7 +67,7 @@ impl<'c> Caller<'c> {
         self.route(row, call)
     }
 
-    /// Whether the keys of a command are here.
+    /// In cluster mode, checks that this node serves the command's keys.
     fn route(&mut self, row: &'static Command, call: &Call<'_>) -> Result<(), String> {
         let demands = self.node.specs[row.id as usize].demands;
         let Some(clustering) = self.node.clustering.as_ref().filter(|_| demands & gate::KEYS != 0)
@@ -129,7 +129,7 @@ impl Host for Caller<'_> {
     }
 
     fn set_passed(&mut self, passed: Passed) {
-        // The file and replicas read the same stream.
+        // The AOF and replicas read the same stream.
         self.node.stream.set_muted(!passed.file && !passed.replicas);
     }
 

@@ -1,4 +1,4 @@
-//! One command: admitted, applied, measured, committed.
+//! Executes one command: admission, the handler, propagation and statistics.
 
 use super::admit::{self, Refused, UNWRITTEN};
 use crate::clients::shown;
@@ -14,14 +14,14 @@ use store::keyspace::Place;
 use wire::command::{self, Command, CommandId};
 use wire::reply::Reply;
 
-/// What a node knows of each command beside its row.
+/// The node's precomputed dispatch data for a command.
 #[derive(Clone, Copy)]
 pub(crate) struct Spec {
-    /// The gates it must pass.
+    /// The admission checks that it must pass.
     pub(crate) demands: u32,
     /// Its handler, if it works on data.
     pub(crate) handler: Option<Handler>,
-    /// It takes no longer than its request is long.
+    /// Its running time is bounded by the size of the request.
     pub(crate) brief: bool,
 }
 
@@ -37,17 +37,17 @@ pub(crate) fn specs() -> Vec<Spec> {
         .collect()
 }
 
-/// What requests of one connection share while they run.
+/// The context shared by consecutive requests of one connection.
 pub(crate) struct Visit<'t> {
     pub(crate) now: Now,
     pub(crate) out: &'t mut Out,
     /// Where replies go.
     pub(crate) buffer: &'t mut Vec<u8>,
-    /// The stopwatch at the end of the last command.
+    /// The tick counter at the end of the last command.
     pub(crate) ticks: u64,
-    /// What keys are marked with when they are used.
+    /// The LRU or LFU stamp for accessed keys.
     pub(crate) stamp: Stamp,
-    /// The stopwatch when `now` was the time.
+    /// The tick counter when `now` was read.
     pub(crate) read_at: u64,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct Call<'a> {
     pub(crate) request: Request<'a>,
     /// The slot of the first key, in cluster mode.
     pub(crate) slot: u16,
-    /// The request as received, if it came in one piece and somebody wants the stream.
+    /// The request as received, if it arrived in one piece and there is a backlog.
     pub(crate) raw: &'a [u8],
 }
 
@@ -77,7 +77,7 @@ impl Node {
             Err(refused) => return self.refuse(session, call, &refused, visit),
         };
         session.last = Some(row.id);
-        // Whether there is memory has been seen to.
+        // `resolve` has already checked memory.
         let closed = (session.closed | self.closed) & !gate::MEMORY;
         if closed & self.specs[row.id as usize].demands != 0 {
             return self.detour(row, session, call, visit);
@@ -144,7 +144,7 @@ impl Node {
         self.measure(row, session, call.request.args, start, visit);
     }
 
-    /// A client has written to a replica.
+    /// Handles a client's write to a writable replica.
     #[cold]
     fn wrote_locally(&mut self, row: &'static Command, db: u32, taken: Taken, args: &[&[u8]]) {
         self.data.own_keys.remember(row, db, args, &self.data.keyspace);
@@ -153,7 +153,7 @@ impl Node {
         }
     }
 
-    /// The row of a request that may run.
+    /// Resolves a request to its command and runs the admission checks.
     #[inline]
     fn resolve(
         &mut self,
@@ -174,8 +174,8 @@ impl Node {
             shut = (session.closed | self.closed) & demands != 0;
         }
         if shut {
-            // A cluster sends a request on before it looks at what may be done here: a replica
-            // says where to write, not that nobody writes to it.
+            // Cluster routing precedes the remaining checks, so that a replica answers a write with
+            // MOVED rather than READONLY.
             let first = gate::PROTECTED | gate::AUTH | gate::SINGLE | gate::LOADED;
             let first = if self.clustering.is_some() { first } else { !0 };
             self.pass(row, session, demands & first)?;
@@ -196,7 +196,7 @@ impl Node {
         Ok(row)
     }
 
-    /// What decides beside the picture of the cluster whether a request is for us.
+    /// Returns the local state that cluster routing needs in addition to the topology.
     pub(super) fn here(&self, now: Now) -> Here<'_> {
         Here {
             keyspace: &self.data.keyspace,
@@ -208,7 +208,7 @@ impl Node {
         }
     }
 
-    /// The error of the first gate in the way.
+    /// Runs the admission checks in `demands`, and returns the first error.
     #[cold]
     pub(super) fn pass(
         &self,
@@ -228,7 +228,7 @@ impl Node {
         }
     }
 
-    /// Answers a request that does not run. It spoils the transaction it belongs to.
+    /// Sends the error for a rejected request, and aborts its transaction.
     #[cold]
     fn refuse(
         &mut self,
@@ -270,7 +270,7 @@ impl Node {
         }
     }
 
-    /// A request that is admitted, while a gate is closed that refuses nothing.
+    /// The slow path for an admitted request: pauses, MULTI queueing, MONITOR and client modes.
     #[cold]
     fn detour(
         &mut self,
@@ -296,7 +296,7 @@ impl Node {
         }
         end_asking(Some(row.id), session);
         end_caching(row, session);
-        // The answers are messages, not replies.
+        // Subscription confirmations are push messages, which CLIENT REPLY does not suppress.
         let start = if is_subscription(row.id) { visit.buffer.len() } else { start };
         self.mute(session, start, visit);
         if replica {
@@ -304,7 +304,7 @@ impl Node {
         }
     }
 
-    /// Runs a request before the eyes of whoever wants to see it.
+    /// Runs a request with support for MONITOR, CLIENT TRACKING and CLIENT NO-TOUCH.
     pub(crate) fn observe(
         &mut self,
         row: &'static Command,
@@ -331,14 +331,14 @@ impl Node {
         if session.hearing.tracked.is_some() && row.flags.has(command::flag::READONLY) && !calls {
             self.remember_read(row, session, call.request.args);
         }
-        // Who waited for elements has been seen when it came.
+        // Monitors already saw a blocked request when it first arrived.
         if !shown {
             let request = (&*session, call.request.args);
             self.monitors.show(row, request, visit.now.wall, visit.buffer, visit.out);
         }
     }
 
-    /// When the keys of a request were last used.
+    /// Returns the access stamps of a request's keys.
     fn access(&self, row: &Command, session: &Session, call: &Call<'_>) -> Vec<(Vec<u8>, u32)> {
         let args = call.request.args;
         let keys = command::key_positions(row, args).into_iter().filter_map(|key| {
@@ -349,12 +349,12 @@ impl Node {
         keys.collect()
     }
 
-    /// Takes back a reply that the session does not want.
+    /// Discards the reply if CLIENT REPLY suppresses it.
     pub(super) fn mute(&mut self, session: &mut Session, start: usize, visit: &mut Visit<'_>) {
         match session.modes.replies {
             Replies::All | Replies::SkipNext => {}
             Replies::None => self.take_back(start, visit),
-            // The answer is still to come, and is the one to be left out.
+            // The reply to skip is still pending.
             Replies::Skip if session.waiting.is_on() && visit.buffer.len() == start => {}
             Replies::Skip => {
                 self.take_back(start, visit);
@@ -364,8 +364,8 @@ impl Node {
         }
     }
 
-    /// What was read may not be on the disk yet: the reply, which begins at `start`, waits for it.
-    /// While nothing can be written it would wait for who knows how long: that is said instead.
+    /// Makes the reply at `start` wait until the data it shows is on disk. If the AOF cannot be
+    /// written, replies with an error instead of waiting indefinitely.
     #[cold]
     fn guard_read(
         &mut self,
@@ -391,7 +391,8 @@ impl Node {
         self.data.splices.retain(|splice| splice.at <= start);
     }
 
-    /// Who follows the stream cannot be answered: a reply would be taken for a part of it.
+    /// Disconnects a replica whose command produced a reply, which would corrupt its replication
+    /// stream.
     fn silence_replica(
         &mut self,
         session: &mut Session,
@@ -424,7 +425,7 @@ impl Node {
         visit.out.close(session.conn);
     }
 
-    /// A command on data.
+    /// Runs a data command.
     #[inline]
     fn apply(
         &mut self,
@@ -453,7 +454,7 @@ impl Node {
         handler(&mut context, request);
     }
 
-    /// A command about the session or the server.
+    /// Runs a connection or server command.
     #[cold]
     fn other(
         &mut self,
@@ -466,7 +467,8 @@ impl Node {
             return self.publish(id, args, session, visit);
         }
         if self.subscriptions.has_post() && session.transaction.running.is_none() {
-            // What was said before is heard before, in the words of before.
+            // Deliver earlier messages first, before this command can change the protocol or
+            // subscriptions.
             self.send_messages(Some((session, visit.buffer)), visit.out);
         }
         let spoke = session.protocol;
@@ -494,7 +496,7 @@ impl Node {
         }
     }
 
-    /// Counts the command and its time; the end of one is the start of the next.
+    /// Records the command's statistics. One clock reading ends this command and starts the next.
     #[inline]
     pub(super) fn measure(
         &mut self,
@@ -527,8 +529,8 @@ impl Node {
         }
     }
 
-    /// Commands have taken time, which the next ones must see, or keys would expire too late and
-    /// new timeouts too early. Within a transaction or a script no time passes, as in Redis.
+    /// Advances the cached time after slow commands, or keys would expire too late and new timeouts
+    /// too early. As in Redis, time is frozen within a transaction or script.
     #[cold]
     pub(super) fn advance_clock(&self, ticks: u64, session: &Session, visit: &mut Visit<'_>) {
         if session.transaction.running.is_none() && self.stages.clock {
@@ -555,7 +557,7 @@ impl Node {
     }
 }
 
-/// The command or subcommand that a request is counted for, if there is one of its name.
+/// Returns the command or subcommand that a rejected request is counted for, if it exists.
 fn meant(call: &Call<'_>) -> Option<&'static Command> {
     let row = call.row.filter(|row| row.built)?;
     match call.request.args.get(1) {
@@ -566,7 +568,7 @@ fn meant(call: &Call<'_>) -> Option<&'static Command> {
     }
 }
 
-/// After CLIENT REPLY SKIP the next reply is the one to be left out.
+/// After CLIENT REPLY SKIP, marks the current reply as the one to skip.
 fn arm(session: &mut Session) {
     if session.modes.replies == Replies::SkipNext {
         session.modes.replies = Replies::Skip;

@@ -1,4 +1,4 @@
-//! Requests that were held back on their way: kept, and run when what they wait for has come.
+//! Postponed requests: stored during a pause or a key migration, and run when it ends.
 
 use super::{Call, Visit};
 use crate::ending::Exit;
@@ -9,7 +9,8 @@ use machine::{Now, Out};
 use wire::command::{Command, CommandId, flag};
 
 impl Node {
-    /// Keeps a request if it has to wait: for keys on their way, or for the end of a pause.
+    /// Postpones a request if its keys are being migrated or clients are paused. Returns whether it
+    /// did.
     pub(super) fn hold_back(
         &mut self,
         row: &'static Command,
@@ -41,7 +42,7 @@ impl Node {
         true
     }
 
-    /// Whether a command may change anything: a script may have said that it does not.
+    /// Whether a command may write. A script can declare `no-writes`.
     fn may_write(&self, row: &Command, args: &[&[u8]]) -> bool {
         let may = row.flags.has(flag::WRITE) || row.flags.has(flag::MAY_REPLICATE);
         may && !self.scripting.flags(row.id, args).is_some_and(|flags| flags.no_writes)
@@ -60,7 +61,7 @@ impl Node {
         Held { conn: session.conn, requests, waited: self.blocking.waited() }
     }
 
-    /// Runs what waited for a pause, once there is none.
+    /// Runs the postponed requests once the pause has ended.
     pub(crate) fn run_postponed(&mut self, now: Now, out: &mut Out) {
         if self.pause.is_on() {
             return;
@@ -74,7 +75,7 @@ impl Node {
         }
     }
 
-    /// Runs a request that was held back, and lets its client go on.
+    /// Runs a postponed or blocked request, and resumes its client.
     pub(crate) fn run_held(&mut self, held: &Held, awaited: Awaited, now: Now, out: &mut Out) {
         let Held { conn, requests, waited } = held;
         let Some(mut session) = self.sessions.take(*conn) else { return };
@@ -98,14 +99,14 @@ impl Node {
     }
 }
 
-/// Whether a request runs while a script has paused, where others wait.
+/// Whether a request may run while a script has yielded.
 fn passes_script(row: &Command, args: &[&[u8]], session: &Session) -> bool {
     match row.id {
-        // Half of what a script does must not be saved.
+        // A script's partial writes must not be saved.
         CommandId::Shutdown => Exit::parse(&args[1..]).is_none_or(|exit| exit.save == Some(false)),
         CommandId::Ping | CommandId::ClientSetname => true,
-        // A Sentinel's PING would wait behind these, and we would be down for it. Those of every
-        // make name their connections so.
+        // A Sentinel's PING would queue behind these, and it would mark this node as down. Redis,
+        // Valkey and Holdfast Sentinels all use this name prefix.
         CommandId::Info | CommandId::Publish => session.label.name.starts_with("sentinel-"),
         _ => row.flags.has(flag::ALLOW_BUSY),
     }

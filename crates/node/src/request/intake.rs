@@ -1,4 +1,4 @@
-//! From bytes to requests: decoding and handing over.
+//! Decodes client input into batches of requests, runs them and queues the replies.
 
 use super::ahead::Ahead;
 use super::{Call, Visit};
@@ -13,18 +13,18 @@ use wire::command::Command;
 use wire::reply::Reply;
 use wire::request::{Assembled, BATCH, Batch, Progress};
 
-/// A connection that waits is read on, so that its end is noticed, until this much is kept of it;
-/// then the system keeps the rest and tells the sender to wait.
+/// A blocked client is still read, so that a disconnect is noticed, until this many bytes are
+/// buffered. TCP flow control then takes over.
 const KEPT: usize = 64 << 10;
 
 impl Node {
-    /// Bytes of a client: runs every complete request in them.
+    /// Runs every complete request in a client's input.
     pub(crate) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
         let Some(mut session) = self.sessions.take(conn) else {
             if self.migrations.owns(conn) {
                 return self.migrations.received(conn, bytes, &self.data.keyspace, now, out);
             }
-            // A connection that is being turned away: what it says does not matter.
+            // The connection is being rejected, so its input is discarded.
             return out.consumed(bytes.len());
         };
         if session.waiting.is_on() {
@@ -48,8 +48,8 @@ impl Node {
         self.hand_over(session, buffer, before, out);
     }
 
-    /// Ends what a connection's requests share: their replies leave, the session goes back.
-    /// `before` is the length of the buffer when it was lent.
+    /// Queues the replies and returns the session to the table. `before` is the length of the
+    /// buffer when it was borrowed.
     #[inline(always)]
     pub(crate) fn hand_over(
         &mut self,
@@ -101,8 +101,8 @@ impl Node {
         self.execute(session, &Call { row: Some(row), request, slot: call.slot, raw: &[] }, visit);
     }
 
-    /// Runs a request that was kept; `row`: what it was then, since its name may have been
-    /// replaced.
+    /// Runs a stored request. `row` is the command it resolved to then, since its name may have
+    /// been replaced.
     pub(crate) fn execute_kept(
         &mut self,
         row: Option<&'static Command>,
@@ -125,7 +125,7 @@ impl Node {
         }
     }
 
-    /// A large argument that the decoder asked for.
+    /// Delivers a large argument that was read into its own allocation.
     pub(crate) fn body(&mut self, conn: ConnId, body: Arc<[u8]>) {
         if self.following.is_link(conn) {
             self.statistics.traffic.repl_input += body.len() as u64;
@@ -136,7 +136,7 @@ impl Node {
         }
     }
 
-    /// Decodes and runs; how many bytes are done with.
+    /// Decodes and runs requests. Returns the number of bytes consumed.
     fn requests(&mut self, session: &mut Session, bytes: &[u8], visit: &mut Visit<'_>) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
@@ -147,7 +147,7 @@ impl Node {
                 Ok(Progress::More { consumed }) => {
                     match self.batch(session, &batch, visit) {
                         None => at += consumed,
-                        // The rest will be offered again when the session goes on.
+                        // The rest is delivered again when the session resumes.
                         Some(next) => {
                             session.decoder.rewind();
                             at = next.as_ptr() as usize - bytes.as_ptr() as usize;
@@ -176,7 +176,7 @@ impl Node {
         if session.closing { bytes.len() } else { at }
     }
 
-    /// Looks ahead at a batch, and runs it. Returns the first request that has to wait, if one has.
+    /// Prefetches for a batch and runs it. Returns the first request that has to wait, if any.
     #[inline]
     fn batch<'a>(
         &mut self,
@@ -240,7 +240,7 @@ impl Node {
     }
 }
 
-/// Whether the request behind the one that the session waits for may run all the same.
+/// Whether the next request may run although the session is waiting for the previous one.
 #[cold]
 fn goes_on(session: &Session, batch: &Batch<'_>, at: usize) -> bool {
     session.waiting.is_for(Awaited::Cluster)

@@ -1,8 +1,7 @@
-//! A client's requests, from their bytes to their effects: the hot path.
+//! The hot path of client requests, from input bytes to effects.
 //!
-//! `intake` decodes, `ahead` has memory fetched, `admit` refuses, `execute` applies and measures,
-//! `transaction` holds what MULTI, EXEC and WATCH do. `held` and `blocking` run later what cannot
-//! run at once.
+//! Requests are decoded, prefetched for, admitted, executed and measured. Transactions, scripts,
+//! and postponed or blocked requests have their own files.
 
 mod accept;
 mod admit;

@@ -1,8 +1,8 @@
-//! EVAL and its kin: a script from its request to its reply, over several turns if need be.
+//! EVAL, EVALSHA and SCRIPT: runs a script, across several event-loop iterations if needed.
 //!
-//! A script runs in its client's session, and what it did goes into the stream as one piece. One
-//! that takes long pauses; until it ends nothing else touches the data, as during CLIENT PAUSE.
-//! Once `busy-reply-threshold` is over, others are told instead of kept waiting.
+//! A script runs in its client's session, and its effects are replicated as one unit. A long script
+//! yields; until it ends nothing else touches the data, as during CLIENT PAUSE. After
+//! `busy-reply-threshold`, other clients get BUSY errors instead of waiting.
 
 use super::caller::Caller;
 use super::{Call, Visit, admit};
@@ -17,17 +17,17 @@ use wire::command::{self, Command, CommandId, flag};
 use wire::number;
 use wire::reply::Reply;
 
-/// What is answered to others while a script or a function runs for too long.
+/// The BUSY errors for a script and for a function.
 const BUSY: [&str; 2] = [
     "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
     "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
 ];
 
-/// How much of the time a script gets that has paused, if there is other work.
+/// The percentage of time that a yielded script gets when there is other work.
 const SHARE: u8 = 90;
 
 impl Node {
-    /// EVAL, EVALSHA and those that only read.
+    /// EVAL, EVALSHA, EVAL_RO and EVALSHA_RO.
     pub(crate) fn eval(
         &mut self,
         id: CommandId,
@@ -52,7 +52,7 @@ impl Node {
         }
     }
 
-    /// The script, how many keys it is given, and what it may do; else why it does not run.
+    /// Returns the script, its number of keys and its restrictions, or the error reply.
     fn prepare(
         &mut self,
         args: &[&[u8]],
@@ -85,7 +85,7 @@ impl Node {
         Ok((callee, keys, rules))
     }
 
-    /// What a script may do now; else why it does not run.
+    /// Returns the restrictions on a script with these flags, or the error reply if it cannot run.
     pub(crate) fn rules(
         &mut self,
         flags: Flags,
@@ -130,7 +130,8 @@ impl Node {
         visit: &mut Visit<'_>,
     ) {
         let Some(mut engine) = self.scripting.take_engine(callee.function) else {
-            return Reply::new(visit.buffer, session.protocol).error("ERR a script runs already");
+            return Reply::new(visit.buffer, session.protocol)
+                .error("ERR a script is already running");
         };
         let within = session.transaction.running.is_some();
         let (keys, values) = args[3..].split_at(keys);
@@ -171,11 +172,11 @@ impl Node {
             return;
         }
         self.end_script(&run, session);
-        // It took as long as all that was in it.
+        // The command's duration includes all the script's calls.
         visit.ticks = run.ticks;
     }
 
-    /// What a script did is whole.
+    /// Propagates the effects of a finished script.
     fn end_script(&mut self, run: &Run, session: &mut Session) {
         self.stream.set_muted(false);
         if !run.within {
@@ -190,7 +191,7 @@ impl Node {
         }
     }
 
-    /// At a turn's end: goes on with the script that has paused. Whether it has paused again.
+    /// Resumes the yielded script, if any. Returns whether it has yielded again.
     pub(crate) fn advance_script(&mut self, now: Now, out: &mut Out) -> bool {
         let Some(mut run) = self.scripting.take_paused() else { return false };
         let engine = self.scripting.take_engine(run.callee.function);
@@ -216,7 +217,7 @@ impl Node {
         if outcome == Outcome::Paused {
             out.more_work(SHARE);
             if !gone {
-                // What was said before it may not have left yet.
+                // Earlier replies may still be unsent.
                 out.put_reply(run.conn, buffer, before);
             }
             self.keep_on(run, session, gone);
@@ -236,7 +237,7 @@ impl Node {
             self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
         }
         if self.stream.end() != position && self.files.aof().is_on() {
-            // The batches of the turns in which it wrote have gone to the file without its changes.
+            // The AOF batches of the iterations in which it wrote did not contain its effects.
             session.written.batch = self.files.aof_mut().wrote(None);
         }
         self.mute(&mut session, before, &mut visit);
@@ -255,26 +256,27 @@ impl Node {
         false
     }
 
-    /// Goes on with the transaction in which a script had paused.
+    /// Continues the transaction in which a script had yielded.
     fn resume_transaction(&mut self, rest: Rest, session: &mut Session, visit: &mut Visit<'_>) {
         self.exec_rest(rest, session, visit);
         if !session.waiting.is_for(Awaited::Script) {
-            // An error among its replies is none of its own.
+            // An error among the replies does not count as a failure of EXEC.
             let end = visit.buffer.len();
             self.measure(command::get(CommandId::Exec), session, &[b"exec"], end, visit);
         }
     }
 
-    /// A script has ended whose client is gone. The next of its transaction may have paused.
+    /// Cleans up after a script whose client has disconnected. The next script in its transaction
+    /// may have yielded.
     fn leave_orphan(&mut self, session: Box<Session>) {
-        // Large values of its replies would go to whoever is answered next.
+        // Otherwise its large reply values would be sent to the next client.
         self.data.splices.clear();
         if let Some(next) = self.scripting.paused_mut() {
             next.orphan = Some(session);
         }
     }
 
-    /// What had to wait for the end of a script that had paused.
+    /// Runs the work that waited for a yielded script to end.
     fn after_script(&mut self, now: Now, out: &mut Out) {
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
@@ -290,7 +292,7 @@ impl Node {
         }
     }
 
-    /// The script has paused again.
+    /// Stores a script that has yielded again.
     fn keep_on(&mut self, mut run: Box<Run>, session: Box<Session>, gone: bool) {
         if gone {
             run.orphan = Some(session);
@@ -300,7 +302,7 @@ impl Node {
         self.scripting.pause(run);
     }
 
-    /// Whether the script that has paused has run for too long: then those who wait are told.
+    /// Once the script exceeds `busy-reply-threshold`, logs it and sends BUSY to waiting clients.
     fn check_slow(&mut self, now: Now, out: &mut Out) {
         let patience = self.config.clients.busy_after;
         let due = self.scripting.deadline(patience).is_some_and(|at| at <= now.mono);
@@ -321,13 +323,13 @@ impl Node {
         }
     }
 
-    /// What a request is told that does not run because a script does.
+    /// Returns the BUSY error if a slow script keeps this command from running.
     pub(super) fn busy(&self, row: &Command) -> Option<&'static str> {
         let refused = self.scripting.is_slow() && !row.flags.has(flag::ALLOW_BUSY);
         refused.then(|| self.busy_running())
     }
 
-    /// What is said of the script or function that runs.
+    /// Returns the BUSY error for the running script or function.
     pub(crate) fn busy_running(&self) -> &'static str {
         BUSY[usize::from(self.scripting.paused().is_some_and(|run| run.callee.function))]
     }
@@ -386,7 +388,7 @@ impl Node {
                 _ => reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
             },
             CommandId::ScriptKill => self.kill_script(false, &mut reply),
-            _ => reply.error("ERR scripts are not debugged here: redis.log() writes to the log"),
+            _ => reply.error("ERR SCRIPT DEBUG is not supported, use redis.log() instead"),
         }
     }
 
@@ -397,7 +399,7 @@ impl Node {
 }
 
 impl Node {
-    /// Runs a command of a script that may run.
+    /// Runs an admitted command on behalf of a script.
     pub(super) fn run_from_script(
         &mut self,
         row: &'static Command,
@@ -405,7 +407,7 @@ impl Node {
         call: &Call<'_>,
         visit: &mut Visit<'_>,
     ) {
-        // Large values in the reply around the script's wait for their places meanwhile.
+        // Set aside the large values that belong to the enclosing reply.
         let outer = std::mem::take(&mut self.data.splices);
         let start = visit.buffer.len();
         self.data.counters.in_script = true;
@@ -418,7 +420,7 @@ impl Node {
         }
     }
 
-    /// A request's row, its own name if it has been given another, and what is looked at first.
+    /// Looks up a script's request. Also returns whether it uses a `rename-command` name.
     pub(super) fn look_up<'a>(&self, db: u32, args: &'a [&'a [u8]]) -> Option<(Call<'a>, bool)> {
         let ahead = self.look_ahead(db, args);
         let row = ahead.row.filter(|row| row.built)?;

@@ -1,8 +1,7 @@
 //! MULTI, EXEC and WATCH.
 //!
-//! Requests are admitted when they are queued, once more all together at EXEC, and then run one
-//! after another. What they did goes into the stream as one piece: a reader of the stream sees all
-//! of a transaction or nothing.
+//! Requests are admitted when they are queued and again, all together, at EXEC. Their effects enter
+//! the replication stream as one unit, so replicas and the AOF see all of a transaction or none.
 
 use super::ahead::Ahead;
 use super::{Call, Visit};
@@ -18,7 +17,7 @@ use wire::command::{Command, CommandId};
 use wire::reply::Reply;
 
 impl Node {
-    /// Runs one of the transaction's own commands.
+    /// Runs MULTI, EXEC, DISCARD, WATCH or UNWATCH.
     pub(crate) fn transact(
         &mut self,
         id: CommandId,
@@ -108,7 +107,7 @@ impl Node {
         self.exec_rest(rest, session, visit);
     }
 
-    /// Runs what is left of a transaction. A script in it may pause: then it goes on after that.
+    /// Runs the rest of a transaction. If a script in it yields, this continues after the script.
     pub(super) fn exec_rest(
         &mut self,
         mut rest: Rest,
@@ -117,12 +116,13 @@ impl Node {
     ) {
         let (queue, count) = (&rest.queue, rest.queue.requests.len());
         session.transaction.running = Some(count);
-        // WAIT and WAITAOF in it tell of what was written before: it reaches nobody before its end.
+        // WAIT and WAITAOF inside a transaction refer to earlier writes, because nothing propagates
+        // before its end.
         let (written, mut wrote) = (session.written.position, false);
         for index in rest.next..count {
             let (row, args, bodies) = queue.requests.get(index);
             if rest.orphaned && (is_subscription(row.id) || row.id == CommandId::ClientTracking) {
-                // Nobody listens, and another client may have the connection's number.
+                // The client is gone, and another one may have its connection ID.
                 continue;
             }
             let Ahead { hash, place, .. } = self.look_ahead_as(row, session.db, &args);
@@ -139,11 +139,11 @@ impl Node {
         if self.stream.end_transaction() || wrote {
             session.written.position = Some(self.stream.end());
         }
-        // EXEC took as long as all that was in it.
+        // EXEC's duration includes all its commands.
         visit.ticks = rest.began;
     }
 
-    /// Ends a session's transaction without running it, and gives what was queued.
+    /// Ends a session's transaction without running it, and returns the queue.
     pub(crate) fn end_transaction(&mut self, session: &mut Session) -> Option<Box<Queue>> {
         self.unwatch(session);
         let queue = session.transaction.queue.take();
@@ -168,7 +168,7 @@ impl Node {
         }
     }
 
-    /// Whether a watched key is no longer what it was.
+    /// Whether a watched key has been modified or has expired.
     pub(crate) fn has_changed(&self, session: &Session, now: Now) -> bool {
         session.transaction.watched.iter().any(|watching| {
             let (db, key) = (watching.db, &*watching.key);
@@ -176,7 +176,7 @@ impl Node {
             if watching.live {
                 return touches > 0 || !is_live(&self.data.keyspace, db, key, now);
             }
-            // What had expired may be removed: it was absent, and is.
+            // Removing a key that had already expired at WATCH is not a change.
             let removed = touches == 1 && self.data.keyspace.find(db, key).is_none();
             touches > 0 && !removed
         })

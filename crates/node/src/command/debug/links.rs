@@ -1,4 +1,4 @@
-//! DEBUG CLUSTERLINK KILL: links of the bus end, as a network would end them.
+//! DEBUG CLUSTERLINK KILL: closes cluster bus links, as a network failure would.
 
 use crate::node::Node;
 use cluster::NodeId;

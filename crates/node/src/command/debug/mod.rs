@@ -1,4 +1,4 @@
-//! DEBUG: looking inside, and provoking what tests want to see handled.
+//! DEBUG: introspection and fault injection for tests.
 
 mod links;
 mod protocol;
@@ -17,17 +17,17 @@ use store::value::{New, View};
 use wire::number;
 use wire::reply::Reply;
 
-/// The longest DEBUG SLEEP: a slip of the finger must not hang a server for a year.
+/// The longest DEBUG SLEEP in seconds, so that a typo cannot hang a server for a year.
 const LONGEST_SLEEP: f64 = 3600.0;
 
-/// Which packets of the bus are dropped,
+/// Selects the cluster bus packets to drop.
 const DROP: &[u8] = b"drop-cluster-packet-filter";
-/// and whether the link goes with them.
+/// Sets whether dropping a packet closes its link.
 const CLOSE: &[u8] = b"close-cluster-link-on-packet-drop";
 
-/// Whether expired keys go by themselves,
+/// Turns active expiry on or off.
 const EXPIRE: &[u8] = b"set-active-expire";
-/// and whether values are taken with wrong checksums.
+/// Sets whether RESTORE accepts wrong checksums.
 const CHECKSUMS: &[u8] = b"set-skip-checksum-validation";
 
 /// How long to sleep before a write to the append-only file.
@@ -38,49 +38,49 @@ const HELP: &[&str] = &[
     "AOF-FLUSH-SLEEP <microseconds>",
     "    Sleep before each write to the append-only file, as if the disk were slow.",
     "CHANGE-REPL-ID",
-    "    Begin a new history of replication: replicas will need a full sync.",
+    "    Change the replication ID. Replicas will need a full sync.",
     "CLOSE-CLUSTER-LINK-ON-PACKET-DROP <0|1>",
-    "    Close the cluster link that a packet comes over when it is dropped, or leave it.",
+    "    Set whether dropping a cluster bus packet also closes its link.",
     "CLUSTERLINK KILL <to|from|all> <node-id>",
-    "    End the links of the cluster bus to a node, from it, or both.",
+    "    Close the cluster bus link to a node, from it, or both.",
     "CONFIG-REWRITE-FORCE-ALL",
-    "    As CONFIG REWRITE, with the directives at their defaults written out.",
+    "    Like CONFIG REWRITE, but also write directives that have their default value.",
     "DIGEST",
-    "    Show a sum over all data: equal data gives equal sums.",
+    "    Return a digest of the whole dataset.",
     "DIGEST-VALUE <key> [<key> ...]",
-    "    Show such a sum for the value of each key.",
+    "    Return a digest of each key's value.",
     "DROP-CLUSTER-PACKET-FILTER <packet-type>",
-    "    Drop packets of this type as they come over the cluster bus; -1 drops none.",
+    "    Drop incoming cluster bus packets of this type; -1 drops none.",
     "ERROR <string>",
-    "    Answer an error with this text.",
+    "    Return an error reply with this text.",
     "LOADAOF",
-    "    Load the append-only file in the place of the data.",
+    "    Replace the dataset with the contents of the append-only file.",
     "LOG <message>",
     "    Write a line to the log.",
     "OBJECT <key>",
-    "    Tell how a value is kept.",
+    "    Show the encoding, serialized length and idle time of a key.",
     "PANIC",
-    "    Abort the process, as a fault found by itself would.",
+    "    Abort the process, as an internal error would.",
     "PAUSE-CRON <0|1>",
-    "    Stop doing what is due by time, or go on.",
+    "    Suspend (1) or resume (0) periodic tasks.",
     "POPULATE <count> [<prefix>] [<size>]",
     "    Add <count> keys named <prefix>:<number>, unless they exist.",
     "PROTOCOL <type>",
-    "    Answer a value of a type of the protocol.",
+    "    Return a sample reply of this RESP type.",
     "QUICKLIST-PACKED-THRESHOLD <size>",
-    "    Keep elements of lists from this size on apart; 0 only those too long for a node.",
+    "    Store list elements of at least this size unpacked; 0: only those too large for a node.",
     "RELOAD",
-    "    Take all data through the format of snapshots; no file is written.",
+    "    Serialize the dataset in RDB format and load it again; no file is written.",
     "REPLICATE <command> [<arg> ...]",
     "    Send a command to the replicas without running it.",
     "SEGFAULT",
-    "    End the process by SIGSEGV.",
+    "    Crash the process with SIGSEGV.",
     "SET-ACTIVE-EXPIRE <0|1>",
-    "    Remove expired keys only when they are asked for, or go on removing them.",
+    "    Turn active expiry off (0) or on (1). When off, keys expire only on access.",
     "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
-    "    Let RESTORE take values whose checksum is wrong, or refuse them.",
+    "    Make RESTORE accept (1) or reject (0) payloads with a wrong checksum.",
     "SLEEP <seconds>",
-    "    Do nothing for a time, decimals allowed.",
+    "    Block the server for this many seconds, decimals allowed.",
     "HELP",
     "    Print this help.",
 ];
@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// What is answered at once.
+    /// Runs the subcommands that reply immediately.
     fn debug_answer(
         &mut self,
         (typed, word): (&[u8], &[u8]),
@@ -169,7 +169,7 @@ impl Node {
                 reply.ok();
             }
             (b"mallctl" | b"mallctl-str" | b"jmap", _) => {
-                reply.error("ERR the allocator is not to be talked to from outside");
+                reply.error("ERR DEBUG MALLCTL, MALLCTL-STR and JMAP are not supported");
             }
             _ => reply.error(&format!(
                 "ERR unknown subcommand or wrong number of arguments for '{}'. Try DEBUG HELP.",
@@ -178,8 +178,8 @@ impl Node {
         }
     }
 
-    /// Tells the control plane which packets to drop, or whether links are closed with them.
-    /// Outside of a transaction the answer says that it does.
+    /// Sends the packet filter to the control plane. Outside a transaction, the reply waits until
+    /// it is in effect.
     fn filter_packets(
         &mut self,
         word: &[u8],
@@ -229,7 +229,7 @@ impl Node {
         }
     }
 
-    /// The driver sleeps after this turn; the command is charged with it now.
+    /// The driver sleeps after this event-loop iteration; the time is charged to the command now.
     fn debug_sleep(&mut self, seconds: &[u8], session: &Session, visit: &mut Visit<'_>) {
         let seconds: Option<f64> = std::str::from_utf8(seconds).ok().and_then(|s| s.parse().ok());
         let seconds = seconds.filter(|seconds| !seconds.is_nan()).unwrap_or(0.0);
@@ -286,7 +286,7 @@ fn is_zero(flag: &[u8]) -> bool {
     number::parse_i64(flag).unwrap_or(0) == 0
 }
 
-/// How a value is kept, in the fields that Redis shows.
+/// Returns the DEBUG OBJECT line for an entry, with Redis's fields.
 fn described(entry: EntryRef<'_>, seconds: u64) -> String {
     let encoding = store::command::encoding_name(entry);
     let shared = matches!(entry.view(), View::Int(0..=9999));

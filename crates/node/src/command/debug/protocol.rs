@@ -5,7 +5,7 @@ use wire::reply::{Protocol, Reply};
 const KINDS: &str =
     "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false";
 
-/// Answers a value of this kind.
+/// Writes a sample reply of this type.
 pub(super) fn answer(kind: &[u8], reply: &mut Reply<'_>) {
     match &*kind.to_ascii_lowercase() {
         b"string" => reply.bulk(b"Hello World"),
@@ -34,7 +34,7 @@ pub(super) fn answer(kind: &[u8], reply: &mut Reply<'_>) {
                 reply.bulk(b"key:123");
                 reply.integer(90);
             }
-            // An attribute goes before a reply, and is none by itself.
+            // An attribute is not a reply by itself, so one must follow.
             reply.bulk(b"Some real reply following the attribute");
         }
         b"push" => {

@@ -1,5 +1,5 @@
-//! DEBUG RELOAD: every value is written as a snapshot would write it, and read again, while
-//! everybody waits: nothing that was acknowledged can fall in between.
+//! DEBUG RELOAD: serializes every value in RDB format and loads it again. It blocks the server, so
+//! no write can fall in between.
 
 use crate::node::Node;
 use machine::Now;
@@ -8,10 +8,10 @@ use store::rdb::{Item, KeyItem, Limits, LoadOptions, Loader, Settings, payload};
 use store::table::EntryRef;
 
 impl Node {
-    /// Takes the data through the format of snapshots.
+    /// Round-trips the dataset through the RDB format.
     ///
     /// # Errors
-    /// What could not be read again, if anything; the data is then as it was.
+    /// A value could not be decoded. The dataset is then unchanged.
     pub(super) fn reload(&mut self, now: Now) -> Result<(), String> {
         let mut fresh = self.data.keyspace.sibling();
         let mut loader = Loader::new(LoadOptions {
