@@ -74,7 +74,13 @@ impl Node {
             }
             Err(error) => {
                 self.files.failed(false, now.wall.secs());
-                out.log(Level::Warning, format_args!("Error saving the empty dump: {error}"));
+                out.log(
+                    Level::Warning,
+                    format_args!(
+                        "Error saving the empty RDB file after FLUSHALL: {error}. With \
+                         stop-writes-on-bgsave-error, writes are rejected until a save succeeds"
+                    ),
+                );
                 // Replies held for this write would never be released.
                 self.hang_up_waiting(out);
             }

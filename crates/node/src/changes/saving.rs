@@ -113,7 +113,7 @@ impl Node {
         };
         let (keyspace, sessions) = (&mut self.data.keyspace, &mut self.sessions);
         if self.snapshot.weigh(keyspace, &circumstances, sessions, now.mono, out) {
-            self.save_failed("the disk is slower than writes pile up", now, out);
+            self.save_failed("the disk cannot keep up with incoming writes", now, out);
         }
     }
 
