@@ -1,34 +1,35 @@
-//! The latest bytes of the stream, shared by all replicas.
+//! The replication backlog: the most recent bytes of the replication stream, shared by all
+//! replicas.
 //!
-//! A replica's output buffer is a position in here: what a slow one still needs is kept beyond the
-//! backlog's own size, once for all of them.
+//! A replica's output buffer is an offset into the backlog. Bytes that a slow replica still needs
+//! are retained beyond `repl-backlog-size`, once for all replicas.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-/// Bytes in a full chunk: a sixteenth of the backlog's size at its making, within these bounds;
-/// with the two counts in front of them, exactly what allocators have a size for.
+/// Bounds of the chunk size, which is 1/16 of the initial backlog size. Together with the `Arc`
+/// header, each bound is exactly an allocator size class.
 const CHUNK: (u64, u64) = ((16 << 10) - COUNTS, (64 << 10) - COUNTS);
-/// Bytes that shared bytes begin with.
+/// Size of the two reference counts at the start of an `Arc` allocation.
 const COUNTS: u64 = 2 * size_of::<usize>() as u64;
 
-/// See the module's documentation.
+/// A chunked buffer of the most recent bytes of the replication stream.
 pub struct Backlog {
     /// Full chunks, oldest first, each of `chunk` bytes.
     full: VecDeque<Arc<[u8]>>,
     chunk: usize,
     /// The chunk being filled.
     tail: Vec<u8>,
-    /// Position of the first byte of `full`, or of `tail` if there is no full chunk.
+    /// Offset of the first byte of `full`, or of `tail` if there is no full chunk.
     base: u64,
-    /// Position from which on bytes count as history.
+    /// First offset available for a partial resync.
     start: u64,
     limit: u64,
 }
 
-/// A run of the stream.
+/// A contiguous part of the backlog.
 #[derive(Debug)]
 pub enum Piece<'b> {
     /// In a full chunk, to be shared.
@@ -53,7 +54,7 @@ impl Piece<'_> {
 }
 
 impl Backlog {
-    /// An empty one at this position of the stream, keeping `limit` bytes of history.
+    /// Creates an empty backlog at the given replication offset that retains `limit` bytes.
     pub fn new(position: u64, limit: u64) -> Self {
         let chunk = (limit / 16).clamp(CHUNK.0, CHUNK.1) as usize;
         Backlog {
@@ -66,17 +67,17 @@ impl Backlog {
         }
     }
 
-    /// Position after the last byte.
+    /// Returns the offset after the last byte.
     pub fn end(&self) -> u64 {
         self.base + (self.full.len() * self.chunk + self.tail.len()) as u64
     }
 
-    /// Position of the oldest byte that counts as history.
+    /// Returns the first offset available for a partial resync.
     pub fn start(&self) -> u64 {
         self.start
     }
 
-    /// Its size, as `repl-backlog-size` says.
+    /// Returns `repl-backlog-size` in bytes.
     pub fn limit(&self) -> u64 {
         self.limit
     }
@@ -86,9 +87,9 @@ impl Backlog {
         self.limit = limit;
     }
 
-    /// Bytes of memory it takes.
+    /// Returns the memory used, in bytes.
     pub fn footprint(&self) -> usize {
-        /// What stands in front of shared bytes.
+        /// Size of the `Arc` header.
         const COUNTS: usize = 2 * size_of::<usize>();
         let list = self.full.capacity() * size_of::<Arc<[u8]>>();
         self.full.len() * (self.chunk + COUNTS) + self.tail.capacity() + list
@@ -107,13 +108,13 @@ impl Backlog {
         }
     }
 
-    /// Whether the stream can be continued from this position on.
+    /// Whether a partial resync can start at this offset.
     pub fn holds(&self, position: u64) -> bool {
         (self.start..=self.end()).contains(&position)
     }
 
-    /// The run of bytes at `position`, up to the end of its chunk; `None` at the end of the
-    /// stream, and before what is kept.
+    /// Returns the bytes from an offset to the end of its chunk, or `None` if the offset is at the
+    /// end of the stream or no longer retained.
     pub fn at(&self, position: u64) -> Option<Piece<'_>> {
         let from = usize::try_from(position.checked_sub(self.base)?).ok()?;
         let (index, within) = (from / self.chunk, from % self.chunk);
@@ -126,8 +127,8 @@ impl Backlog {
         }
     }
 
-    /// Forgets what is beyond its size and not needed by a replica at `needed` (the position of
-    /// the slowest one). What is kept for that one counts as history for all.
+    /// Discards bytes beyond the size limit, except those from `needed` (the slowest replica's
+    /// offset) on. Bytes retained for that replica are available to any partial resync.
     pub fn trim(&mut self, needed: Option<u64>) {
         let history = self.end().saturating_sub(self.limit);
         let keep = needed.map_or(history, |needed| needed.min(history)).max(self.start);

@@ -1,13 +1,13 @@
-//! Which history a position belongs to.
+//! Replication IDs, which identify the history that a replication offset refers to.
 
 use core::fmt;
 
-/// The name of a history: forty hexadecimal digits.
+/// A replication ID: 40 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicationId([u8; 40]);
 
 impl ReplicationId {
-    /// From random bits.
+    /// Generates an ID from a source of random bits.
     pub fn random(mut chance: impl FnMut() -> u64) -> Self {
         let mut id = [0; 40];
         for digits in id.chunks_mut(16) {
@@ -20,7 +20,7 @@ impl ReplicationId {
         ReplicationId(id)
     }
 
-    /// As it stands on the wire; anything but forty printable bytes is none.
+    /// Parses the wire form. Returns `None` unless it is 40 alphanumeric bytes.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let id: [u8; 40] = text.try_into().ok()?;
         id.iter().all(u8::is_ascii_alphanumeric).then_some(ReplicationId(id))
@@ -51,35 +51,37 @@ impl fmt::Debug for ReplicationId {
     }
 }
 
-/// The history a node is in, and the one it came from.
+/// A node's current and previous replication IDs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identity {
     /// `master_replid`.
     pub id: ReplicationId,
-    /// `master_replid2`, with the position up to which the two histories are the same.
+    /// `master_replid2`, and the offset up to which it is valid.
     pub previous: Option<(ReplicationId, u64)>,
-    /// Where this history began. Who has more of an earlier one has what was lost to this one.
+    /// The offset at which `id` began. A replica that is further ahead under an earlier ID has
+    /// writes that this node lost.
     pub began: u64,
 }
 
 impl Identity {
-    /// A history that begins with nothing, or that somebody else has made.
+    /// Creates the state for an ID that starts at offset 0 or was received from a primary.
     pub fn new(id: ReplicationId) -> Self {
         Identity { id, previous: None, began: 0 }
     }
 
-    /// A history that shares no name with what was before, and loses nothing of it.
+    /// Starts a new ID at the given offset, without a previous ID and without losing writes.
     pub fn anew(id: ReplicationId, position: u64) -> Self {
         Identity { id, previous: None, began: position }
     }
 
-    /// A new history that goes on from `position` of this one, as when a replica is promoted.
+    /// Switches to a new ID at the given offset and keeps the current one as `master_replid2`, as
+    /// on promotion.
     #[must_use]
     pub fn branch(self, id: ReplicationId, position: u64) -> Self {
         Identity { id, previous: Some((self.id, position)), began: position }
     }
 
-    /// Whether what `id` says of the stream up to `position` is true here too.
+    /// Whether the stream of `id` up to the given offset is a prefix of this node's stream.
     pub fn shares(&self, id: ReplicationId, position: u64) -> bool {
         id == self.id
             || self.previous.is_some_and(|(previous, upto)| id == previous && position <= upto)

@@ -1,11 +1,12 @@
-//! One primary's stream and its replicas, both ends of it.
+//! The replication protocol, for both the primary and the replica.
 //!
-//! The *stream* is the sequence of commands that change data, as bytes. A *position* is how many of
-//! its bytes came before; on the wire, PSYNC asks for position + 1. A stream belongs to a history,
-//! named by a replication id ([`Identity`]). [`Backlog`] keeps its latest bytes, [`Replicas`] is
-//! the primary's end, [`Link`] the replica's.
+//! The replication stream is the byte sequence of write commands. An offset is the number of bytes
+//! that precede a point in it; on the wire, PSYNC requests offset + 1. Offsets are relative to a
+//! replication ID ([`Identity`]). [`Backlog`] retains the most recent bytes, [`Replicas`] is the
+//! primary's side, and [`Link`] is the replica's side.
 //!
-//! Knows nothing of keys, commands on them, or files: whoever owns the data moves snapshots.
+//! This crate does not deal with keys, data commands or files: the caller produces and loads
+//! snapshots.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;
@@ -28,11 +29,11 @@ pub use link::{Link, Notice, Offer, Progress, Terms};
 pub use reached::Reached;
 pub use replicas::{Answer, Introduction, Replica, Replicas, Stage, Verdict};
 
-/// What a replica says first on a new link.
+/// The first command of a replica's handshake.
 pub const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 
-/// What a primary puts into the stream when there is nothing else, byte for byte as Redis.
+/// The heartbeat that a primary adds to the replication stream, byte for byte as in Redis.
 pub const HEARTBEAT: &[u8] = b"*1\r\n$4\r\nping\r\n";
 
-/// What asks every replica for its position, as primaries put it into the stream.
+/// The command in the replication stream that asks every replica for its offset.
 pub const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";

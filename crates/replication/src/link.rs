@@ -1,14 +1,14 @@
-//! The replica's end: the link to its primary.
+//! The replica's side of replication: the state machine of the link to its primary.
 //!
 //! ```text
-//! rest ─► resolve ─► connect ─► greet ─► introduce ─► ask ─┬─► receive ─► load ─► follow
-//!   ▲                                                     └──────────────────────► follow
-//!   └──────────────────────── any failure ──────────────────────────────────────────┘
+//! backoff ─► resolve ─► connect ─► PING ─► REPLCONF ─► PSYNC ─┬─► receive ─► load ─► stream
+//!    ▲                                                        └────────────────────► stream
+//!    └──────────────────────── any failure ────────────────────────────────────────────┘
 //! ```
 //!
-//! The owner of the data hands bytes of the link's connection to [`Link::received`] until it
-//! answers [`Notice::More`], does what each [`Notice`] says, and applies the stream itself once the
-//! link follows.
+//! The caller passes the connection's input to [`Link::received`] until it returns [`Notice::More`]
+//! and acts on each [`Notice`]. Once the link is streaming, the caller applies the replication
+//! stream itself.
 
 use crate::claim::{Claim, parse_loss};
 use crate::identity::ReplicationId;
@@ -23,10 +23,10 @@ use machine::{Action, ConnId, Instant, Level, NetError, Out, Span, Token};
 use restart::Loss;
 use wire::request::encode;
 
-/// What a replica says of itself, and how long it waits.
+/// The replica's handshake parameters and timeout.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
-    /// The port we say we listen on.
+    /// The port announced with `REPLCONF listening-port`.
     pub port: u16,
     /// `bind-source-addr`, if it is an address.
     pub source: Option<IpAddr>,
@@ -38,89 +38,89 @@ pub struct Terms {
     pub password: Option<Vec<u8>>,
     /// `repl-timeout`.
     pub timeout: Span,
-    /// The other end is asked to become a primary, in whose history we then go on.
+    /// Send `PSYNC ... FAILOVER`, which promotes the peer.
     pub failover: bool,
-    /// The other end is our replica, and has what we lost.
+    /// This node is a restarted primary that copies lost writes from its own replica.
     pub returned: bool,
     /// What the replica reports about its data.
     pub claim: Option<Claim>,
 }
 
-/// What the owner of the data has to do.
+/// The result of processing input, which the caller must act on.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Notice<'b> {
-    /// Nothing more can be made of the bytes at hand.
+    /// More input is needed.
     More,
-    /// Go on with the bytes that are left.
+    /// Call again with the remaining input.
     Again,
-    /// A snapshot of a history follows.
+    /// A full resync begins.
     Full(Offer),
     /// Bytes of the snapshot.
     Snapshot(&'b [u8]),
-    /// The last bytes of the snapshot. Load it, then say [`Link::loaded`].
+    /// The last bytes of the snapshot. Load it, then call [`Link::loaded`].
     SnapshotEnd(&'b [u8]),
-    /// The stream goes on from our position; under a new id if there is one.
+    /// A partial resync was accepted, possibly under a new replication ID.
     Continue(Option<ReplicationId>),
-    /// The link is down; it will be tried again.
+    /// The link is down and will be retried.
     Down,
-    /// As [`Notice::Down`]: the other end refused to let us have its stream. Whether because it
-    /// is a primary already, and was asked to become one.
+    /// Like [`Notice::Down`], but the peer rejected PSYNC. True if it rejected `PSYNC FAILOVER`
+    /// because it is already a primary.
     Rejected(bool),
     /// The primary has lost writes that this replica holds, and sends no snapshot. The owner ends
     /// the connection with [`Link::decline`].
     Lost(Loss),
 }
 
-/// What a primary offers instead of going on from our position.
+/// The contents of a `+FULLRESYNC` reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Offer {
-    /// The history of its snapshot.
+    /// The replication ID of the snapshot.
     pub id: ReplicationId,
-    /// Its position in it.
+    /// The replication offset of the snapshot.
     pub position: u64,
-    /// It is one of ours, and a primary itself: what it lost of another history can be seen by its
-    /// position. Who only passes a history on has been told which one to follow.
+    /// The peer is a Holdfast primary, so its offset reveals writes lost under an earlier ID. False
+    /// for an intermediate replica, which was told which primary to replicate from.
     pub holdfast: bool,
-    /// Where the history began, if that was said.
+    /// The offset at which the replication ID began, if reported.
     pub began: Option<u64>,
     /// The primary has checked the replica's [`Claim`]: nothing that it lost is discarded.
     pub checked: bool,
 }
 
-/// How much of a snapshot has come.
+/// The progress of a snapshot transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Progress {
-    /// Its length in bytes, if that was said.
+    /// The total length in bytes, if announced.
     pub total: Option<u64>,
-    /// Bytes that have come.
+    /// Bytes received.
     pub read: u64,
 }
 
-/// See the module's documentation.
+/// A replica's connection to its primary, including handshake, timeouts and reconnection.
 #[derive(Debug)]
 pub struct Link {
     target: Target,
     state: State,
-    /// When the state began, or the last byte came.
+    /// When the state was entered or the last byte was received.
     heard: Instant,
     /// When it went down, if it was up.
     down_since: Option<Instant>,
-    /// When we last showed to be alive while receiving or loading.
+    /// When the last keepalive newline was sent while receiving or loading.
     newline: Instant,
-    /// When we last told the primary how far we are.
+    /// When the last `REPLCONF ACK` was sent.
     acked: Instant,
     owed: Owed,
-    /// Since when a primary of another make may not have seen that we have its snapshot.
+    /// Since when a Redis or Valkey primary may have missed the ACK for its snapshot.
     unseen: Option<Instant>,
     tokens: u64,
-    /// It has followed this primary in this process.
+    /// This process has replicated from this primary.
     met: bool,
     progress: Progress,
-    /// The snapshot is from one of ours.
+    /// The snapshot comes from a Holdfast primary.
     holdfast: bool,
-    /// How long it rests after an offer that we refused.
+    /// The retry delay after declining a full resync.
     reserve: Span,
-    /// How long it rests after a failure.
+    /// The retry delay after a failure.
     pause: Span,
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
@@ -138,37 +138,37 @@ enum State {
     Following(ConnId),
 }
 
-/// A reply that the introduction awaits.
+/// A handshake command whose reply is outstanding.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Line {
     Auth,
     Replconf,
 }
 
-/// Between attempts.
+/// The delay between connection attempts.
 const RETRY: Span = Span::secs(1);
-/// Before the first attempt after the end of a stream: a primary that was killed may have been
-/// started again at once. Each further pause is twice as long, up to [`RETRY`].
+/// The first retry delay after an established link drops: a killed primary may have restarted
+/// immediately. The delay doubles up to [`RETRY`].
 const SOON: Span = Span::millis(100);
-/// Between attempts, while what is offered is refused, at most.
+/// The maximum retry delay while full resyncs are declined.
 const LONGEST: Span = Span::secs(16);
-/// Between signs of life.
+/// The interval between keepalives (ACKs or newlines).
 const ALIVE: Span = Span::secs(1);
-/// The same while nothing of the stream has come after a snapshot. Redis begins the stream when it
-/// is told of a position, and overhears it while the process that wrote the snapshot has not ended;
-/// until then whatever it acknowledges to its clients is with it alone.
+/// The ACK interval after a snapshot, until the stream starts. Redis starts the stream on an ACK
+/// but ignores ACKs until its RDB child has exited. Until then, the writes that it acknowledges to
+/// clients are not replicated.
 const INSIST: Span = Span::millis(50);
-/// For so long: there may be nothing to send.
+/// How long the short ACK interval lasts: the primary may have nothing to send.
 const INSIST_FOR: Span = Span::secs(3);
-/// What our primaries add to their offers to our replicas; others do not look so far.
+/// The word that a Holdfast primary appends to `+FULLRESYNC` for a Holdfast replica.
 const OURS: &[u8] = b"holdfast";
-/// What stands before our place among our capabilities: it is said before we ask for the stream.
+/// Prefix of the capability that reports the replica's replication ID and offset before PSYNC.
 const PLACE: &str = "at:";
-/// A line of the handshake is shorter than this.
+/// The length limit of a handshake line.
 const LINE_MAX: usize = 1024;
 
 impl Link {
-    /// A link to `target`, to be tried at once. `tokens` is where its connect tokens start.
+    /// Creates a link to `target` that connects on the next tick. Connect tokens start at `tokens`.
     pub fn new(target: Target, now: Instant, tokens: u64) -> Self {
         Link {
             target,
@@ -194,7 +194,7 @@ impl Link {
         self.met = false;
     }
 
-    /// Where it leads.
+    /// Returns the primary's address.
     pub fn target(&self) -> &Target {
         &self.target
     }
@@ -222,22 +222,22 @@ impl Link {
         matches!(self.state, State::Receiving(..) | State::Loading(_))
     }
 
-    /// How much of the snapshot has come, while one is on its way.
+    /// Returns the progress of the snapshot transfer, if one is running.
     pub fn progress(&self) -> Option<Progress> {
         matches!(self.state, State::Receiving(..)).then_some(self.progress)
     }
 
-    /// Whether it has followed this primary in this process.
+    /// Whether this process has replicated from this primary.
     pub fn has_met(&self) -> bool {
         self.met
     }
 
-    /// Whether the other end has been asked for its stream and has not answered.
+    /// Whether the reply to PSYNC is outstanding.
     pub fn is_asking(&self) -> bool {
         matches!(self.state, State::Asking(_))
     }
 
-    /// The word ROLE shows.
+    /// Returns the state as ROLE reports it.
     pub fn state_name(&self) -> &'static str {
         match &self.state {
             State::Resting { .. } => "connect",
@@ -249,13 +249,13 @@ impl Link {
         }
     }
 
-    /// Bytes came over the link while it follows.
+    /// Records that bytes of the replication stream were received.
     pub fn hear(&mut self, now: Instant) {
         self.heard = now;
         self.unseen = None;
     }
 
-    /// When the last byte came.
+    /// Returns when the last byte was received.
     pub fn heard(&self) -> Instant {
         self.heard
     }
@@ -265,7 +265,7 @@ impl Link {
         self.down_since
     }
 
-    /// When [`Link::tick`] has something to do at the latest.
+    /// Returns the time by which [`Link::tick`] must be called.
     pub fn deadline(&self, terms: &Terms) -> Instant {
         match self.state {
             State::Resting { until } => until,
@@ -275,8 +275,8 @@ impl Link {
         }
     }
 
-    /// Does what is due by time: the next attempt, a sign of life, giving up a silent primary.
-    /// Whether the link was given up.
+    /// Runs the timers: reconnection, keepalives and `repl-timeout`. Returns true if the link timed
+    /// out.
     pub fn tick(&mut self, terms: &Terms, reached: Reached, now: Instant, out: &mut Out) -> bool {
         if let State::Resting { until } = self.state {
             if until <= now {
@@ -293,7 +293,7 @@ impl Link {
         if now.since(self.acked) >= self.period() {
             self.acknowledge(reached, now, out);
         }
-        // Loading is our own slowness, not the primary's silence.
+        // Time spent loading does not count against the primary.
         let silent = now.since(self.heard) > terms.timeout;
         if silent && !matches!(self.state, State::Loading(_)) {
             let what = if self.is_following() {
@@ -308,7 +308,7 @@ impl Link {
         false
     }
 
-    /// Between acknowledgements when nothing comes.
+    /// The ACK interval on an idle link.
     fn period(&self) -> Span {
         let insists = |since: Instant| self.acked.since(since) < INSIST_FOR;
         if self.unseen.is_some_and(insists) { INSIST } else { ALIVE }
@@ -323,7 +323,7 @@ impl Link {
         self.state = State::Reaching(reach);
     }
 
-    /// The attempt that is under way, if its events carry this token.
+    /// Returns the connection attempt in progress, if it has this token.
     fn reaching(&mut self, token: Token) -> Option<&mut Reach> {
         match &mut self.state {
             State::Reaching(reach) if reach.token() == token => Some(reach),
@@ -331,7 +331,7 @@ impl Link {
         }
     }
 
-    /// The look-up of the primary's name ended.
+    /// Handles the result of resolving the primary's host name.
     pub fn resolved(&mut self, token: Token, addresses: &[IpAddr], now: Instant, out: &mut Out) {
         let Some(reach) = self.reaching(token) else { return };
         if reach.resolved(addresses, out).is_err() {
@@ -341,7 +341,7 @@ impl Link {
         }
     }
 
-    /// The attempt to connect failed.
+    /// Handles a failed connection attempt.
     pub fn connect_failed(&mut self, token: Token, why: NetError, now: Instant, out: &mut Out) {
         if self.reaching(token).is_some() {
             out.log(Level::Warning, format_args!("Error condition on socket for SYNC: {why}"));
@@ -350,7 +350,7 @@ impl Link {
         }
     }
 
-    /// The attempt to connect succeeded; whether the connection is the link's.
+    /// Handles a new connection. Returns whether it belongs to this link.
     pub fn connected(&mut self, token: Token, conn: ConnId, now: Instant, out: &mut Out) -> bool {
         if self.reaching(token).is_none() {
             return false;
@@ -362,7 +362,7 @@ impl Link {
         true
     }
 
-    /// The link's connection ended.
+    /// Handles the end of the link's connection.
     pub fn closed(&mut self, now: Instant, out: &mut Out) {
         if matches!(self.state, State::Following(_)) {
             out.log(Level::Notice, format_args!("Connection with master lost."));
@@ -378,8 +378,8 @@ impl Link {
         self.rest(now);
     }
 
-    /// As [`Link::drop_link`], after an offer that we do not take: the next one will hardly be
-    /// better, and costs the other end something each time.
+    /// Like [`Link::drop_link`], after declining a full resync. Backs off exponentially, because a
+    /// retry is unlikely to differ and each one is costly for the primary.
     pub fn decline(&mut self, now: Instant, out: &mut Out) {
         self.drop_for(self.reserve, now, out);
         self.reserve = Span(self.reserve.0 * 2).min(LONGEST);
@@ -397,7 +397,7 @@ impl Link {
         self.pause = Span(self.pause.0 * 2).min(RETRY);
     }
 
-    /// The next attempt may succeed already; if it comes a moment too early, another follows soon.
+    /// Retries immediately and resets the backoff, in case that attempt is slightly too early.
     pub fn hurry(&mut self, now: Instant) {
         self.pause = SOON;
         if let State::Resting { until } = &mut self.state {
@@ -405,12 +405,12 @@ impl Link {
         }
     }
 
-    /// The snapshot has been loaded; the stream can come.
+    /// Starts streaming after the snapshot has been loaded.
     pub fn loaded(&mut self, position: u64, now: Instant, out: &mut Out) {
         if let State::Loading(conn) = self.state {
             self.follow(conn, now);
             self.unseen = Some(now).filter(|_| !self.holdfast);
-            // Whatever our file holds, it is not this data yet.
+            // The AOF does not contain this dataset yet.
             self.acknowledge(Reached { applied: position, synced: None }, now, out);
             out.act(Action::ResumeReads { conn });
         }
@@ -427,13 +427,13 @@ impl Link {
         self.state = State::Following(conn);
     }
 
-    /// The stream asks how far we are.
+    /// Records a `REPLCONF GETACK` from the primary.
     pub fn asked(&mut self) {
         self.owed.ask();
     }
 
-    /// At a turn's end: tells the primary how far we are if part of the stream was `applied`, or if
-    /// it has asked and there is more on our disk.
+    /// At the end of an event-loop iteration, sends an ACK if commands were `applied`, or if the
+    /// primary sent GETACK and the fsynced offset has advanced.
     pub fn report(&mut self, reached: Reached, applied: bool, now: Instant, out: &mut Out) {
         if applied || self.owed.is_due(reached) {
             self.acknowledge(reached, now, out);
@@ -448,8 +448,8 @@ impl Link {
         }
     }
 
-    /// Bytes of the link's connection while it is not following: how many were taken, and what to
-    /// do. `at` is the history and position we have, if any.
+    /// Processes input before the link is streaming. Returns the number of bytes consumed and the
+    /// resulting event. `at` is this node's replication ID and offset, if any.
     pub fn received<'b>(
         &mut self,
         bytes: &'b [u8],
@@ -473,7 +473,7 @@ impl Link {
                 Part::Begun => Notice::Again,
                 Part::Bytes(bytes) => Notice::Snapshot(bytes),
                 Part::Last(bytes) => {
-                    // What follows is the stream; it waits until there is data to apply it to.
+                    // The replication stream follows; leave it unread until the snapshot is loaded.
                     out.act(Action::PauseReads { conn: *conn });
                     self.state = State::Loading(*conn);
                     Notice::SnapshotEnd(bytes)
@@ -488,7 +488,7 @@ impl Link {
         match client::line(bytes, LINE_MAX) {
             Ok(Some((line, taken))) => (taken, self.line(line, terms, at, now, out)),
             Ok(None) => (0, Notice::More),
-            Err(Endless) => (0, self.bad("MASTER sent an endless line", now, out)),
+            Err(Endless) => (0, self.bad("MASTER sent an overlong handshake line", now, out)),
         }
     }
 
@@ -503,7 +503,8 @@ impl Link {
         match &mut self.state {
             State::Greeting(conn) => {
                 let conn = *conn;
-                // Who loads its file hears all the same where we are.
+                // A primary that is still loading needs the replica's offset from the handshake
+                // too.
                 let known = [
                     &b"-NOAUTH"[..],
                     b"-NOPERM",
@@ -547,7 +548,7 @@ impl Link {
         }
     }
 
-    /// The primary's answer to PSYNC.
+    /// Handles the primary's reply to PSYNC.
     fn answer<'b>(&mut self, conn: ConnId, line: &[u8], now: Instant, out: &mut Out) -> Notice<'b> {
         if let Some(loss) = parse_loss(line) {
             return Notice::Lost(loss);
@@ -605,14 +606,14 @@ impl Link {
     }
 }
 
-/// The place that a replica of ours says to be at.
+/// Parses the capability in which a Holdfast replica reports its replication ID and offset.
 pub(crate) fn read_place(word: &[u8]) -> Option<(ReplicationId, u64)> {
     let (id, position) = word.strip_prefix(PLACE.as_bytes())?.split_at_checked(40)?;
     let position = wire::number::parse_u64(position.strip_prefix(b":")?)?;
     Some((ReplicationId::parse(id)?, position))
 }
 
-/// Sends who we are; the replies to await.
+/// Sends AUTH and REPLCONF. Returns the replies to expect.
 fn introduce(
     conn: ConnId,
     terms: &Terms,
@@ -637,7 +638,7 @@ fn introduce(
         encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
         awaited.push(Line::Replconf);
     }
-    // Others pass over capabilities that they do not know.
+    // Servers ignore capabilities that they do not know.
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
     let place = at.map(|(id, position)| format!("{PLACE}{id}:{position}"));
     words.extend(place.iter().flat_map(|place| ["capa", place.as_str()]));
@@ -652,7 +653,7 @@ fn ask(conn: ConnId, at: Option<(ReplicationId, u64)>, failover: bool, out: &mut
     let mut request = Vec::new();
     match at {
         Some((id, position)) => {
-            // On the wire a position is the number of the next byte, counted from one.
+            // PSYNC takes the 1-based number of the next byte.
             let next = (position + 1).to_string();
             out.log(
                 Level::Notice,

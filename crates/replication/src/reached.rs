@@ -1,21 +1,20 @@
-//! How far a replica is, as it tells its primary: what it has applied, and what is on its disk.
+//! The offsets that a replica reports with `REPLCONF ACK`.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use wire::request::encode;
 
-/// See the module's documentation.
+/// A replica's applied and fsynced replication offsets.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Reached {
-    /// The stream has been applied up to this position.
+    /// The offset up to which the stream has been applied.
     pub applied: u64,
-    /// Its append-only file holds it on the disk up to this one; none: there is no such file, or
-    /// none that counts yet.
+    /// The offset fsynced to the AOF, or `None` if there is no valid AOF yet.
     pub synced: Option<u64>,
 }
 
 impl Reached {
-    /// `REPLCONF ACK`. Redis 7.0 and older pass over what stands behind the first number.
+    /// Encodes `REPLCONF ACK`. Redis 7.0 and older ignore everything after the first number.
     pub(crate) fn acknowledgement(self) -> Vec<u8> {
         let applied = self.applied.to_string();
         let mut request = Vec::new();
@@ -30,30 +29,31 @@ impl Reached {
     }
 }
 
-/// What a primary is still to hear of our disk. Its clients wait for that, it has asked once, and
-/// the disk is behind what had been applied then.
+/// Tracks the fsync acknowledgements due to the primary. For WAITAOF it sends GETACK only once,
+/// when the fsynced offset may still be behind the applied one.
 #[derive(Default, Debug)]
 pub(crate) struct Owed {
-    /// It asked in this turn.
+    /// GETACK was received in this event-loop iteration.
     asked: bool,
-    /// It wants to hear of the disk up to here.
+    /// Report fsync progress until it reaches this offset.
     until: Option<u64>,
-    /// What it has heard last.
+    /// The fsynced offset last reported.
     told: Option<u64>,
 }
 
 impl Owed {
-    /// The primary asks how far we are.
+    /// Records a GETACK.
     pub(crate) fn ask(&mut self) {
         self.asked = true;
     }
 
-    /// Whether the disk has taken more since the primary heard of it, and it waits for that.
+    /// Whether GETACK is unanswered, or the primary is waiting for fsync progress and there is
+    /// some.
     pub(crate) fn is_due(&self, reached: Reached) -> bool {
         self.asked || self.until.is_some() && reached.synced > self.told
     }
 
-    /// The primary is told.
+    /// Records that an ACK was sent.
     pub(crate) fn tell(&mut self, reached: Reached) {
         if core::mem::take(&mut self.asked) {
             self.until = Some(reached.applied);

@@ -1,22 +1,22 @@
-//! A snapshot on its way in: where it ends.
+//! Finds the start and end of the RDB payload of a full resync.
 
 use client::Endless;
 
-/// How the end of a snapshot is told.
+/// How the end of the payload is detected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Receive {
-    /// The header has not come.
+    /// The header has not been received.
     Header,
-    /// So many bytes are still to come.
+    /// This many bytes remain.
     Length(u64),
-    /// The bytes end with this mark; nothing follows it until it is acknowledged.
+    /// The payload ends with this EOF mark. Nothing follows it until the replica sends an ACK.
     Mark([u8; 40]),
 }
 
-/// What a run of input holds.
+/// The result of parsing some input.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Part<'b> {
-    /// Nothing yet; ask again with more.
+    /// More input is needed.
     None,
     /// The header; the snapshot follows.
     Begun,
@@ -24,7 +24,7 @@ pub(crate) enum Part<'b> {
     Bytes(&'b [u8]),
     /// The last bytes of the snapshot.
     Last(&'b [u8]),
-    /// Not the protocol.
+    /// A protocol error.
     Bad,
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum Part<'b> {
 const HEADER_MAX: usize = 64;
 
 impl Receive {
-    /// Takes the next part; how many bytes it took.
+    /// Parses the next part. Returns it with the number of bytes consumed.
     pub(crate) fn step<'b>(&mut self, bytes: &'b [u8]) -> (usize, Part<'b>) {
         match self {
             Receive::Header => self.header(bytes),

@@ -1,4 +1,5 @@
-//! The primary's end: its replicas, how far each is, and what each still has to be sent.
+//! The primary's side of replication: the state and offsets of each replica, and sending the
+//! replication stream to them.
 
 use crate::backlog::{Backlog, Piece};
 use crate::claim::Claim;
@@ -10,83 +11,83 @@ use alloc::vec::Vec;
 use machine::{ConnId, Instant, Out, Span};
 use wire::number;
 
-/// A replica is handed no more than this many bytes ahead of what its socket took.
+/// The limit on bytes queued on a replica's connection.
 const AHEAD: usize = 1 << 20;
 
-/// A host name has no more bytes.
+/// The maximum length of a host name in bytes.
 const LONGEST_NAME: usize = 255;
 
 /// What a primary knows of one replica.
 #[derive(Clone, Debug)]
 pub struct Replica {
-    /// How far its attachment has come.
+    /// Its synchronization state.
     pub stage: Stage,
-    /// What it says of itself.
+    /// What it reported in the handshake.
     pub says: Introduction,
     /// It can be sent a snapshot of unknown length, ended by a mark.
     pub eof: bool,
     /// It understands a changed replication id in `+CONTINUE`.
     pub psync2: bool,
-    /// It is one of ours.
+    /// It is a Holdfast node.
     pub holdfast: bool,
-    /// Position of the next byte for it.
+    /// The offset of the next byte to send.
     pub position: u64,
-    /// Position it has said to have applied.
+    /// The offset that it has acknowledged as applied.
     pub acked: u64,
-    /// Position it has said to have on disk; none: it has no append-only file.
+    /// The offset that it has acknowledged as fsynced, or `None` if it has no AOF.
     pub synced: Option<u64>,
-    /// When it last said so, or took a part of its snapshot.
+    /// When it last sent an ACK or consumed part of its snapshot.
     pub heard: Instant,
-    /// When it asked for the stream.
+    /// When it sent PSYNC or SYNC.
     pub asked: Instant,
     /// It wants a snapshot and no stream.
     pub snapshot_only: bool,
     /// It wants a snapshot without keys: for the functions, or for the stream alone.
     pub keyless: bool,
-    /// It asked by SYNC: it never says how far it is.
+    /// It used SYNC, so it never sends ACKs.
     pub mute: bool,
     /// It sent no claim, and may hold writes that this primary lost in a restart.
     pub ahead: bool,
-    /// Bytes of its snapshot that waited for it when last looked at.
+    /// Snapshot bytes queued on its connection at the last check.
     queued: usize,
 }
 
-/// What a replica says of itself before it asks for the stream.
+/// What a replica reports with REPLCONF before PSYNC.
 #[derive(Clone, Debug, Default)]
 pub struct Introduction {
     /// The port it listens on.
     pub port: u16,
-    /// The address it has, if it says so.
+    /// The address that it announced, if any.
     pub ip: Option<String>,
-    /// The history and the position that its data is at.
+    /// The replication ID and offset of its data.
     pub place: Option<(ReplicationId, u64)>,
-    /// It is a primary that has started again, and takes from us what its file lacks.
+    /// It is a restarted primary that copies lost writes from this node.
     pub returned: bool,
     /// What a Holdfast replica reports about its data; older versions report only `place`.
     pub claim: Option<Claim>,
 }
 
-/// How far a replica's attachment has come.
+/// The synchronization state of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stage {
-    /// It has introduced itself and not asked for the stream.
+    /// It has sent REPLCONF but not PSYNC.
     Introduced,
     /// It waits for a snapshot to begin.
     Waiting,
-    /// Its snapshot is being put into a file.
+    /// Its snapshot is being written to a file.
     Promised,
     /// It is being sent a file.
     File,
-    /// It is being sent a snapshot while that is made.
+    /// It is receiving a diskless transfer.
     Snapshot,
     /// The snapshot has been sent; its first acknowledgement starts the stream.
     Loading,
-    /// It follows the stream.
+    /// It receives the replication stream.
     Online,
 }
 
 impl Stage {
-    /// The word INFO shows.
+    /// Returns the state as INFO reports it.
     pub const fn name(self) -> &'static str {
         match self {
             Stage::Introduced | Stage::Waiting | Stage::Promised | Stage::Snapshot => "wait_bgsave",
@@ -96,25 +97,25 @@ impl Stage {
     }
 }
 
-/// The answer to REPLCONF.
+/// The reply to REPLCONF.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
     /// `+OK`.
     Ok,
     /// Nothing is sent back.
     Silence,
-    /// The primary asks for a position: `REPLCONF ACK` goes back.
+    /// Reply to GETACK with `REPLCONF ACK`.
     Acknowledge,
     /// An error of this text.
     Error(String),
 }
 
-/// The answer to PSYNC.
+/// The outcome of PSYNC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// The stream goes on from where the replica is.
+    /// Partial resync.
     Continue,
-    /// It needs a snapshot first.
+    /// Full resync.
     Full,
 }
 
@@ -122,13 +123,13 @@ pub enum Verdict {
 #[derive(Default)]
 pub struct Replicas {
     by_conn: BTreeMap<ConnId, Replica>,
-    /// One of ours has begun to follow the stream.
+    /// A Holdfast replica has come online.
     joined: bool,
 }
 
 impl Replicas {
-    /// Takes a REPLCONF (without its name). What it does not know it ignores, as coming from a
-    /// newer replica.
+    /// Handles the arguments of REPLCONF. Unknown capabilities are ignored, because they may come
+    /// from a newer replica.
     pub fn replconf(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) -> Answer {
         if !words.len().is_multiple_of(2) {
             return Answer::Error("ERR syntax error".into());
@@ -207,7 +208,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// `REPLCONF ACK <position> [FACK <position on disk>]`, from its first number on.
+    /// Handles `REPLCONF ACK <offset> [FACK <fsynced offset>]`; `words` starts at the first offset.
     fn acknowledge(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) {
         let (Some(replica), Some(position)) =
             (self.by_conn.get_mut(&conn), number::parse_u64(words[0]))
@@ -218,7 +219,7 @@ impl Replicas {
         replica.acked = replica.acked.max(position);
         replica.synced = match words {
             [_, word, synced, ..] if word.eq_ignore_ascii_case(b"fack") => {
-                // Valkey says 0 while its file does not hold the data yet.
+                // Valkey reports 0 while its AOF does not contain the dataset yet.
                 number::parse_u64(synced).filter(|synced| *synced > 0 || replica.holdfast)
             }
             _ => None,
@@ -229,7 +230,8 @@ impl Replicas {
         }
     }
 
-    /// Decides on a PSYNC. `asked` is the history and the position the replica is at, if any.
+    /// Chooses a partial or full resync. `asked` is the replica's replication ID and offset, if
+    /// any.
     pub fn psync(
         &mut self,
         conn: ConnId,
@@ -256,7 +258,7 @@ impl Replicas {
         }
     }
 
-    /// A SYNC: the snapshot comes without a word before it, and nothing is ever acknowledged.
+    /// Handles SYNC: the snapshot is sent without `+FULLRESYNC`, and the replica never sends ACKs.
     pub fn sync(&mut self, conn: ConnId, now: Instant) {
         let replica = self.by_conn.entry(conn).or_insert_with(|| Replica::new(now));
         replica.heard = now;
@@ -265,7 +267,7 @@ impl Replicas {
         replica.stage = Stage::Waiting;
     }
 
-    /// Whether one of ours has begun to follow the stream since this was last asked.
+    /// Whether a Holdfast replica has come online since the last call.
     pub fn take_joined(&mut self) -> bool {
         core::mem::take(&mut self.joined)
     }
@@ -282,14 +284,14 @@ impl Replicas {
         self.at(Stage::Waiting)
     }
 
-    /// The replicas at a stage.
+    /// Returns the replicas in the given state.
     pub fn at(&self, stage: Stage) -> Vec<ConnId> {
         let of = |(conn, replica): (&ConnId, &Replica)| (replica.stage == stage).then_some(*conn);
         self.by_conn.iter().filter_map(of).collect()
     }
 
-    /// A snapshot of the data at `position` is being made for a replica: sent as it is made, or
-    /// put into a file first.
+    /// Records that a snapshot at the given offset has started for a replica, disk-based if `file`
+    /// is set and otherwise diskless.
     pub fn snapshot_began(&mut self, conn: ConnId, position: u64, file: bool) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
             replica.stage = if file { Stage::Promised } else { Stage::Snapshot };
@@ -297,7 +299,7 @@ impl Replicas {
         }
     }
 
-    /// The file with a replica's snapshot is whole and being sent.
+    /// Records that a replica's RDB file is complete and its transfer has started.
     pub fn file_began(&mut self, conn: ConnId, now: Instant) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
             replica.stage = Stage::File;
@@ -305,8 +307,8 @@ impl Replicas {
         }
     }
 
-    /// All of the snapshot has been handed to a replica's connection, which knows where it ends
-    /// by a mark or by its length. Only a mark has to be acknowledged before the stream may follow.
+    /// Records that the whole snapshot is queued on a replica's connection. If it ends with an EOF
+    /// mark (`marked`), the stream starts only after the replica's first ACK.
     pub fn snapshot_sent(&mut self, conn: ConnId, marked: bool, now: Instant) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
             replica.stage = if marked { Stage::Loading } else { Stage::Online };
@@ -315,7 +317,7 @@ impl Replicas {
         }
     }
 
-    /// Sends each replica that follows the stream as much as its connection takes.
+    /// Queues the replication stream for each online replica, up to the queue limit.
     pub fn feed(&mut self, backlog: &Backlog, out: &mut Out) {
         for (conn, replica) in &mut self.by_conn {
             if replica.stage != Stage::Online {
@@ -326,8 +328,8 @@ impl Replicas {
             while out.queued(*conn) < AHEAD
                 && let Some(piece) = backlog.at(replica.position)
             {
-                // A copy would only wait, and a chunk that is nearly all copied be kept for its
-                // rest: it waits in the backlog, until it is full or what is queued has gone.
+                // A copy would only sit in the queue, and a mostly copied chunk would stay alive
+                // for its remainder. Wait until the chunk is full or the queue has drained.
                 if matches!(piece, Piece::Fresh(_)) && is_backed_up {
                     break;
                 }
@@ -343,25 +345,24 @@ impl Replicas {
         }
     }
 
-    /// The position of the replica that is furthest behind, of those that will need the stream.
+    /// Returns the lowest offset that any replica still needs.
     pub fn needed(&self) -> Option<u64> {
         let needs = |stage| !matches!(stage, Stage::Introduced | Stage::Waiting);
         self.by_conn.values().filter(|r| needs(r.stage)).map(|r| r.position).min()
     }
 
-    /// How many replicas have acknowledged `position`.
+    /// Counts the replicas that have acknowledged the offset.
     pub fn acknowledged(&self, position: u64) -> usize {
         self.online().filter(|replica| replica.acked >= position).count()
     }
 
-    /// How many replicas have said to have `position` on their disks; without one, how many there
-    /// are: they have all that there is to have.
+    /// Counts the online replicas that have fsynced the offset, or all of them for `None`.
     pub fn synced(&self, position: Option<u64>) -> usize {
         let has = |replica: &&Replica| position.is_none_or(|at| replica.synced >= Some(at));
         self.online().filter(has).count()
     }
 
-    /// How many replicas follow the stream and were heard no more than `lag` seconds ago.
+    /// Counts the online replicas whose last ACK is at most `lag` seconds old.
     pub fn good(&self, lag: u64, now: Instant) -> usize {
         let seconds = |replica: &Replica| now.since(replica.heard).as_millis() / 1000;
         self.online().filter(|replica| seconds(replica) <= lag).count()
@@ -371,8 +372,8 @@ impl Replicas {
         self.by_conn.values().filter(|replica| replica.stage == Stage::Online)
     }
 
-    /// The replicas from which nothing was heard, or which took nothing of their snapshot, for
-    /// longer than `timeout`.
+    /// Returns the replicas that have neither sent an ACK nor consumed snapshot data within
+    /// `timeout`.
     pub fn silent(&mut self, timeout: Span, now: Instant, out: &Out) -> Vec<ConnId> {
         for (conn, replica) in &mut self.by_conn {
             let queued = out.queued(*conn);
@@ -391,7 +392,7 @@ impl Replicas {
             .collect()
     }
 
-    /// Forgets a replica whose connection ended; whether there was one.
+    /// Removes a closed connection. Returns whether it had sent PSYNC or SYNC.
     pub fn remove(&mut self, conn: ConnId) -> bool {
         self.by_conn.remove(&conn).is_some_and(|replica| replica.stage != Stage::Introduced)
     }
@@ -401,7 +402,7 @@ impl Replicas {
         self.by_conn.get(&conn)
     }
 
-    /// Those that asked for the stream, by connection.
+    /// Iterates over the replicas that have sent PSYNC or SYNC.
     pub fn iter(&self) -> impl Iterator<Item = (ConnId, &Replica)> {
         self.by_conn
             .iter()
@@ -409,7 +410,7 @@ impl Replicas {
             .map(|(conn, replica)| (*conn, replica))
     }
 
-    /// Whether none asked for the stream.
+    /// Whether no replica has sent PSYNC or SYNC.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }

@@ -1,4 +1,4 @@
-//! The restart policy: whose data counts after a primary has restarted.
+//! The restart policy: which node's data is authoritative after a primary has restarted.
 //!
 //! One set of decision tables serves standalone servers, Sentinel deployments and clusters. The
 //! callers collect the facts and carry out the decisions; this crate has no state.

@@ -1,4 +1,4 @@
-//! What becomes of a replica's data when its primary has restarted.
+//! Decides what happens to a replica's data when its primary has restarted.
 
 use crate::Mode;
 
@@ -20,7 +20,7 @@ pub enum Relation {
     Live,
 }
 
-/// What a replica holds.
+/// A summary of a replica's data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Holding {
     /// How it is related to the primary.
@@ -71,7 +71,7 @@ impl Loss {
     }
 }
 
-/// What a replica does that needs a full resync from a primary that serves.
+/// The action for a replica that needs a full resync from a primary that is already serving.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Late {
     /// It resyncs.
@@ -110,7 +110,7 @@ pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> Late {
         (Relation::Accepting | Relation::Leftover | Relation::New, ..) => Late::Resync,
         (_, Mode::Cluster, _) => Late::SaveAndResync,
         (Relation::Live, ..) | (_, _, Loss::Empty) => Late::Refuse,
-        // Both ends come from files, and the primary's counts.
+        // Both nodes started from files, and the primary's file is authoritative.
         (Relation::Unverified | Relation::Stored, _, Loss::Behind) => Late::Resync,
     }
 }

@@ -1,4 +1,4 @@
-//! What the files on disk mean at startup.
+//! Classifies the data files found at startup.
 
 use crate::Mode;
 
@@ -39,7 +39,7 @@ pub enum Start {
 }
 
 impl Start {
-    /// Whether the data counts as it is, whatever replicas have.
+    /// Whether the data is authoritative, regardless of what replicas have.
     pub fn is_authoritative(self) -> bool {
         matches!(self, Start::Clean | Start::Restored)
     }

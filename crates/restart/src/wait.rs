@@ -1,4 +1,4 @@
-//! What a restarted primary does until it serves.
+//! Decides whether a restarted primary waits, copies from a replica or starts serving.
 
 use crate::{Mode, Start};
 
@@ -6,7 +6,7 @@ use crate::{Mode, Start};
 /// second. In a cluster the limit is `cluster-node-timeout`.
 pub const STANDALONE_WAIT_MS: u64 = 3000;
 
-/// What a restarted primary knows.
+/// The inputs to a restarted primary's next decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Situation {
     /// How it is deployed.
@@ -21,16 +21,16 @@ pub struct Situation {
     pub source: bool,
     /// A recorded replica has not answered, or has newer data that could not be obtained.
     pub outstanding: bool,
-    /// The time to wait for replicas is over.
+    /// The wait for replicas has timed out.
     pub expired: bool,
 }
 
-/// What it does next.
+/// The next step of a recovery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     /// Recovery is over: it is authoritative.
     Serve,
-    /// It waits for replicas, until the time is over.
+    /// It waits for replicas until the timeout.
     Wait,
     /// It lets a replica take over.
     AwaitFailover,

@@ -14,7 +14,7 @@ struct Answer {
     failed: bool,
 }
 
-/// See the module's documentation.
+/// The state of one recovery: this node's retained writes and the replicas' reports.
 pub(super) struct Attempt {
     /// The replication IDs of the previous process, if they were recorded.
     history: Option<Identity>,

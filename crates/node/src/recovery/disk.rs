@@ -25,10 +25,10 @@ enum Operation {
     SyncAof,
 }
 
-/// See the module's documentation.
+/// The restart record and the pending I/O on its file.
 #[derive(Default)]
 pub(super) struct Disk {
-    /// What the record should say.
+    /// The desired contents of the file.
     pub(super) record: Record,
     /// Whether the node keeps a record. One that never replicated needs none.
     pub(super) wanted: bool,
@@ -40,7 +40,7 @@ pub(super) struct Disk {
     unchanged: [bool; 2],
     /// What was last written, or is being written.
     written: Option<Record>,
-    /// Where that is. The port, and with it the name, may change.
+    /// The file's path. It changes when the port does.
     path: String,
     file: Option<FileId>,
     pending: Vec<(Ticket, Operation)>,
@@ -106,7 +106,7 @@ impl Disk {
         self.unchanged[file as usize]
     }
 
-    /// Whether a file is the operator's. From now on it no longer counts as that.
+    /// Returns whether the operator supplied the file, and clears that flag.
     pub(super) fn take_external(&mut self, file: DataFile) -> bool {
         let version = self.record.files[file as usize].as_mut();
         version.is_some_and(|version| std::mem::take(&mut version.external))
@@ -151,7 +151,7 @@ impl Disk {
         }
     }
 
-    /// Takes the result of a file operation; whether it was one of these.
+    /// Handles a completed file operation. Returns whether it belonged to the record.
     pub(super) fn step(
         &mut self,
         ticket: Ticket,
@@ -193,7 +193,7 @@ impl Disk {
         }
     }
 
-    /// Notes the version of a data file; whether it is the one that was known.
+    /// Records the version of a data file. Returns whether it is unchanged.
     fn note_version(
         &mut self,
         file: DataFile,

@@ -44,7 +44,7 @@ const COPY_ATTEMPTS: u32 = 4;
 /// that happened during the restart loses them.
 const RECONNECT: Span = Span::millis(1500);
 
-/// See the module's documentation.
+/// The startup recovery state machine.
 pub(crate) struct Recovery {
     mode: Mode,
     stage: Stage,
@@ -67,12 +67,12 @@ pub(crate) struct Recovery {
 
 enum Stage {
     Loading,
-    /// For replicas, outside a cluster until then.
+    /// Waiting for replicas; outside a cluster, until this deadline.
     Waiting(Option<Instant>),
     Copying(Transfer),
     /// The record must show the new replication ID before any write is accepted under it.
     Recording,
-    /// Reads are served. Writes wait for a replica, until then.
+    /// Reads are served. Writes wait for a replica until this deadline.
     Reconnecting(Instant),
     Done,
 }
@@ -100,7 +100,7 @@ pub(crate) enum Task {
     EndCopy(&'static str),
     /// Update the record.
     Record,
-    /// Accept clients, and hold back their writes if so.
+    /// Accept clients, and delay their writes if `hold_writes` is set.
     Serve {
         hold_writes: bool,
     },
@@ -121,7 +121,7 @@ pub(crate) struct Surroundings<'n> {
     pub(crate) released: bool,
 }
 
-/// The start.
+/// Startup.
 impl Recovery {
     pub(crate) fn new(mode: Mode) -> Self {
         Recovery {
@@ -238,7 +238,7 @@ impl Recovery {
         }
     }
 
-    /// The node is, or becomes, a replica: its primary's data counts from now on.
+    /// Ends the recovery because the node is or becomes a replica, whose primary is authoritative.
     pub(crate) fn demote(&mut self) {
         if !self.is_loading() {
             self.make_authoritative();
@@ -280,7 +280,7 @@ impl Recovery {
     }
 }
 
-/// Its state.
+/// State queries.
 impl Recovery {
     /// Whether the data has not been loaded and classified yet.
     pub(crate) fn is_loading(&self) -> bool {
@@ -323,7 +323,7 @@ impl Recovery {
         matches!(&self.stage, Stage::Copying(transfer) if offset < transfer.goal)
     }
 
-    /// When something is due at the latest.
+    /// Returns the next timer deadline.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         match &self.stage {
             Stage::Waiting(until) => *until,
@@ -345,7 +345,7 @@ impl Recovery {
         })
     }
 
-    /// The lines of INFO.
+    /// Emits the INFO fields.
     pub(crate) fn info(&self, line: &mut dyn FnMut(&str, &dyn Display)) {
         let state = match self.stage {
             Stage::Loading => return,
@@ -360,10 +360,10 @@ impl Recovery {
     }
 }
 
-/// Its progress.
+/// State transitions.
 impl Recovery {
-    /// A Holdfast replica has introduced itself. Whether that makes a primary that already serves
-    /// start a recovery.
+    /// Handles the handshake of a Holdfast replica. Returns true if it makes a primary that is
+    /// already serving start a recovery.
     pub(crate) fn handshake(
         &mut self,
         replica: Target,

@@ -1,7 +1,8 @@
-//! The restart record, `replicas-PORT.conf`: what a node leaves for its next process.
+//! The restart record, `replicas-PORT.conf`: the replication state that a node persists for its
+//! next start.
 //!
-//! docs/replication.md describes the format. Readers ignore lines that they do not know, so older
-//! versions still find `history`, `previous` and `replicas`.
+//! docs/reference/files.md describes the format. Readers ignore lines that they do not know, so
+//! older versions still find `history`, `previous` and `replicas`.
 
 use replication::{Identity, ReplicationId, Target};
 use restart::Retained;

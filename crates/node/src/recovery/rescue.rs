@@ -23,7 +23,7 @@ pub(crate) enum Purpose {
     OperatorAof,
 }
 
-/// See the module's documentation.
+/// Saves the dataset or an RDB file under another name before it is replaced.
 #[derive(Default)]
 pub(crate) struct Rescue {
     wanted: Option<Purpose>,
@@ -47,7 +47,7 @@ fn discarded(config: &Config, number: u32) -> String {
 }
 
 impl Rescue {
-    /// Gives the dump a second name, so that replacing it does not destroy it.
+    /// Hard-links the RDB file, so that replacing it does not destroy its contents.
     pub(crate) fn keep_dump(&mut self, config: &Config, now: Now, out: &mut Out) {
         let to = kept(config, now);
         let ticket = FileOwner::Rescue
@@ -127,7 +127,7 @@ impl Rescue {
         );
     }
 
-    /// Takes the result of a file operation, if it is one of these.
+    /// Handles a completed file operation, if it belongs to a copy.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,

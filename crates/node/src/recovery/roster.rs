@@ -10,11 +10,11 @@ const MAX_REPLICAS: usize = 128;
 /// A refusing replica retries at least every 16 s; one that is silent for this long has stopped.
 const REFUSAL_LIFE: Span = Span::secs(40);
 
-/// The two ways out of a refusal, for the log and INFO at both ends.
+/// The two ways to resolve a refused resync, for the log and INFO on both nodes.
 pub(crate) const WAYS_OUT: &str = "on the replica, run REPLICAOF with the primary's address to \
     discard its data, or REPLICAOF NO ONE to keep it and make it a primary";
 
-/// See the module's documentation.
+/// A primary's recently connected replicas, and those that refuse to resync.
 #[derive(Default)]
 pub(super) struct Roster {
     /// With the time at which each was last connected.
@@ -70,7 +70,7 @@ impl Roster {
         self.refusing.clear();
     }
 
-    /// The lines of INFO; none while no replica refuses.
+    /// Emits the INFO fields, if any replica refuses to resync.
     pub(super) fn info(&self, line: &mut dyn FnMut(&str, &dyn Display)) {
         if self.refusing.is_empty() {
             return;

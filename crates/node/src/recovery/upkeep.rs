@@ -6,7 +6,7 @@ use machine::{FileError, FileOutput, Instant, Out, Ticket};
 use replication::{Identity, Target};
 use restart::Mode;
 
-/// The node's part in replication.
+/// The node's replication role.
 pub(crate) enum Role {
     Primary {
         /// Its connected Holdfast replicas.
@@ -52,7 +52,7 @@ impl Recovery {
                     disk.take_external(DataFile::Aof);
                 }
                 if let Some(attempt) = &mut self.attempt {
-                    // These have given up their data.
+                    // These replicas have discarded their own data.
                     attempt.forget_failures(|replica| connected.contains(replica));
                 }
                 self.roster.update(connected, ttl, now);
@@ -85,7 +85,7 @@ impl Recovery {
         self.disk.record.dump_from_sync = true;
     }
 
-    /// Takes the result of a file operation; whether it concerned the record.
+    /// Handles a completed file operation. Returns whether it belonged to the record.
     pub(crate) fn file_step(
         &mut self,
         ticket: Ticket,
@@ -119,7 +119,7 @@ impl Recovery {
         self.disk.record.shutdown.is_some()
     }
 
-    /// Whether it may exit.
+    /// Whether the shutdown is recorded, so that the process may exit.
     pub(crate) fn is_closed(&self) -> bool {
         self.is_closing() && self.disk.is_settled()
     }

@@ -1,4 +1,4 @@
-//! A snapshot that is sent to a replica from its file.
+//! Sends an RDB file to replicas in a disk-based full resync.
 
 use crate::file_owner::FileOwner;
 use machine::{ConnId, FileError, FileId, FileOp, FileOutput, OpenMode, Out, Ticket};
@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 /// How much of the file is read at a time.
 const CHUNK: usize = 256 << 10;
-/// Nothing more is read while this much waits for the replica.
+/// Reading pauses while this many bytes are queued for the replica.
 const AHEAD: usize = 1 << 20;
 
-/// Files on their way to replicas.
+/// The RDB file transfers in progress.
 #[derive(Default)]
 pub(super) struct Filings {
     filings: Vec<Filing>,
-    /// The file was made for them.
+    /// The file was created for these transfers.
     made: bool,
 }
 
-/// One of them.
+/// The transfer to one replica.
 struct Filing {
     conn: ConnId,
     file: FileId,
@@ -27,13 +27,13 @@ struct Filing {
     left: Option<u64>,
 }
 
-/// What came of a file operation.
+/// The outcome of a file operation.
 pub(super) enum Step {
-    /// It was none of these.
+    /// The operation does not belong to a transfer.
     Foreign,
-    /// So many bytes were given to the connection.
+    /// This many bytes were queued on the connection.
     Sent(u64),
-    /// The replica cannot have the file.
+    /// The transfer to this replica failed.
     Failed(ConnId, String),
 }
 
@@ -47,7 +47,7 @@ impl Filings {
         self.made = true;
     }
 
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(super) fn step(
         &mut self,
         ticket: Ticket,
@@ -66,7 +66,7 @@ impl Filings {
                 let left = filing.left.unwrap_or(0);
                 let n = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
                 if n == 0 && left > 0 {
-                    return Step::Failed(filing.conn, String::from("it ends too early"));
+                    return Step::Failed(filing.conn, String::from("unexpected end of file"));
                 }
                 filing.left = Some(left - n as u64);
                 out.chunk(filing.conn, Arc::from(&bytes[..n]), 0..n);
@@ -78,7 +78,7 @@ impl Filings {
         Step::Sent(0)
     }
 
-    /// Reads on for those whose connections have taken what they were given; who has got all.
+    /// Reads more for connections that have room. Returns those whose transfer is complete.
     pub(super) fn advance(&mut self, out: &mut Out) -> Vec<ConnId> {
         let mut sent = Vec::new();
         for filing in &mut self.filings {
@@ -100,7 +100,7 @@ impl Filings {
         sent
     }
 
-    /// A replica is gone; whether a file was on its way to it.
+    /// Cancels the transfer to a disconnected replica. Returns whether there was one.
     pub(super) fn forget(&mut self, conn: ConnId, out: &mut Out) -> bool {
         let Some(at) = self.filings.iter().position(|filing| filing.conn == conn) else {
             return false;
@@ -110,7 +110,7 @@ impl Filings {
         true
     }
 
-    /// Whether the file was made for replicas and has been sent to all of them. It is asked once.
+    /// Returns true, once, when a file created for replicas has been sent to all of them.
     pub(super) fn take_over(&mut self) -> bool {
         self.filings.is_empty() && std::mem::take(&mut self.made)
     }

@@ -1,4 +1,4 @@
-//! The primary's end of replication: its replicas, how far each is, and what each is being sent.
+//! The primary's side of replication: PSYNC, full resyncs, heartbeats and replica timeouts.
 
 mod filing;
 mod report;
@@ -13,11 +13,11 @@ use replication::{Answer, HEARTBEAT, Identity, Replica, Replicas, ReplicationId,
 
 pub(crate) use syncs::{Announced, Sync};
 
-/// See the module's documentation.
+/// The replicas attached to this node and the transfers to them.
 #[derive(Default)]
 pub(crate) struct Serving {
     replicas: Replicas,
-    /// Files with snapshots on their way.
+    /// Disk-based RDB transfers in progress.
     filings: Filings,
     /// `sync_full`, `sync_partial_ok`, `sync_partial_err`.
     counts: [u64; 3],
@@ -25,28 +25,28 @@ pub(crate) struct Serving {
     pinged: Instant,
     /// When replicas that wait for a snapshot were last sent an empty line.
     blank: Instant,
-    /// Replicas that were heard within `min-replicas-max-lag`.
+    /// The number of replicas within `min-replicas-max-lag`.
     good: usize,
     /// A replica has sent PSYNC since this was last taken.
     attached: bool,
 }
 
-/// What becomes of the stream's writer when a replica has gone.
+/// The consequences of a replica's disconnection.
 pub(crate) struct Gone {
-    /// It was the last.
+    /// It was the last replica.
     pub(crate) last: bool,
-    /// The file that was sent to it is needed by nobody.
+    /// No replica needs the RDB file any more.
     pub(crate) file_is_over: bool,
 }
 
-/// Who they are.
+/// Replica lookup.
 impl Serving {
     /// All replicas.
     pub(crate) fn replicas(&self) -> &Replicas {
         &self.replicas
     }
 
-    /// What a client is to us.
+    /// Returns the client type of a connection: replica or normal.
     pub(crate) fn kind(&self, conn: ConnId) -> Kind {
         match self.replicas.get(conn) {
             Some(replica) if replica.stage != Stage::Introduced => Kind::Replica,
@@ -54,47 +54,48 @@ impl Serving {
         }
     }
 
-    /// The replica that waits for, or follows, the stream over this connection.
+    /// Whether this connection has sent PSYNC or SYNC.
     pub(crate) fn is_attached(&self, conn: ConnId) -> bool {
         self.kind(conn) == Kind::Replica
     }
 
-    /// Whether this is a primary of ours that has started again, and takes back what it lost.
+    /// Whether the peer is a restarted Holdfast primary that is copying its lost writes.
     pub(crate) fn has_returned(&self, conn: ConnId) -> bool {
         self.replicas.get(conn).is_some_and(|replica| replica.says.returned)
     }
 
-    /// Whether a replica understands that our history has got another name.
+    /// Whether a replica accepts a changed replication ID (`capa psync2`).
     pub(crate) fn knows_new_names(&self, conn: ConnId) -> bool {
         self.replicas.get(conn).is_some_and(|replica| replica.psync2)
     }
 
-    /// Whether it wants a snapshot of which it cannot tell the end.
+    /// Whether a replica requested a filtered RDB without supporting the EOF mark.
     pub(crate) fn wants_endless(&self, conn: ConnId) -> bool {
         self.replicas.get(conn).is_some_and(|replica| replica.keyless && !replica.eof)
     }
 
-    /// Whether one of ours has begun to follow the stream since this was last asked.
+    /// Whether a Holdfast replica has come online since the last call.
     pub(crate) fn take_joined(&mut self) -> bool {
         self.replicas.take_joined()
     }
 
-    /// A replica that decides by itself may hold writes that this primary has lost.
+    /// Marks a replica that sent no claim and may hold writes that this primary has lost.
     pub(crate) fn mark_ahead(&mut self, conn: ConnId) {
         self.replicas.mark_ahead(conn);
     }
 
-    /// Whether a replica has sent PSYNC since this was last asked.
+    /// Whether a replica has sent PSYNC since the last call.
     pub(crate) fn take_attached(&mut self) -> bool {
         std::mem::take(&mut self.attached)
     }
 
-    /// Whether anybody follows the stream.
+    /// Whether any replica is online.
     pub(crate) fn is_followed(&self) -> bool {
         self.replicas.iter().any(|(_, replica)| replica.stage == Stage::Online)
     }
 
-    /// How many follow the stream and do not have all of it, and how many replicas there are.
+    /// Returns the number of online replicas that have not acknowledged `end`, and the total
+    /// number.
     pub(crate) fn lagging(&self, end: u64) -> (usize, usize) {
         let lags = |r: &Replica| r.stage == Stage::Online && !r.mute && r.acked < end;
         let lagging = self.replicas.iter().filter(|(_, replica)| lags(replica)).count();
@@ -106,17 +107,17 @@ impl Serving {
         repl.good_least > 0 && repl.good_lag > 0 && (self.good as u64) < repl.good_least
     }
 
-    /// Counts the replicas that were heard within `min-replicas-max-lag`.
+    /// Recounts the replicas within `min-replicas-max-lag`.
     pub(crate) fn count_good(&mut self, repl: &Repl, now: Instant) {
         self.good = self.replicas.good(repl.good_lag, now);
     }
 
-    /// Lets go of all replicas; they will ask again.
+    /// Disconnects all replicas, which will reconnect.
     pub(crate) fn drop_all(&self, out: &mut Out) {
         self.replicas.iter().for_each(|(conn, _)| out.close(conn));
     }
 
-    /// A connection ended; what that means if it was a replica's.
+    /// Removes a closed connection. Returns `None` if it was not a replica's.
     pub(crate) fn remove(&mut self, conn: ConnId, out: &mut Out) -> Option<Gone> {
         if !self.replicas.remove(conn) {
             return None;
@@ -126,15 +127,14 @@ impl Serving {
     }
 }
 
-/// What they say, and hear.
+/// The replication protocol.
 impl Serving {
     /// REPLCONF.
     pub(crate) fn replconf(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) -> Answer {
         self.replicas.replconf(conn, words, now)
     }
 
-    /// A replica that is at this place of a history asks for the stream: it goes on, or a snapshot
-    /// has to come first.
+    /// Chooses a partial or full resync for a replica at the given replication ID and offset.
     pub(crate) fn psync(
         &mut self,
         conn: ConnId,
@@ -149,14 +149,14 @@ impl Serving {
         verdict
     }
 
-    /// A SYNC: as PSYNC without a position, from who does not know PSYNC.
+    /// Handles the legacy SYNC command, which always causes a full resync.
     pub(crate) fn sync(&mut self, conn: ConnId, now: Instant) {
         self.replicas.sync(conn, now);
         self.counts[0] += 1;
     }
 
-    /// Counts a place in a history from which the stream could not go on, and says why, and what
-    /// would have made it possible.
+    /// Counts a rejected partial resync and logs the reason, with the backlog size that would have
+    /// been enough.
     pub(crate) fn refused_partial(
         &mut self,
         who: &str,
@@ -197,7 +197,7 @@ impl Serving {
         out.log(Level::Notice, format_args!("Partial resynchronization not accepted: {why}"));
     }
 
-    /// Hands replicas what there is of the stream; how many bytes.
+    /// Sends pending replication stream to the replicas. Returns the number of bytes.
     pub(crate) fn feed(&mut self, stream: &mut Stream, out: &mut Out) -> u64 {
         let sent = |replicas: &Replicas| replicas.iter().map(|(_, r)| r.position).sum::<u64>();
         let before = sent(&self.replicas);
@@ -205,9 +205,9 @@ impl Serving {
         sent(&self.replicas) - before
     }
 
-    /// Puts a heartbeat into a primary's stream when it is time.
+    /// Adds a PING to the replication stream when `period` has elapsed.
     pub(crate) fn heartbeat(&mut self, period: Span, stream: &mut Stream, now: Instant) {
-        // The first replica is heard of anyway.
+        // The period starts when the first replica attaches.
         let idle = self.replicas.is_empty();
         if !idle && now.since(self.pinged) < period {
             return;
@@ -218,7 +218,7 @@ impl Serving {
         }
     }
 
-    /// Shows replicas that wait to be alive; lets go of those that are silent for too long.
+    /// Sends keepalives to replicas that wait for a snapshot, and disconnects those that timed out.
     pub(crate) fn check(
         &mut self,
         config: &Config,
@@ -227,7 +227,7 @@ impl Serving {
         out: &mut Out,
     ) {
         if now.since(self.blank) >= Span::secs(1) {
-            // They must not take our waiting for our end.
+            // Keep waiting replicas from timing out.
             self.blank = now;
             for stage in [Stage::Waiting, Stage::Promised] {
                 self.replicas.at(stage).into_iter().for_each(|conn| out.queue(conn, b"\n"));
@@ -235,7 +235,7 @@ impl Serving {
         }
         let timeout = Span::secs(config.repl_timeout);
         for conn in self.replicas.silent(timeout, now, out) {
-            // One that loads its snapshot sends empty lines.
+            // A replica that is loading its snapshot sends newlines.
             let session = sessions.get(conn);
             if session.is_some_and(|session| now.since(session.times.active) <= timeout) {
                 continue;
@@ -253,7 +253,7 @@ impl Serving {
         self.count_good(&config.repl, now);
     }
 
-    /// What the log calls a replica.
+    /// Returns a replica's `host:port` for the log.
     pub(crate) fn name(&self, session: &Session) -> String {
         let port = self.replicas.get(session.conn).map_or(0, |replica| replica.says.port);
         let remote = session.remote();

@@ -1,4 +1,4 @@
-//! What is told of replicas, and where they are reached.
+//! Reports replicas in INFO and ROLE, and finds them by address.
 
 use super::Serving;
 use front::{Session, Sessions};
@@ -14,17 +14,17 @@ impl Serving {
         self.counts
     }
 
-    /// Starts counting anew, as CONFIG RESETSTAT does.
+    /// Resets the counters for CONFIG RESETSTAT.
     pub(crate) fn reset_counts(&mut self) {
         self.counts = [0; 3];
     }
 
-    /// Replicas that were heard within `min-replicas-max-lag`.
+    /// Returns the number of replicas within `min-replicas-max-lag`.
     pub(crate) fn good(&self) -> usize {
         self.good
     }
 
-    /// The lines of INFO.
+    /// Returns the `slaveN` lines of INFO.
     pub(crate) fn lines(&self, sessions: &Sessions, now: Instant) -> String {
         let mut text = String::new();
         for (number, (conn, replica)) in self.replicas.iter().enumerate() {
@@ -44,7 +44,7 @@ impl Serving {
         text
     }
 
-    /// What ROLE answers of them.
+    /// Writes the replica list of the ROLE reply.
     pub(crate) fn list(&self, sessions: &Sessions, reply: &mut Reply<'_>) {
         let online = |(_, replica): &(_, &Replica)| replica.stage == Stage::Online;
         let replicas: Vec<_> = self.replicas.iter().filter(online).collect();
@@ -57,7 +57,7 @@ impl Serving {
         }
     }
 
-    /// The replica of this address, and whether it follows the stream.
+    /// Returns the replica with this address and whether it is online.
     pub(crate) fn find(
         &self,
         host: &str,
@@ -71,7 +71,7 @@ impl Serving {
         Some((target, replica.stage == Stage::Online))
     }
 
-    /// A replica that has acknowledged all of the stream: the wanted one, or any.
+    /// Returns a replica that has acknowledged offset `end`; only `wanted`, if that is given.
     pub(crate) fn whole(
         &self,
         end: u64,
@@ -86,7 +86,7 @@ impl Serving {
         })
     }
 
-    /// The address and the handshake of a Holdfast replica that has not been given the stream yet.
+    /// Returns the address and handshake of a Holdfast replica whose PSYNC is not yet accepted.
     pub(crate) fn introduction(&self, session: &Session) -> Option<(Target, &Introduction)> {
         let introduced = |it: &&Replica| it.holdfast && it.stage == Stage::Introduced;
         let says = &self.replicas.get(session.conn).filter(introduced)?.says;
@@ -107,7 +107,7 @@ impl Serving {
     }
 }
 
-/// The address a replica is reached at.
+/// Returns a replica's announced address, or else its peer address.
 fn host_of(conn: ConnId, replica: &Replica, sessions: &Sessions) -> String {
     if let Some(ip) = &replica.says.ip {
         return ip.clone();

@@ -1,4 +1,4 @@
-//! Snapshots on their way to replicas: who gets which, and how far it has come.
+//! Full resyncs: groups waiting replicas, chooses diskless or disk-based transfer, and tracks it.
 
 use super::Serving;
 use super::filing::Step;
@@ -7,20 +7,20 @@ use crate::files::FileIds;
 use machine::{ConnId, FileError, FileOutput, Instant, Level, Out, Span, Ticket};
 use replication::{Replica, ReplicationId, Stage};
 
-/// A snapshot that replicas wait for.
+/// A full resync that is ready to start.
 pub(crate) struct Sync {
     pub(crate) replicas: Vec<ConnId>,
-    /// They get it as it is made; otherwise from its file.
+    /// The transfer is diskless.
     pub(crate) straight: bool,
 }
 
-/// What replicas are told of a snapshot before it comes.
+/// The values sent in `+FULLRESYNC`.
 pub(crate) struct Announced {
     pub(crate) id: ReplicationId,
     pub(crate) position: u64,
     /// The offset at which the replication ID began.
     pub(crate) began: u64,
-    /// It comes by way of a file.
+    /// The transfer is disk-based.
     pub(crate) file: bool,
 }
 
@@ -34,24 +34,24 @@ impl Serving {
         self.replicas.waiting()
     }
 
-    /// Those of them that want no keys.
+    /// Returns the waiting replicas that requested a snapshot without keys.
     pub(crate) fn waiting_keyless(&self) -> Vec<ConnId> {
         let mut waiting = self.replicas.waiting();
         waiting.retain(|conn| self.replica(*conn).is_some_and(|replica| replica.keyless));
         waiting
     }
 
-    /// The snapshot that is to be begun for those that wait, if it is time.
+    /// Returns the full resync to start for the waiting replicas, if one is due.
     pub(crate) fn due(&self, repl: &Repl, now: Instant) -> Option<Sync> {
         let replicas = self.replicas.waiting();
-        // Only a length, which a file has, ends a snapshot for who does not know the mark.
+        // A replica without `capa eof` needs the length in advance, and only a file has one.
         let straight = repl.diskless_sync
             && replicas.iter().all(|conn| self.replica(*conn).is_some_and(|replica| replica.eof));
         let due = !straight || self.have_gathered(&replicas, repl, now);
         (due && !replicas.is_empty()).then_some(Sync { replicas, straight })
     }
 
-    /// Whether those that wait have waited long enough for others to join them.
+    /// Whether the wait for more replicas (`repl-diskless-sync-delay`) is over.
     fn have_gathered(&self, waiting: &[ConnId], repl: &Repl, now: Instant) -> bool {
         let delay = Span::secs(repl.diskless_delay);
         let enough = repl.diskless_most > 0 && waiting.len() as u64 >= repl.diskless_most
@@ -62,7 +62,7 @@ impl Serving {
         enough || asked.is_none_or(|asked| now.since(asked) >= delay)
     }
 
-    /// Says to replicas what their snapshot will be.
+    /// Sends `+FULLRESYNC` to the replicas.
     pub(crate) fn offer(&mut self, conns: &[ConnId], announced: &Announced, out: &mut Out) {
         let Announced { id, position, began, file } = announced;
         for conn in conns {
@@ -81,7 +81,7 @@ impl Serving {
         }
     }
 
-    /// A snapshot has been handed to these connections.
+    /// Records that the whole snapshot is queued on these connections.
     pub(crate) fn sent(&mut self, conns: &[ConnId], marked: bool, now: Instant, out: &mut Out) {
         for conn in conns {
             self.replicas.snapshot_sent(*conn, marked, now);
@@ -91,7 +91,7 @@ impl Serving {
         }
         let count = conns.len();
         if marked {
-            // Redis's words, which tools look for; there is no pipe.
+            // Tools look for this Redis log line, although Holdfast uses no pipe.
             out.log(
                 Level::Notice,
                 format_args!(
@@ -104,20 +104,20 @@ impl Serving {
     }
 }
 
-/// By way of a file.
+/// Disk-based transfers.
 impl Serving {
-    /// Whether replicas wait for a file that is being made.
+    /// Whether replicas are waiting for an RDB file that is being written.
     pub(crate) fn awaits_file(&self) -> bool {
         !self.replicas.at(Stage::Promised).is_empty()
     }
 
-    /// The file that replicas wait for will not come: they will ask again.
+    /// Disconnects the replicas waiting for an RDB file whose save failed. They will reconnect.
     pub(crate) fn drop_promised(&self, out: &mut Out) {
         self.replicas.at(Stage::Promised).into_iter().for_each(|conn| out.close(conn));
     }
 
-    /// The file is whole: it is sent to all who were promised the data at its position. Who was
-    /// promised an earlier file, which was given up, asks again.
+    /// Starts sending a completed RDB file to the replicas that expect its offset. Replicas that
+    /// expect an earlier, aborted file are disconnected and retry.
     pub(crate) fn send_files(
         &mut self,
         position: Option<u64>,
@@ -137,7 +137,7 @@ impl Serving {
         }
     }
 
-    /// Takes the end of a file operation, if it is on one of these files; the bytes sent.
+    /// Handles a completed file operation. Returns the bytes sent if it belonged to a transfer.
     pub(crate) fn file_step(
         &mut self,
         ticket: Ticket,
@@ -155,8 +155,8 @@ impl Serving {
         }
     }
 
-    /// Reads on for those whose connections have taken what they were given. Whether a file that
-    /// was made for replicas is needed by none any more.
+    /// Reads more for connections that have room. Returns true when an RDB file created for
+    /// replicas is no longer needed.
     pub(crate) fn advance_files(&mut self, now: Instant, out: &mut Out) -> bool {
         let sent = self.filings.advance(out);
         if sent.is_empty() {
