@@ -1,41 +1,41 @@
-//! Empty dumps on their way to the disk: what FLUSHALL leaves.
+//! Tracks the empty RDB files that FLUSHALL writes.
 
 use machine::{ConnId, Ticket};
 
-/// See the module's documentation.
+/// The empty RDB files being written.
 #[derive(Default)]
 pub(crate) struct EmptyDumps(Vec<Empty>);
 
 struct Empty {
     ticket: Ticket,
-    /// Who waits for it.
+    /// The client that waits for it.
     conn: Option<ConnId>,
-    /// The changes that it holds; known at the end of the turn.
+    /// The number of changes that it covers, known at the end of the event-loop iteration.
     changes: Option<u64>,
 }
 
 impl EmptyDumps {
-    /// One is written; perhaps a client waits for it.
+    /// Registers a write, and the client that waits for it, if any.
     pub(crate) fn add(&mut self, ticket: Ticket, conn: Option<ConnId>) {
         self.0.push(Empty { ticket, conn, changes: None });
     }
 
-    /// At a turn's end: `rdb_changes_since_last_save`.
+    /// Records `rdb_changes_since_last_save` at the end of an event-loop iteration.
     pub(crate) fn note_changes(&mut self, changes: u64) {
         for empty in &mut self.0 {
             empty.changes.get_or_insert(changes);
         }
     }
 
-    /// Takes the end of a file operation, if it was one of these: who waits for it, and the changes
-    /// that it holds.
+    /// Handles a completed file operation. If it wrote an empty dump, returns the waiting client
+    /// and the number of changes covered.
     pub(crate) fn done(&mut self, ticket: Ticket) -> Option<(Option<ConnId>, u64)> {
         let at = self.0.iter().position(|empty| empty.ticket == ticket)?;
         let Empty { conn, changes, .. } = self.0.remove(at);
         Some((conn, changes.unwrap_or(0)))
     }
 
-    /// A client is gone.
+    /// Detaches a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         for empty in self.0.iter_mut().filter(|empty| empty.conn == Some(conn)) {
             empty.conn = None;

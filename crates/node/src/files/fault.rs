@@ -1,9 +1,9 @@
-//! Why the saved state cannot be loaded, and what its owner can do about it.
+//! Errors in loading an RDB file or AOF, with repair instructions for the operator.
 
 use crate::config::Config;
 use store::rdb::LoadError;
 
-/// What keeps a file from being loaded.
+/// Why a file cannot be loaded, and how to repair it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Fault {
     pub(crate) why: String,
@@ -13,38 +13,37 @@ pub(crate) struct Fault {
 /// Why a command of the append-only file cannot be applied.
 pub(crate) struct Refused {
     pub(crate) why: String,
-    /// The database that it wants, if there is none of that number.
+    /// The database that it selects, if that is out of range.
     pub(crate) database: Option<u32>,
 }
 
-/// What helps.
+/// How to repair a file that cannot be loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Remedy {
-    /// Another copy of the file: no tool mends a snapshot.
+    /// Restore a backup: no tool repairs an RDB file.
     Copy,
-    /// To cut off what is no command at the end of the append-only file.
+    /// Truncate the invalid end of the AOF.
     Cut,
-    /// The same, once the files are gone that follow.
+    /// Truncate it after removing the later files from the manifest.
     CutBefore,
-    /// To have this database.
+    /// Configure enough databases for this index.
     Database(u32),
-    /// To have the file written without a command, or to do without what it has from this offset
-    /// on.
+    /// Rewrite the file without the command, or truncate it at this offset.
     Without(u64),
 }
 
 impl Fault {
-    /// One in a snapshot.
+    /// An error in RDB data.
     pub(super) fn of_snapshot(why: String) -> Self {
         Fault { why, remedy: Remedy::Copy }
     }
 
-    /// One among commands; `last`: no file follows.
+    /// A format error in AOF commands. `last` means that no file follows.
     pub(super) fn of_commands(why: String, last: bool) -> Self {
         Fault { why, remedy: if last { Remedy::Cut } else { Remedy::CutBefore } }
     }
 
-    /// A command at this offset is refused, or one of the transaction that begins there.
+    /// A rejected command at offset `at`, or in the transaction that begins there.
     pub(super) fn of_command(refused: Refused, path: &str, at: u64) -> Self {
         let Refused { why, database } = refused;
         Fault {
@@ -53,19 +52,19 @@ impl Fault {
         }
     }
 
-    /// What to do about one in this dump.
+    /// Returns repair instructions for the RDB file.
     pub(crate) fn advice_for_dump(&self, config: &Config) -> String {
         match self.remedy {
             Remedy::Database(db) => database(db, config),
             _ => String::from(
-                "Move the file away to start without data, or put a whole copy in its place.",
+                "Move the file away to start without data, or restore it from a backup.",
             ),
         }
     }
 
-    /// The same for one in this part of the append-only file.
+    /// Returns repair instructions for the AOF file at `path`.
     pub(crate) fn advice_for_part(&self, path: &str, config: &Config) -> String {
-        // The single file of Redis before 7 has no manifest, and is outside the folder.
+        // A pre-7.0 single-file AOF has no manifest and is outside the AOF directory.
         let (manifest, folder) = match path == config.aof.filename {
             true => (path.to_owned(), path),
             false => (config.aof.manifest(), config.aof.folder.as_str()),
@@ -73,25 +72,25 @@ impl Fault {
         let fix = format!("holdfast check-aof --fix {manifest}");
         match self.remedy {
             Remedy::Copy => format!(
-                "Put a whole copy of {path} in its place: nothing mends a snapshot. Without a \
-                 copy, move {folder} away: then the server starts from {}, or empty if that is \
-                 not there.",
+                "Restore {path} from a backup: RDB data cannot be repaired. Without a backup, \
+                 move {folder} away: the server then starts from {}, or empty if that file does \
+                 not exist.",
                 config.dbfilename
             ),
-            Remedy::Cut => format!("To mend it, make a copy of the folder, then: {fix}"),
+            Remedy::Cut => format!("To repair it, back up the directory, then run: {fix}"),
             Remedy::CutBefore => format!(
-                "Put a whole copy of {path} in its place. Or do without all that was written from \
-                 there on: make a copy of the folder, take the lines of the files after this one \
-                 out of {manifest}, then: {fix}"
+                "Restore {path} from a backup. Or discard all writes from that offset on: back up \
+                 the directory, remove the lines of all later files from {manifest}, then run: \
+                 {fix}"
             ),
             Remedy::Database(db) => database(db, config),
             Remedy::Without(_) if !config.replicaof.is_empty() => {
-                format!("Move {folder} away: a replica is sent all data anew.")
+                format!("Move {folder} away: a replica gets its data by a full resync.")
             }
             Remedy::Without(at) => format!(
                 "Start the server that wrote the file, remove the keys that need this command, \
-                 and have it write the file anew: BGREWRITEAOF. Or do without all that the file \
-                 has from there on: make a copy of the folder, then: truncate -s {at} {path}"
+                 and run BGREWRITEAOF. Or discard the rest of the file from that offset on: back \
+                 up the directory, then run: truncate -s {at} {path}"
             ),
         }
     }

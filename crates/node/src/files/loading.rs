@@ -1,7 +1,7 @@
-//! Loading files into the keyspace: the saved state at the start, or a snapshot from our primary.
+//! Loads files into the keyspace: the RDB file or multi-part AOF at startup, or the RDB file of a
+//! full resync.
 //!
-//! The saved state is a dump, or an append-only file of several parts. Commands in it are for the
-//! node to apply.
+//! AOF commands are returned to the node, which executes them.
 
 use super::Origin;
 use super::fault::{Fault, Refused};
@@ -21,56 +21,56 @@ use store::rdb::{LoadOptions, Loader, Read, Settings, is_snapshot};
 /// How much of a file is read at a time: half a millisecond of work with small values.
 const CHUNK: usize = 128 * 1024;
 
-/// The same where `key-load-delay` holds it up.
+/// The read size while `key-load-delay` is set.
 const BIT: usize = 16 * 1024;
 
-/// So many chunks are on their way, so that nobody waits for the next one.
+/// The number of chunks in flight, so that loading does not wait for the disk.
 const AHEAD: usize = 4;
 
 /// What is loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Source {
-    /// The saved state, in one file.
+    /// The RDB file.
     Dump,
-    /// The parts of an append-only file. `lenient`: what is torn at its end may be left out.
+    /// The AOF files. `lenient` is `aof-load-truncated`.
     Log { lenient: bool },
-    /// A snapshot from our primary.
+    /// The RDB file of a full resync.
     Sync,
 }
 
-/// How the part at hand is written.
+/// The format of the current file.
 enum Format {
-    /// Its first bytes will tell.
+    /// Not yet detected from its first bytes.
     Unknown,
     Snapshot(Box<Parsing>),
     Commands(Box<Replay>),
 }
 
-/// A part of an append-only file that was being written when the process ended.
+/// An AOF file that ends in an incomplete command or transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Torn {
     pub(crate) path: String,
-    /// Nothing after this counts.
+    /// The length of its valid part.
     pub(crate) whole: u64,
 }
 
-/// The file at hand.
+/// The file being read.
 struct Part {
     path: String,
     format: Format,
-    /// How much had been read before it.
+    /// Bytes read from earlier files.
     before: u64,
     /// All of it has been read.
     read: bool,
 }
 
-/// A load under way.
+/// A load in progress.
 pub(crate) struct Loading {
     source: Source,
     file: FileId,
-    /// What is under way, in order, and how much is to be read.
+    /// Pending operations in order, with the requested lengths.
     tickets: VecDeque<(Ticket, usize)>,
-    /// How many reads may be, and how long each is.
+    /// The maximum number of reads in flight, and the size of each.
     pace: (usize, usize),
     part: Part,
     /// The files after it.
@@ -79,44 +79,44 @@ pub(crate) struct Loading {
     loader: Loader,
     origin: Origin,
     torn: Option<Torn>,
-    /// Keys left out as expired since the last look at them, of a primary: its replicas may have
-    /// them still.
+    /// Expired keys that a primary skipped since this was last taken. Its replicas may still have
+    /// them.
     gone: Vec<(u32, Vec<u8>)>,
     expired_before: Option<u64>,
     since: Instant,
-    /// `key-load-delay` holds it up.
+    /// Paused by `key-load-delay`.
     rests: bool,
     sizes: Sizes,
 }
 
-/// Bytes of the files.
+/// Byte counts of the files being loaded.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Sizes {
-    /// In the first one.
+    /// The size of the first file.
     pub(crate) first: u64,
-    /// In those opened so far.
+    /// The size of all files opened so far.
     pub(crate) total: u64,
-    /// That have been read.
+    /// Bytes read.
     pub(crate) read: u64,
-    /// Of these, with snapshots.
+    /// Bytes read that were RDB data.
     snapshots: u64,
 }
 
-/// What became of a load.
+/// The outcome of a loading step.
 pub(crate) enum Loaded {
-    /// The file operation was none of its.
+    /// The file operation does not belong to the load.
     Foreign,
-    /// It goes on.
+    /// Loading continues.
     Going,
     /// These are commands, to be applied by [`Loading::replay`].
     Commands(Vec<u8>),
     /// There is no file.
     Missing,
-    /// All is here: how many keys were loaded, and how many left out as expired.
+    /// Loading is complete. Holds the numbers of keys loaded and skipped as expired.
     Whole((u64, u64)),
     /// A file is damaged, or cannot be read.
     Failed(Fault),
-    /// A part of the append-only file is not there, or cannot be read.
+    /// An AOF file is missing or unreadable.
     Absent(String),
 }
 
@@ -160,37 +160,37 @@ impl Loading {
         self.source
     }
 
-    /// The file at hand.
+    /// Returns the path of the current file.
     pub(crate) fn path(&self) -> &str {
         &self.part.path
     }
 
-    /// The place in a history that the data has, as far as that has been read.
+    /// Returns the replication ID and offset of the data read so far.
     pub(crate) fn origin(&self) -> Origin {
         self.origin
     }
 
-    /// The part that was being written when the process ended, if one was.
+    /// Takes the AOF file that was found truncated, if any.
     pub(crate) fn take_torn(&mut self) -> Option<Torn> {
         self.torn.take()
     }
 
-    /// Bytes of the files.
+    /// Returns the byte counts.
     pub(crate) fn sizes(&self) -> Sizes {
         self.sizes
     }
 
-    /// Keys left out as expired since this was last asked.
+    /// Takes the keys skipped as expired since the last call.
     pub(crate) fn take_gone(&mut self) -> Vec<(u32, Vec<u8>)> {
         std::mem::take(&mut self.gone)
     }
 
-    /// When it goes on, if it rests; sooner if the directive is changed meanwhile.
+    /// Returns when a throttled load resumes, under the current `key-load-delay`.
     pub(super) fn deadline(&self, rdb: &Rdb) -> Option<Instant> {
         self.rests.then(|| rdb.load_until(self.since, &self.loader))
     }
 
-    /// Goes on after a rest.
+    /// Ends any throttling pause and submits more reads.
     pub(super) fn read_on(&mut self, out: &mut Out) {
         self.rests = false;
         let waiting = match &self.part.format {
@@ -206,7 +206,7 @@ impl Loading {
         }
     }
 
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,
@@ -214,11 +214,11 @@ impl Loading {
         rdb: &Rdb,
         out: &mut Out,
     ) -> Loaded {
-        // Reads behind the end of a file are nobody's.
+        // Ignore leftover reads past the end of a previous file.
         let Some((_, len)) = self.tickets.pop_front_if(|(first, _)| *first == ticket) else {
             return Loaded::Foreign;
         };
-        // Who is to take a certain time reads bit by bit.
+        // A throttled load reads in small steps.
         self.pace = if rdb.key_load_delay == 0 { (AHEAD, CHUNK) } else { (1, BIT) };
         match result {
             Ok(FileOutput::Opened { len }) => {
@@ -266,7 +266,7 @@ impl Loading {
         Loaded::Going
     }
 
-    /// Takes the end of a job, if it is the load's.
+    /// Handles a finished background job. Returns the result if it does not belong to the load.
     pub(crate) fn job_done(&mut self, ticket: Ticket, result: Letter) -> Option<Letter> {
         match &mut self.part.format {
             Format::Snapshot(parsing) => parsing.done(ticket, result),
@@ -279,7 +279,7 @@ impl Loading {
         matches!(&self.part.format, Format::Snapshot(parsing) if parsing.is_ready())
     }
 
-    /// At a turn's end: the keyspace gets what has been read of a snapshot.
+    /// Inserts parsed RDB items into the keyspace, at the end of an event-loop iteration.
     pub(crate) fn take_in(
         &mut self,
         (keyspace, rdb): (&mut Keyspace, &Rdb),
@@ -317,7 +317,7 @@ impl Loading {
         self.go_on(last, now, out)
     }
 
-    /// A snapshot cannot be loaded: which one is known, unless there are several files.
+    /// Reports an RDB error, adding the path if it is one of several AOF files.
     fn failed(&self, mut fault: Fault) -> Loaded {
         if let Source::Log { .. } = self.source {
             fault.why = format!("Cannot load the snapshot in {}: {}", self.part.path, fault.why);
@@ -325,7 +325,7 @@ impl Loading {
         Loaded::Failed(fault)
     }
 
-    /// Before Redis 7 a snapshot and the commands after it stood in one file.
+    /// Switches from an RDB preamble to the commands after it, in a pre-7.0 AOF.
     fn turn_to_commands(&mut self, bytes: Vec<u8>, last: bool) -> Loaded {
         let at = self.sizes.read - self.part.before - bytes.len() as u64;
         self.part.format = Format::Commands(Box::new(Replay::from(at)));
@@ -333,7 +333,7 @@ impl Loading {
         Loaded::Commands(bytes)
     }
 
-    /// Has commands applied that have been read; [`Loading::replayed`] follows.
+    /// Applies commands that have been read. Call [`Loading::replayed`] afterwards.
     pub(crate) fn replay(&mut self, bytes: &[u8], to: &mut dyn Applying) {
         if let Format::Commands(replay) = &mut self.part.format
             && self.torn.is_none()
@@ -343,7 +343,7 @@ impl Loading {
         }
     }
 
-    /// One of them could not be applied.
+    /// Fails the load because a command was rejected.
     pub(crate) fn refuse(&self, refused: Refused) -> Loaded {
         let at = match &self.part.format {
             Format::Commands(replay) => replay.whole(),
@@ -352,7 +352,7 @@ impl Loading {
         Loaded::Failed(Fault::of_command(refused, &self.part.path, at))
     }
 
-    /// They have been applied.
+    /// Continues after the commands have been applied.
     pub(crate) fn replayed(&mut self, now: Instant, out: &mut Out) -> Loaded {
         if let Some(Torn { path, whole }) = &self.torn
             && self.sizes.read > self.part.before
@@ -388,18 +388,18 @@ impl Loading {
             }
             End::Torn(whole) => format!(
                 "Unexpected end of file reading the append only file {path}: the command at \
-                 offset {whole} is not whole{}",
-                if last { ". With 'aof-load-truncated yes' it is left out" } else { "" }
+                 offset {whole} is incomplete{}",
+                if last { ". With 'aof-load-truncated yes' it is discarded" } else { "" }
             ),
             End::Damaged(at) => format!(
-                "Bad file format reading the append only file {path}: what stands at offset {at} \
-                 is no command"
+                "Bad file format reading the append only file {path}: the data at offset {at} \
+                 is not a valid command"
             ),
         };
         Err(Fault::of_commands(why, last))
     }
 
-    /// Reads on, unless it rests: in this file or, after its `last` bytes, in the next one.
+    /// Continues reading unless throttled: this file or, after its `last` bytes, the next one.
     fn go_on(&mut self, last: bool, now: Instant, out: &mut Out) -> Loaded {
         if !last {
             if !self.rests {
@@ -418,7 +418,7 @@ impl Loading {
         let (loaded, expired) = (self.loader.keys_loaded(), self.loader.keys_expired());
         let done = format!("Done loading RDB, keys loaded: {loaded}, keys expired: {expired}");
         match self.loader.keys_empty() {
-            // Nobody counts the keys that commands have made.
+            // Keys created by AOF commands are not counted.
             _ if self.sizes.snapshots == 0 => {}
             0 => out.log(Level::Notice, format_args!("{done}.")),
             empty => out.log(Level::Warning, format_args!("{done}, empty keys skipped: {empty}.")),
@@ -430,7 +430,7 @@ impl Loading {
         Loaded::Whole((loaded, expired))
     }
 
-    /// Nothing more is read.
+    /// Closes the current file.
     pub(crate) fn close(&self, out: &mut Out) {
         FileOwner::Loading.submit(FileOp::Close { file: self.file }, out);
     }

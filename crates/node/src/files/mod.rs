@@ -1,4 +1,4 @@
-//! What is on disk: the saved state, when it is saved anew, and a file that is being loaded.
+//! Persistence: RDB save points and status, the AOF, and loading files.
 
 pub(crate) mod aof;
 mod empty;
@@ -20,36 +20,36 @@ use front::{Awaited, Sessions};
 use machine::{ConnId, FileId, Instant, Letter, Out, Span, Ticket};
 use store::rdb::{LoadOptions, Settings};
 
-/// A failed save is tried again by a save point only after this many seconds.
+/// After a failed save, save points are ignored for this many seconds.
 const RETRY_SECS: u64 = 5;
 
-/// Numbers for files, none twice in use.
+/// Allocates file IDs.
 #[derive(Default)]
 pub(crate) struct FileIds(u32);
 
 impl FileIds {
-    /// One that is not in use.
+    /// Returns an unused ID.
     pub(crate) fn next(&mut self) -> FileId {
         self.0 = self.0.wrapping_add(1);
         FileId(self.0)
     }
 }
 
-/// See the module's documentation.
+/// The node's persistence state: the AOF, the load in progress and RDB save status.
 pub(crate) struct Files {
     aof: aof::Aof,
     trials: aof::Trials,
-    /// The end of the append-only file that was being written when the process ended.
+    /// The AOF file that was found truncated at startup.
     torn: Option<Torn>,
     loading: Option<Loading>,
-    /// Who has the append-only file loaded anew, and the database that our primary's stream had
-    /// selected before.
+    /// The client that requested an AOF reload, and the database that the primary's replication
+    /// stream had selected before.
     reloading: Option<(ConnId, u32)>,
-    /// Keys the last load brought, and those it left out as expired.
+    /// The numbers of keys loaded and skipped as expired by the last load.
     loaded: (u64, u64),
-    /// A BGSAVE SCHEDULE that waits for its turn.
+    /// A BGSAVE SCHEDULE is pending.
     scheduled: bool,
-    /// Clients of SAVE.
+    /// Clients blocked in SAVE.
     waiting: Vec<ConnId>,
     empty_dumps: EmptyDumps,
     /// `rdb_last_save_time`, in Unix seconds.
@@ -85,7 +85,7 @@ impl Default for Files {
     }
 }
 
-/// A file that is being loaded.
+/// Loading.
 impl Files {
     /// Begins to load these files.
     pub(crate) fn load(
@@ -111,13 +111,13 @@ impl Files {
         &self.aof
     }
 
-    /// The same, to be changed.
+    /// The append-only file, mutably.
     #[inline]
     pub(crate) fn aof_mut(&mut self) -> &mut aof::Aof {
         &mut self.aof
     }
 
-    /// Whether there can be an append-only file.
+    /// The file system checks for CONFIG SET.
     pub(crate) fn trials(&mut self) -> &mut aof::Trials {
         &mut self.trials
     }
@@ -128,33 +128,33 @@ impl Files {
         &mut self.empty_dumps
     }
 
-    /// Whether one is being loaded.
+    /// Whether a load is running or pending.
     pub(crate) fn is_loading(&self) -> bool {
         self.loading.is_some() || self.reloading.is_some() || self.aof.is_starting()
     }
 
-    /// A client has the append-only file loaded anew, as soon as it is whole.
+    /// Schedules a reload of the AOF for a client, once all writes have reached the file.
     pub(crate) fn reload(&mut self, conn: ConnId, db: u32) {
         self.reloading = Some((conn, db));
     }
 
-    /// Whether that can begin.
+    /// Whether a scheduled AOF reload can start.
     pub(crate) fn may_reload(&self) -> bool {
         self.reloading.is_some() && self.loading.is_none() && self.aof.is_written()
     }
 
-    /// Whoever asked for it, when it is done; and the database.
+    /// Ends an AOF reload. Returns the requesting client and the database to restore.
     pub(crate) fn take_reloading(&mut self) -> Option<(ConnId, u32)> {
         self.reloading.take()
     }
 
-    /// Whether it is the saved state: it is not known yet which data we have.
+    /// Whether the node's own files are being loaded, so that its dataset is not known yet.
     pub(crate) fn is_starting(&self) -> bool {
         let saved = |loading: &Loading| loading.source() != Source::Sync;
         self.loading.as_ref().is_some_and(saved) || self.aof.is_starting()
     }
 
-    /// Takes the end of a job, if it is the load's.
+    /// Handles a finished background job. Returns the result if it does not belong to the load.
     pub(crate) fn job_done(&mut self, ticket: Ticket, result: Letter) -> Option<Letter> {
         match &mut self.loading {
             Some(loading) => loading.job_done(ticket, result),
@@ -162,22 +162,22 @@ impl Files {
         }
     }
 
-    /// Lends the load under way, if something of it is ready for the keyspace.
+    /// Takes the running load if it has parsed items to insert.
     pub(crate) fn take_ready(&mut self) -> Option<Loading> {
         self.loading.take_if(|loading| loading.is_ready())
     }
 
-    /// Lends the load under way, while something of it has ended.
+    /// Takes the running load, to handle a completed operation.
     pub(crate) fn take_loading(&mut self) -> Option<Loading> {
         self.loading.take()
     }
 
-    /// Gives it back; it goes on.
+    /// Puts back a load that has not finished.
     pub(crate) fn put_loading(&mut self, loading: Loading) {
         self.loading = Some(loading);
     }
 
-    /// The saved state has been loaded from here.
+    /// Records the sizes and any truncation found by a finished load.
     pub(crate) fn loaded_from(&mut self, loading: &mut Loading) {
         self.torn = loading.take_torn();
         if let Source::Log { .. } = loading.source() {
@@ -185,7 +185,7 @@ impl Files {
         }
     }
 
-    /// The append-only file is made ready to go on: see [`aof::Aof::open`].
+    /// Prepares the AOF for appending: see [`aof::Aof::open`].
     pub(crate) fn open_aof(
         &mut self,
         config: &config::Aof,
@@ -197,17 +197,17 @@ impl Files {
         self.aof.open(config, first, torn, ids, out);
     }
 
-    /// Data was loaded: so many keys, and so many were left out as expired.
+    /// Records the numbers of keys loaded and skipped as expired.
     pub(crate) fn note_loaded(&mut self, loaded: (u64, u64)) {
         self.loaded = loaded;
     }
 
-    /// When a load that rests goes on.
+    /// Returns when a throttled load resumes.
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
         self.loading.as_ref()?.deadline(&config.rdb)
     }
 
-    /// Goes on with a load that has rested.
+    /// Resumes a throttled load when its delay has elapsed.
     pub(crate) fn tick(&mut self, config: &Config, now: Instant, out: &mut Out) {
         if self.deadline(config).is_some_and(|at| at <= now)
             && let Some(loading) = &mut self.loading
@@ -219,36 +219,35 @@ impl Files {
 
 /// Saving.
 impl Files {
-    /// One is to follow as soon as it can.
+    /// Schedules a background save.
     pub(crate) fn schedule(&mut self) {
         self.scheduled = true;
     }
 
-    /// Whether one waits for its turn.
+    /// Whether a background save is scheduled.
     pub(crate) fn is_scheduled(&self) -> bool {
         self.scheduled
     }
 
-    /// The save point that has been reached, if a save may begin now: so many seconds, with so many
-    /// changes.
+    /// Returns the save point (seconds, changes) that has been reached, if a save may start now.
     pub(crate) fn due(&self, config: &Config, changes: u64, seconds: u64) -> Option<(u64, u64)> {
         if self.is_loading() {
             return None;
         }
-        // A wall clock that was set back must not hold up saves: one that failed keeps writes out.
+        // A wall clock that was set back must not delay saves, because a failed save blocks writes.
         let since = seconds.abs_diff(self.last_save);
         let rested = self.last_ok || seconds.abs_diff(self.last_try) >= RETRY_SECS;
         let mut points = config.save_points().into_iter();
         points.find(|(after, least)| rested && changes >= *least && since > *after)
     }
 
-    /// A save begins.
+    /// Records the start of a save.
     pub(crate) fn began(&mut self, seconds: u64) {
         self.scheduled = false;
         self.last_try = seconds;
     }
 
-    /// It has ended well.
+    /// Records a successful save.
     pub(crate) fn saved(&mut self, took: Span, seconds: u64) {
         self.last_ok = true;
         self.last_save = seconds;
@@ -256,34 +255,34 @@ impl Files {
         self.saves += 1;
     }
 
-    /// It has failed. One at the end of the server (`leaving`) says nothing of those before it, as
-    /// in Redis.
+    /// Records a failed save. As in Redis, a failure at shutdown (`leaving`) leaves the status
+    /// unchanged.
     pub(crate) fn failed(&mut self, leaving: bool, seconds: u64) {
         self.last_ok &= leaving;
         self.last_try = seconds;
     }
 
-    /// Whether writes are refused because the last save failed and the settings rely on saving.
+    /// Whether writes are rejected with `-MISCONF` because the last save failed.
     pub(crate) fn is_misconfigured(&self, config: &Config) -> bool {
         !self.last_ok && config.rdb.stop_writes_on_error && !config.save_points().is_empty()
     }
 
-    /// When the last one ended, in Unix seconds.
+    /// Returns the time of the last successful save, in Unix seconds.
     pub(crate) fn last_save(&self) -> u64 {
         self.last_save
     }
 
-    /// A client waits for the end of the running save.
+    /// Registers a client that waits for the running save.
     pub(crate) fn wait(&mut self, conn: ConnId) {
         self.waiting.push(conn);
     }
 
-    /// Whether any does.
+    /// Whether a client waits for the running save.
     pub(crate) fn is_awaited(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// Answers those who waited, and lets them go on.
+    /// Replies to the clients blocked in SAVE and unblocks them.
     pub(crate) fn answer(&mut self, ok: bool, sessions: &mut Sessions, out: &mut Out) {
         let reply: &[u8] = if ok { b"+OK\r\n" } else { b"-ERR\r\n" };
         for conn in std::mem::take(&mut self.waiting) {
@@ -291,7 +290,7 @@ impl Files {
         }
     }
 
-    /// A client is gone.
+    /// Detaches a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.waiting.retain(|waiting| *waiting != conn);
         self.empty_dumps.forget(conn);
@@ -299,26 +298,26 @@ impl Files {
     }
 }
 
-/// What INFO shows, in its order.
+/// INFO fields.
 impl Files {
-    /// Of saves that have ended.
+    /// Emits the fields about the last save.
     pub(crate) fn last_fields(&self, field: &mut Field<'_>) {
         field("rdb_last_save_time", &self.last_save);
         field("rdb_last_bgsave_status", &if self.last_ok { "ok" } else { "err" });
         field("rdb_last_bgsave_time_sec", &self.last_took);
     }
 
-    /// How often the data was saved.
+    /// Returns `rdb_saves`.
     pub(crate) fn saves(&self) -> u64 {
         self.saves
     }
 
-    /// Keys the last load brought, and those it left out as expired.
+    /// Returns the numbers of keys loaded and skipped as expired by the last load.
     pub(crate) fn loaded(&self) -> (u64, u64) {
         self.loaded
     }
 
-    /// Of the load under way: the length of its file, and how much of it has been read.
+    /// Returns the total and read bytes of the running load.
     pub(crate) fn progress(&self) -> Option<(u64, u64)> {
         self.loading.as_ref().map(|loading| (loading.sizes().total, loading.sizes().read))
     }

@@ -1,16 +1,15 @@
-//! How a position in a history outlives the process: in the fields beside a snapshot's keys.
+//! Saves and restores the replication ID and offset in the AUX fields of an RDB file.
 //!
-//! A replica that starts again from its file is where the file was taken, in the same history. A
-//! primary that starts again begins a history of its own, which shares its past with the saved one
-//! up to the saved position and no further: what it had told replicas after that may be lost, and
-//! the positions are used again.
+//! A restarted replica continues at the saved ID and offset. A restarted primary starts a new
+//! replication ID and keeps the saved one only up to the saved offset: writes that it replicated
+//! after that may be lost, and their offsets will be reused.
 
 use crate::stream::Stream;
 use replication::ReplicationId;
 use store::rdb::Item;
 use wire::number;
 
-/// What a snapshot says of its place in a history.
+/// The replication ID, offset and selected database stored in a file.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Origin {
     pub(crate) id: Option<ReplicationId>,
@@ -19,24 +18,24 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// A place, and the database that the stream has selected there.
+    /// Creates the record. `db` is the database that the replication stream has selected.
     pub(crate) fn new(id: Option<ReplicationId>, position: u64, db: u32) -> Self {
         Origin { id, position: Some(position), db }
     }
 
-    /// The place so many bytes of the stream later.
+    /// Advances the offset by `bytes`.
     pub(crate) fn after(mut self, bytes: u64) -> Self {
         self.position = self.position.map(|position| position + bytes);
         self
     }
 
-    /// The same place, if the stream has selected a database there.
+    /// Replaces the selected database, if one is given.
     pub(crate) fn selecting(mut self, db: Option<u32>) -> Self {
         self.db = db.unwrap_or(self.db);
         self
     }
 
-    /// Takes note of a field beside the keys.
+    /// Reads an AUX field, if it is one of the `repl-*` fields.
     pub(crate) fn note(&mut self, item: &Item) {
         let Item::Aux { key, value } = item else { return };
         match key.as_slice() {
@@ -50,13 +49,13 @@ impl Origin {
         }
     }
 
-    /// The database that the stream after it has selected.
+    /// Returns the database that the replication stream has selected.
     pub(crate) fn db(&self) -> u32 {
         self.db
     }
 
-    /// The fields for a snapshot taken now. Data without a place in a history has at most a
-    /// position, up to which nothing was lost.
+    /// Returns the AUX fields for a snapshot taken now. Data without a valid replication ID has at
+    /// most an offset up to which no write was lost.
     pub(crate) fn fields(stream: &Stream, replica: bool) -> Vec<(&'static str, String)> {
         if !stream.has_place() || !stream.is_kept() {
             let position = stream.confirmed();

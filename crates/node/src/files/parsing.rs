@@ -1,8 +1,7 @@
-//! A snapshot is read on another thread, while the node puts into the keyspace what was read
-//! before.
+//! Parses RDB data on a background thread while the event loop inserts earlier items.
 //!
 //! ```text
-//! chunks ─job─► items ─turn's end─► keyspace
+//! chunks ─job─► items ─end of iteration─► keyspace
 //! ```
 
 use machine::{Job, Letter, Out, Ticket};
@@ -10,11 +9,11 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::rdb::{Batch, Reader, Settings};
 
-/// A snapshot that is being read.
+/// The background parsing jobs for one RDB file.
 pub(super) struct Parsing {
-    /// Jobs run one after another: each finds it as the one before has left it.
+    /// Shared by the jobs, which run in order.
     reader: Arc<Mutex<Reader>>,
-    /// A chunk's job, and what came of it.
+    /// One job per chunk, with its result once finished.
     jobs: VecDeque<(Ticket, Option<Parsed>)>,
     /// Whether commands may follow in the same file.
     leads: bool,
@@ -27,10 +26,10 @@ pub(super) struct Chunk {
     pub(super) last: bool,
 }
 
-/// What was made of one.
+/// The result of parsing a chunk.
 pub(super) struct Parsed {
     pub(super) items: Batch,
-    /// The snapshot has ended, and commands begin here.
+    /// The AOF commands that follow the end of the RDB preamble.
     pub(super) rest: Option<Vec<u8>>,
     pub(super) last: bool,
     pub(super) flaw: Option<String>,
@@ -43,12 +42,12 @@ impl Parsing {
         Parsing { reader, jobs: VecDeque::new(), leads }
     }
 
-    /// How many chunks are here.
+    /// Returns the number of chunks submitted and not yet taken.
     pub(super) fn waiting(&self) -> usize {
         self.jobs.len()
     }
 
-    /// The next chunk of the file.
+    /// Submits the next chunk of the file.
     pub(super) fn add(&mut self, chunk: Chunk, out: &mut Out) {
         let (reader, leads) = (Arc::clone(&self.reader), self.leads);
         let job = Job::new(move |_| {
@@ -58,7 +57,7 @@ impl Parsing {
         self.jobs.push_back((out.offload_job(job.awaited()), None));
     }
 
-    /// Takes the end of a job, if it is one of these.
+    /// Handles a finished job. Returns the result if it belongs to another component.
     pub(super) fn done(&mut self, ticket: Ticket, result: Letter) -> Option<Letter> {
         let Some((_, parsed)) = self.jobs.iter_mut().find(|(job, _)| *job == ticket) else {
             return Some(result);
@@ -67,15 +66,15 @@ impl Parsing {
         None
     }
 
-    /// Whether [`Parsing::take`] has something to give.
+    /// Whether [`Parsing::take`] has a result.
     pub(super) fn is_ready(&self) -> bool {
         let first = self.jobs.front().and_then(|(_, parsed)| parsed.as_ref());
-        // What follows the snapshot has to be put together again.
+        // The bytes after the preamble must be reassembled from all jobs.
         let whole = || self.jobs.iter().all(|(_, parsed)| parsed.is_some());
         first.is_some_and(|first| first.rest.is_none() || whole())
     }
 
-    /// What has been read first.
+    /// Takes the oldest result.
     pub(super) fn take(&mut self) -> Option<Parsed> {
         let mut parsed = self.jobs.pop_front()?.1?;
         if let Some(rest) = &mut parsed.rest {

@@ -1,7 +1,7 @@
-//! The commands of an append-only file, as they are read.
+//! Replays the commands of an AOF file and tells truncation from corruption.
 //!
-//! What is not whole at its end was being written when the process or the machine ended. After a
-//! power cut the file may be longer than what reached the disk: then it ends in zeros.
+//! An incomplete tail was being written when the process or host stopped. After a power failure the
+//! file may be longer than the data that reached the disk, and then ends in zeros.
 
 use super::aof::place;
 use super::origin::Origin;
@@ -10,41 +10,41 @@ use std::sync::Arc;
 use wire::number;
 use wire::request::Batch;
 
-/// What ends every line and every argument.
+/// The terminator of every line and argument.
 const END: &[u8] = b"\r\n";
 
-/// So much behind a flaw is looked at: more was never lost by a power cut.
+/// How many bytes after a format error are examined. A power failure does not lose more.
 const TAIL: usize = 256 << 20;
 
-/// A file of commands that is being read.
+/// The replay state of one AOF file.
 #[derive(Default)]
 pub(super) struct Replay {
     applier: Applier,
-    /// What has been read and not been understood yet.
+    /// Bytes read but not yet parsed.
     rest: Vec<u8>,
-    /// Where in the file that begins.
+    /// The file offset of `rest`.
     at: u64,
     /// A large argument of this length comes next.
     want: Option<usize>,
-    /// Up to here there were whole commands, and whole transactions.
+    /// The file offset after the last complete command or transaction.
     whole: u64,
-    /// The last line about the history, and where it ends.
+    /// The last `#HISTORY` annotation and the file offset of its end.
     place: Option<(Origin, u64)>,
     /// The database selected last.
     db: Option<u32>,
-    /// What follows the whole commands is none.
+    /// The data after the last complete command is invalid.
     flawed: bool,
 }
 
-/// Lets through what is written as it has to be, up to the first flaw.
+/// Forwards well-formed commands, up to the first malformed one.
 struct Checked<'r> {
     to: &'r mut dyn Applying,
     bytes: &'r [u8],
-    /// Where in the file these begin.
+    /// The file offset of `bytes`.
     at: u64,
     place: &'r mut Option<(Origin, u64)>,
     db: &'r mut Option<u32>,
-    /// How far there were whole commands, and whole transactions.
+    /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
     exact: bool,
 }
@@ -77,21 +77,21 @@ impl Applying for &mut Checked<'_> {
 /// How a file of commands ends.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum End {
-    /// With a whole command.
+    /// With a complete command.
     Whole,
-    /// The last bytes, from there on, were being written.
+    /// With an interrupted write that starts at this offset.
     Torn(u64),
-    /// What stands there is no command, and there is more behind it.
+    /// With invalid data at this offset, followed by more data.
     Damaged(u64),
 }
 
 impl Replay {
-    /// One that begins behind something else.
+    /// Starts at file offset `at`, after an RDB preamble.
     pub(super) fn from(at: u64) -> Self {
         Replay { at, whole: at, ..Replay::default() }
     }
 
-    /// Has every whole command applied.
+    /// Applies every complete command.
     pub(super) fn take(&mut self, bytes: &[u8], to: &mut dyn Applying) {
         self.rest.extend_from_slice(bytes);
         while !self.flawed && self.take_body() {
@@ -125,10 +125,10 @@ impl Replay {
         }
     }
 
-    /// Takes the large argument that comes next, if one does; whether there is more to do.
+    /// Consumes the pending large argument, if any. Returns whether parsing can continue.
     fn take_body(&mut self) -> bool {
         let Some(len) = self.want else { return true };
-        // With its end, which tells it from what was never written.
+        // Wait for the CRLF too: it distinguishes the argument from unwritten zeros.
         if self.rest.len() < len + END.len() {
             return false;
         }
@@ -147,17 +147,17 @@ impl Replay {
         self.at += len as u64;
     }
 
-    /// Up to here there were whole commands, and whole transactions, that could be applied.
+    /// Returns the file offset after the last complete command or transaction that was applied.
     pub(super) fn whole(&self) -> u64 {
         self.whole
     }
 
-    /// Whether the rest need not be read: it is damaged, whatever it is.
+    /// Whether the file is corrupt regardless of what follows, so that reading can stop.
     pub(super) fn is_hopeless(&self) -> bool {
         self.flawed && self.rest.len() > TAIL
     }
 
-    /// The file ends here.
+    /// Classifies the end of the file, after all of it has been read.
     pub(super) fn end(&self) -> End {
         let end = self.at + self.rest.len() as u64;
         if self.whole == end {
@@ -166,7 +166,7 @@ impl Replay {
         let zeros = self.rest.iter().rev().take_while(|byte| **byte == 0).count();
         let written = &self.rest[..self.rest.len() - zeros];
         let begun = || match self.want {
-            // What is left is the inside of an argument.
+            // The remaining bytes are part of an argument.
             Some(len) => written.len() < len + END.len(),
             None => Applier::default().take(written, each(|_, _, _| {})).is_ok(),
         };
@@ -177,33 +177,33 @@ impl Replay {
         }
     }
 
-    /// Whether what is not whole is a line that is no command: nothing is lost with it.
+    /// Whether the incomplete tail is only an annotation, so that no data is lost.
     pub(super) fn ends_in_line(&self) -> bool {
         let line = self.rest.starts_with(b"#") && !self.rest.contains(&b'\n');
         line && self.whole == self.at
     }
 
-    /// The place in a history that the data has after the last whole command, if that is known.
+    /// Returns the replication ID and offset after the last complete command, if known.
     pub(super) fn origin(&self) -> Option<Origin> {
         let (origin, from) = self.place?;
         Some(origin.after(self.whole - from).selecting(self.db))
     }
 }
 
-/// The database that a command selects, if it does that.
+/// Returns the database index if the command is SELECT.
 fn selected(args: &[&[u8]]) -> Option<u32> {
     let [name, db] = args else { return None };
     let db = number::parse_u64(db).filter(|_| name.eq_ignore_ascii_case(b"SELECT"))?;
     u32::try_from(db).ok()
 }
 
-/// Whether arguments are between the marks that belong there. Who takes commands from a link need
-/// not look, and Redis does not; in a file there may be zeros instead.
+/// Whether each argument is enclosed in CRLF. The network parser skips this check, as Redis does,
+/// but a file may have zeros there.
 fn is_exact(bytes: &[u8], args: &[&[u8]]) -> bool {
     let start = bytes.as_ptr() as usize;
     args.iter().all(|arg| {
         let from = (arg.as_ptr() as usize).wrapping_sub(start);
-        // Those of a transaction were copied: it counts only with its end.
+        // The arguments of a transaction were copied; it only takes effect with its EXEC.
         let Some(after) = bytes.get(from.saturating_add(arg.len())..) else { return true };
         after.starts_with(END) && bytes[..from].ends_with(END)
     })

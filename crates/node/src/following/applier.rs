@@ -1,7 +1,7 @@
-//! The stream as a replica takes it in: whole commands, and transactions only as a whole.
+//! Splits the replication stream into complete commands and complete transactions.
 //!
-//! A position of ours always lies between two of them. So a link that breaks in the middle of one
-//! is taken up at its beginning, and what our own replicas are sent begins there too.
+//! A replica's offset never points inside either. A link that breaks in the middle of one resumes
+//! at its start, and so does the stream forwarded to sub-replicas.
 
 use crate::stream::Stream;
 use std::sync::Arc;
@@ -9,48 +9,48 @@ use wire::ProtocolError;
 use wire::command::{self, CommandId};
 use wire::request::{Batch, Decoder, Limits, Progress};
 
-/// What is known of a stream between two turns.
+/// The decoding state of a command stream between event-loop iterations.
 #[derive(Default)]
 pub(crate) struct Applier {
     decoder: Decoder,
-    /// The command at hand has a large argument, which came or is to come.
+    /// The current command has a large argument, received or still to come.
     large: bool,
-    /// Bytes of what is not whole yet: a command with a large argument, or a transaction.
+    /// The bytes of an incomplete transaction or command with a large argument.
     held: Vec<Arc<[u8]>>,
-    /// The commands of a transaction whose end has not come.
+    /// The commands of a transaction whose EXEC has not arrived.
     transaction: Option<Vec<Vec<Arc<[u8]>>>>,
 }
 
-/// Where a command stands in what was handed over.
+/// Where a command ends in the input.
 #[derive(Clone, Copy)]
 pub(crate) struct Spot {
     /// More of its transaction follows.
     pub(crate) more: bool,
-    /// So many bytes are done with after it.
+    /// The number of input bytes consumed after it.
     pub(crate) end: usize,
-    /// It was a line of words, as people type them.
+    /// It was an inline command.
     pub(crate) typed: bool,
 }
 
-/// What was made of some bytes.
+/// The result of decoding some input.
 pub(crate) struct Taken {
-    /// So many are done with.
+    /// Bytes consumed.
     pub(crate) done: usize,
     /// A large argument of this length is to come in one piece.
     pub(crate) want: Option<usize>,
-    /// Up to here there were whole commands.
+    /// The end of the last complete command or transaction.
     pub(crate) whole: usize,
 }
 
-/// Who applies commands.
+/// Executes decoded commands.
 pub(crate) trait Applying {
-    /// These come next, unless a transaction keeps them for its end.
+    /// Announces the next commands, for prefetching. A transaction may defer them until EXEC.
     fn expect(&mut self, _batch: &Batch<'_>) {}
 
     /// Applies a command; its large arguments are shared.
     fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], spot: Spot);
 
-    /// Whether the last one was applied, where nothing may follow one that was not.
+    /// Returns false to stop after a command that could not be applied.
     fn goes_on(&self) -> bool {
         true
     }
@@ -62,7 +62,7 @@ impl<F: FnMut(&[&[u8]], &[Arc<[u8]>], Spot)> Applying for F {
     }
 }
 
-/// What applies one command after another, and expects none.
+/// Helps type inference when a closure is passed as an [`Applying`].
 pub(crate) fn each<F: FnMut(&[&[u8]], &[Arc<[u8]>], Spot)>(apply: F) -> F {
     apply
 }
@@ -71,15 +71,15 @@ const LIMITS: Limits =
     Limits { authenticated: true, max_bulk: u32::MAX as u64, max_query: usize::MAX };
 
 impl Applier {
-    /// Whether what comes next begins with a command of its own.
+    /// Whether the input so far ends at a command boundary outside a transaction.
     pub(crate) fn is_between_commands(&self) -> bool {
         self.held.is_empty() && self.transaction.is_none() && !self.large
     }
 
-    /// Has every whole command applied, with its place.
+    /// Applies every complete command in `bytes`.
     ///
     /// # Errors
-    /// What follows cannot be understood.
+    /// The input is not valid RESP.
     pub(crate) fn take(
         &mut self,
         bytes: &[u8],
@@ -127,7 +127,7 @@ impl Applier {
         }
     }
 
-    /// A transaction is kept until its end has come.
+    /// Applies a command, or queues it until EXEC if a transaction is open.
     fn command(
         &mut self,
         args: &[&[u8]],
@@ -153,8 +153,8 @@ impl Applier {
         }
     }
 
-    /// Gives the whole commands among these bytes to our own replicas, as they are; whether there
-    /// were any. The rest is kept until it is whole.
+    /// Forwards the complete commands in `bytes` unchanged to sub-replicas, and returns whether
+    /// there were any. The rest is buffered until it is complete.
     pub(crate) fn pass_on(&mut self, bytes: &[u8], taken: &Taken, stream: &mut Stream) -> bool {
         let any = taken.whole > 0;
         if any {
@@ -168,19 +168,19 @@ impl Applier {
         any
     }
 
-    /// A large argument of what nobody else gets.
+    /// Supplies a large argument that is not forwarded to sub-replicas.
     pub(crate) fn assemble(&mut self, body: Arc<[u8]>) {
         self.decoder.body(body);
     }
 
-    /// A large argument of the stream.
+    /// Supplies a large argument of the replication stream.
     pub(super) fn body(&mut self, body: Arc<[u8]>) {
         self.held.push(Arc::clone(&body));
         self.decoder.body(body);
     }
 }
 
-/// Whether it changes no key.
+/// Whether the command never changes a key.
 pub(crate) fn leaves_data(id: CommandId) -> bool {
     matches!(
         id,

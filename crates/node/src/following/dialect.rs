@@ -1,13 +1,13 @@
-//! What the streams of newer primaries say about strings, in the words of Redis 7.0.
+//! Translates string commands replicated by newer primaries into Redis 7.0 commands.
 //!
-//! A primary sends what it has done, so its conditions held: they are left out, and need no
-//! looking at the data.
+//! A primary only replicates commands that took effect, so their conditions are dropped without
+//! checking the data.
 
 use wire::command::CommandId;
 use wire::number;
 
-/// The same in commands that we have; `None` if it is one of them already, or none that is known.
-/// `id` is what its name is known as here.
+/// Returns equivalent supported commands, or `None` if the command needs no translation or is
+/// unknown. `id` is the result of looking up its name.
 pub(crate) fn translate<'a>(
     id: Option<CommandId>,
     args: &[&'a [u8]],

@@ -10,7 +10,7 @@ const LONGEST: Span = Span::secs(64);
 /// A divergence this long after the previous one counts as a first one again.
 const RESET: Span = Span::secs(600);
 
-/// See the module's documentation.
+/// The exponential backoff between full resyncs caused by divergence.
 #[derive(Default)]
 pub(super) struct Backoff {
     /// The time of the last divergence, and the pause that followed it.
@@ -18,7 +18,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// The pause after a divergence at this time.
+    /// Records a divergence and returns the delay before the resync.
     pub(super) fn next(&mut self, now: Instant) -> Span {
         let recent = self.last.filter(|(at, _)| now.since(*at) < RESET);
         let pause = recent.map_or(Span(0), |(_, pause)| Span(pause.0 * 2).clamp(FIRST, LONGEST));

@@ -1,7 +1,8 @@
-//! A snapshot from our primary: checked on its way in, and only a whole one replaces the data.
+//! Receives the snapshot of a full resync. It is validated as it arrives and replaces the dataset
+//! only when complete.
 //!
-//! It goes to a file, and is loaded when it is whole. With `repl-diskless-load` it is read straight
-//! into a keyspace beside ours, which takes our data's place in one step.
+//! It is written to a file and then loaded. With `repl-diskless-load` it is loaded directly into a
+//! second keyspace, which is swapped in atomically.
 
 use super::Following;
 use crate::config::Rdb;
@@ -19,45 +20,45 @@ pub(crate) struct Incoming {
     offer: Offer,
     reader: Reader,
     keys: u64,
-    /// Its own word on its place; the database that its stream has selected stands there.
+    /// Its replication AUX fields, which include the database that the stream has selected.
     origin: Origin,
     whole: bool,
     sink: Sink,
 }
 
-/// Where it goes.
+/// The destination of the snapshot.
 enum Sink {
     File {
         file: FileId,
         path: String,
-        /// It takes the place of the data: it is being loaded.
+        /// The old dataset is gone and the file is being loaded.
         switched: bool,
-        /// Operations on the file that have not ended.
+        /// Pending operations on the file.
         pending: BTreeSet<Ticket>,
     },
     Memory(Box<Aside>),
 }
 
-/// Data that is to take the place of ours.
+/// The keyspace that a diskless load fills.
 struct Aside {
     keyspace: Keyspace,
     loader: Loader,
-    /// Ours is of the same history, and is served meanwhile.
+    /// The current dataset has the same replication ID and is served meanwhile.
     quiet: bool,
     since: Instant,
-    /// `key-load-delay` holds it up.
+    /// Paused by `key-load-delay`.
     rests: bool,
 }
 
-/// What takes the place of our data.
+/// The replacement for the current dataset.
 pub(crate) enum Switched {
-    /// This, with how many keys were loaded and how many had expired.
+    /// A loaded keyspace, with the numbers of keys loaded and expired.
     Data(Box<Keyspace>, (u64, u64), Settled),
-    /// What is in this file, once it is loaded.
+    /// An RDB file that must still be loaded.
     File(String),
 }
 
-/// The place in a history that the new data has.
+/// The replication ID, offset and selected database of the new dataset.
 pub(crate) struct Settled {
     pub(crate) offer: Offer,
     pub(crate) origin: Origin,
@@ -69,7 +70,7 @@ impl Incoming {
         Incoming { offer, reader, keys: 0, origin, whole: false, sink }
     }
 
-    /// It goes to a file.
+    /// Receives the snapshot into a file.
     pub(crate) fn to_file(
         offer: Offer,
         settings: Settings,
@@ -81,7 +82,8 @@ impl Incoming {
         Incoming::new(offer, settings, Sink::File { file, path, switched: false, pending })
     }
 
-    /// It goes to a keyspace beside ours, which is served meanwhile if it is `quiet`.
+    /// Receives the snapshot into a second keyspace. With `quiet`, the current one is served
+    /// meanwhile.
     pub(crate) fn to_memory(
         offer: Offer,
         settings: Settings,
@@ -93,12 +95,12 @@ impl Incoming {
         Incoming::new(offer, settings, Sink::Memory(Box::new(aside)))
     }
 
-    /// Whether it is being loaded in the place of our data.
+    /// Whether the file is being loaded in place of the old dataset.
     pub(super) fn is_switched(&self) -> bool {
         matches!(self.sink, Sink::File { switched: true, .. })
     }
 
-    /// Reads on in the snapshot; an error if it is not one, or ends before its end.
+    /// Validates the next bytes. Fails if the RDB data is invalid or truncated.
     fn check(&mut self, mut part: &[u8], end: bool, databases: u32) -> Result<(), String> {
         let mut batch = Batch::with_room(part.len());
         self.reader.read(&mut part, &mut batch).map_err(|error| error.to_string())?;
@@ -106,13 +108,13 @@ impl Incoming {
             match item {
                 Read::Key(_) => self.keys += 1,
                 Read::Item(Item::SelectDb(db)) if *db >= databases => {
-                    return Err(format!("it has keys of database {db}"));
+                    return Err(format!("it has keys in database {db}, which is out of range"));
                 }
                 Read::Item(item) => self.origin.note(item),
             }
         }
         if self.origin.db() >= databases {
-            return Err(format!("its stream is in database {}", self.origin.db()));
+            return Err(format!("its repl-stream-db {} is out of range", self.origin.db()));
         }
         if let Sink::Memory(aside) = &mut self.sink {
             let loaded = aside.loader.load_all(&batch, &mut aside.keyspace);
@@ -121,7 +123,7 @@ impl Incoming {
         if end { self.reader.finish().map_err(|error| error.to_string()) } else { Ok(()) }
     }
 
-    /// Puts bytes into the file, if it goes to one.
+    /// Appends the bytes to the file, if there is one.
     fn store(&mut self, part: &[u8], end: bool, out: &mut Out) {
         let Sink::File { file, pending, .. } = &mut self.sink else { return };
         let data: Arc<[u8]> = Arc::from(part);
@@ -130,23 +132,23 @@ impl Incoming {
             FileOwner::IncomingSync.submit(FileOp::Append { file: *file, data, range }, out),
         );
         if end {
-            // The file will be `dbfilename`: it must not be torn by a crash after that.
+            // The file will become `dbfilename`, so it must survive a crash intact.
             pending.insert(FileOwner::IncomingSync.submit(FileOp::Sync { file: *file }, out));
         }
     }
 }
 
 impl Following {
-    /// A snapshot is about to come.
+    /// Starts receiving a snapshot.
     pub(crate) fn receive(&mut self, incoming: Incoming) {
         self.incoming = Some(incoming);
     }
 
-    /// Bytes of the snapshot: checked, and put where they go. If these are the last: its offer, and
-    /// how many keys it has.
+    /// Validates and stores bytes of the snapshot. After the last ones, returns the `+FULLRESYNC`
+    /// values and the number of keys.
     ///
     /// # Errors
-    /// It is no sound snapshot.
+    /// The snapshot is invalid.
     pub(crate) fn take_snapshot(
         &mut self,
         part: &[u8],
@@ -161,7 +163,8 @@ impl Following {
         Ok(end.then_some((incoming.offer, incoming.keys)))
     }
 
-    /// Whether a snapshot is being read beside our data; if so, whether that is served meanwhile.
+    /// During a diskless load, returns whether the old dataset is served meanwhile; otherwise
+    /// `None`.
     pub(crate) fn reads_aside(&self) -> Option<bool> {
         match &self.incoming.as_ref()?.sink {
             Sink::Memory(aside) => Some(aside.quiet),
@@ -169,7 +172,7 @@ impl Following {
         }
     }
 
-    /// Rests, as `key-load-delay` wants it.
+    /// Pauses a diskless load as `key-load-delay` requires.
     pub(crate) fn pace_snapshot(&mut self, rdb: &Rdb, now: Instant, out: &mut Out) {
         let Some(Incoming { sink: Sink::Memory(aside), .. }) = &mut self.incoming else { return };
         if rdb.load_until(aside.since, &aside.loader) > now {
@@ -178,7 +181,7 @@ impl Following {
         }
     }
 
-    /// When a snapshot that rests goes on; sooner if the directive is changed meanwhile.
+    /// Returns when a throttled load resumes, under the current `key-load-delay`.
     pub(crate) fn snapshot_deadline(&self, rdb: &Rdb) -> Option<Instant> {
         match &self.incoming.as_ref()?.sink {
             Sink::Memory(aside) if aside.rests => Some(rdb.load_until(aside.since, &aside.loader)),
@@ -186,7 +189,7 @@ impl Following {
         }
     }
 
-    /// Goes on with a snapshot that has rested.
+    /// Resumes a throttled load when its delay has elapsed.
     pub(crate) fn tick_snapshot(&mut self, rdb: &Rdb, now: Instant, out: &mut Out) {
         if self.snapshot_deadline(rdb).is_none_or(|at| at > now) {
             return;
@@ -197,10 +200,10 @@ impl Following {
         self.go_on_reading(out);
     }
 
-    /// Takes the end of a file operation, if it is the snapshot's: whether the file is whole.
+    /// Handles a completed file operation. Returns whether the snapshot file is now complete.
     ///
     /// # Errors
-    /// It could not be written.
+    /// The file could not be written.
     pub(crate) fn snapshot_step(
         &mut self,
         ticket: Ticket,
@@ -215,7 +218,7 @@ impl Following {
         Ok(incoming.whole && pending.is_empty())
     }
 
-    /// Whether a whole snapshot waits to take the place of our data.
+    /// Whether a complete snapshot is ready to replace the dataset.
     pub(crate) fn may_switch(&self) -> bool {
         self.incoming.as_ref().is_some_and(|incoming| match &incoming.sink {
             Sink::File { switched, pending, .. } => {
@@ -225,7 +228,7 @@ impl Following {
         })
     }
 
-    /// The whole snapshot is here, and takes the place of our data.
+    /// Returns the complete snapshot, which replaces the dataset.
     pub(crate) fn switch(&mut self, out: &mut Out) -> Option<Switched> {
         let mut incoming = self.incoming.take()?;
         match incoming.sink {
@@ -244,7 +247,8 @@ impl Following {
         }
     }
 
-    /// The file has been loaded: where it is, and the place it gives us.
+    /// Ends the transfer after its file has been loaded. Returns the path and the new replication
+    /// state.
     pub(crate) fn finish(&mut self) -> Option<(String, Settled)> {
         let Incoming { offer, origin, sink, .. } = self.incoming.take_if(|it| it.is_switched())?;
         match sink {
@@ -253,7 +257,7 @@ impl Following {
         }
     }
 
-    /// The data is the snapshot's: the stream can come.
+    /// Starts streaming after the snapshot has been loaded.
     pub(crate) fn loaded(&mut self, position: u64, now: Instant, out: &mut Out) {
         self.refused = None;
         if let Some(link) = &mut self.link {
@@ -261,7 +265,7 @@ impl Following {
         }
     }
 
-    /// Gives up the snapshot being received, if one is.
+    /// Aborts the snapshot transfer, if one is running.
     pub(crate) fn abandon_snapshot(&mut self, out: &mut Out) {
         let Some(incoming) = self.incoming.take() else { return };
         match incoming.sink {
@@ -272,7 +276,7 @@ impl Following {
                 FileOwner::IncomingSync.submit(FileOp::Remove { path }, out);
             }
             Sink::Memory(aside) => {
-                // Freeing what had come may take long; another thread has the time.
+                // Freeing the keys may be slow, so do it on a background thread.
                 out.offload(move |pause| {
                     aside.keyspace.free(pause);
                     Box::new(())

@@ -1,4 +1,5 @@
-//! The replica's end of replication: the link to our primary, and what comes over it.
+//! The replica's side of replication: the link to the primary, full resyncs and the incoming
+//! replication stream.
 
 mod applier;
 mod dialect;
@@ -17,51 +18,52 @@ use replication::{Claim, Link, Notice, Reached, ReplicationId, Target, Terms};
 use restart::{Loss, Relation};
 use std::sync::Arc;
 
-/// How much of the stream is taken in while a pause keeps it from being applied.
+/// How many bytes of the replication stream are buffered while a pause keeps them from being
+/// applied.
 const PAUSED_MOST: usize = 16 << 20;
-/// Where tokens of the link's attempts to connect start, so that they are nobody else's.
+/// The base of the link's connect tokens, which keeps them distinct from other tokens.
 const LINK_TOKENS: u64 = 1 << 32;
 
-/// See the module's documentation. A primary has no link.
+/// This node's state as a replica. On a primary it has no link.
 #[derive(Default)]
 pub(crate) struct Following {
     link: Option<Link>,
     /// The snapshot being received.
     incoming: Option<Incoming>,
-    /// Takes in the stream of the link.
+    /// Decodes the replication stream.
     applier: Option<Box<Applier>>,
-    /// Part of the stream was applied in this turn and not acknowledged yet.
+    /// Commands were applied in this event-loop iteration and are not acknowledged yet.
     applied: bool,
     /// Bytes of the stream that wait for the end of a pause.
     paused: usize,
-    /// When our primary was last heard while we followed its stream, in this process.
+    /// When this process last received data on an established link.
     fresh: Option<Instant>,
-    /// `master_refused`: why the last snapshot offered was not taken.
+    /// `master_refused`: why the last full resync was declined.
     refused: Option<Loss>,
     /// How the data that was loaded at startup is related to the link's primary.
     stored: Option<Relation>,
     divergence: Backoff,
 }
 
-/// Who is followed.
+/// The replication role.
 impl Following {
-    /// Whether we are a replica.
+    /// Whether this node is a replica.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         self.link.is_some()
     }
 
-    /// The link to our primary.
+    /// Returns the link to the primary.
     pub(crate) fn link(&self) -> Option<&Link> {
         self.link.as_ref()
     }
 
-    /// Whether we apply our primary's stream.
+    /// Whether the link is up and the replication stream is being applied.
     pub(crate) fn is_up(&self) -> bool {
         self.link.as_ref().is_some_and(Link::is_following)
     }
 
-    /// The primary that is followed.
+    /// Returns the primary's address.
     pub(crate) fn target(&self) -> Option<&Target> {
         self.link.as_ref().map(Link::target)
     }
@@ -84,7 +86,7 @@ impl Following {
         self.link = Some(Link::new(target, now, random >> 16 | LINK_TOKENS));
     }
 
-    /// Is nobody's replica any more.
+    /// Stops replicating.
     pub(crate) fn end(&mut self, now: Instant, out: &mut Out) {
         self.note_freshness();
         if let Some(mut link) = self.link.take() {
@@ -119,15 +121,15 @@ impl Following {
         }
     }
 
-    /// Why the last snapshot offered was not taken.
+    /// Returns why the last full resync was declined.
     pub(crate) fn refused(&self) -> Option<Loss> {
         self.refused
     }
 }
 
-/// What is said over the link until the stream comes.
+/// Connection and handshake.
 impl Following {
-    /// What is due by time. Whether the link was given up.
+    /// Runs the link's timers. Returns true if the link timed out.
     pub(crate) fn tick(
         &mut self,
         terms: &Terms,
@@ -138,7 +140,7 @@ impl Following {
     ) -> bool {
         let Some(link) = &mut self.link else { return false };
         if held_up && self.paused >= PAUSED_MOST {
-            // That nothing is heard is our own doing.
+            // This node stopped reading, so the silence is not the primary's fault.
             link.hear(now);
         }
         if link.is_following() {
@@ -147,20 +149,20 @@ impl Following {
         link.tick(terms, reached, now, out)
     }
 
-    /// When the link has something to do at the latest.
+    /// Returns the link's next timer deadline.
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
         let terms = Terms { timeout: Span::secs(config.repl_timeout), ..Terms::default() };
         self.link.as_ref().map(|link| link.deadline(&terms))
     }
 
-    /// The look-up of our primary's name ended.
+    /// Handles the result of resolving the primary's host name.
     pub(crate) fn resolved(&mut self, token: Token, found: &[IpAddr], now: Instant, out: &mut Out) {
         if let Some(link) = &mut self.link {
             link.resolved(token, found, now, out);
         }
     }
 
-    /// An attempt to connect failed.
+    /// Handles a failed connection attempt.
     pub(crate) fn connect_failed(
         &mut self,
         token: Token,
@@ -173,7 +175,7 @@ impl Following {
         }
     }
 
-    /// A connection stands; it is closed if the link does not want it.
+    /// Handles a new connection, and closes it if the link no longer needs it.
     pub(crate) fn connected(&mut self, token: Token, conn: ConnId, now: Instant, out: &mut Out) {
         let link = self.link.as_mut();
         if !link.is_some_and(|link| link.connected(token, conn, now, out)) {
@@ -182,8 +184,8 @@ impl Following {
         self.applier = Some(Box::default());
     }
 
-    /// Bytes that came before the stream: how many are done with, what they mean, and whether our
-    /// primary has just been asked for its stream.
+    /// Processes input before the link is streaming. Returns the bytes consumed, the resulting
+    /// event, and whether PSYNC has just been sent.
     pub(crate) fn received<'b>(
         &mut self,
         bytes: &'b [u8],
@@ -207,7 +209,7 @@ impl Following {
         self.abandon_snapshot(out);
     }
 
-    /// An offered snapshot is not taken. The link is tried again, less and less often.
+    /// Declines a full resync and reconnects with exponential backoff.
     pub(crate) fn decline(&mut self, why: Option<Loss>, now: Instant, out: &mut Out) {
         self.refused = why.or(self.refused);
         self.drop_link(now, out);
@@ -216,8 +218,8 @@ impl Following {
         }
     }
 
-    /// A command of the primary could not be applied: ends the connection. The time until the full
-    /// resync.
+    /// Drops the link because a replicated command could not be applied. Returns the delay before
+    /// the full resync.
     pub(crate) fn diverged(&mut self, now: Instant, out: &mut Out) -> Span {
         let pause = self.divergence.next(now);
         self.note_freshness();
@@ -227,7 +229,7 @@ impl Following {
         pause
     }
 
-    /// The connection ended. What has come whole is loaded all the same.
+    /// Handles the end of the connection. A snapshot that is already being loaded is kept.
     pub(crate) fn closed(&mut self, now: Instant, out: &mut Out) {
         self.note_freshness();
         if let Some(link) = &mut self.link {
@@ -238,7 +240,7 @@ impl Following {
         }
     }
 
-    /// The next attempt to connect may succeed already.
+    /// Reconnects without waiting for the retry delay.
     pub(crate) fn hurry(&mut self, now: Instant) {
         if let Some(link) = &mut self.link {
             link.hurry(now);
@@ -246,21 +248,21 @@ impl Following {
     }
 }
 
-/// The stream.
+/// The replication stream.
 impl Following {
     /// The primary has accepted a partial resync.
     pub(crate) fn continued(&mut self) {
         self.refused = None;
     }
 
-    /// Bytes of the stream came.
+    /// Records that bytes of the replication stream were received.
     pub(crate) fn hear(&mut self, now: Instant) {
         if let Some(link) = &mut self.link {
             link.hear(now);
         }
     }
 
-    /// These bytes of the stream stay where they are until a pause ends; too many are not read.
+    /// Leaves `bytes` of input unapplied until a pause ends, and stops reading at the limit.
     pub(crate) fn postpone(&mut self, bytes: usize, out: &mut Out) {
         self.paused = bytes;
         if bytes >= PAUSED_MOST {
@@ -273,53 +275,53 @@ impl Following {
         self.paused
     }
 
-    /// After a pause: what came meanwhile is applied.
+    /// Resumes after a pause, so that the buffered input is applied.
     pub(crate) fn resume(&mut self, out: &mut Out) {
         if std::mem::take(&mut self.paused) > 0 {
             self.go_on_reading(out);
         }
     }
 
-    /// Reads nothing more for now.
+    /// Pauses reads on the link.
     pub(crate) fn stop_reading(&self, out: &mut Out) {
         if let Some(conn) = self.conn() {
             out.act(Action::PauseReads { conn });
         }
     }
 
-    /// Reads on.
+    /// Resumes reads on the link.
     pub(crate) fn go_on_reading(&self, out: &mut Out) {
         if let Some(conn) = self.conn() {
             out.act(Action::ResumeReads { conn });
         }
     }
 
-    /// A large argument of the stream.
+    /// Supplies a large argument of the replication stream.
     pub(crate) fn body(&mut self, body: Arc<[u8]>) {
         if let Some(applier) = &mut self.applier {
             applier.body(body);
         }
     }
 
-    /// Lends what takes in the stream, while it is applied.
+    /// Takes the decoder for the duration of applying commands.
     pub(crate) fn take_applier(&mut self) -> Option<Box<Applier>> {
         self.applier.take()
     }
 
-    /// Gives it back. Part of the stream has been applied, if so.
+    /// Puts the decoder back. `applied` is whether any command was applied.
     pub(crate) fn put_applier(&mut self, applier: Box<Applier>, applied: bool) {
         self.applier = Some(applier);
         self.applied |= applied;
     }
 
-    /// The stream asks how far we are.
+    /// Records a `REPLCONF GETACK` from the primary.
     pub(crate) fn asked(&mut self) {
         if let Some(link) = &mut self.link {
             link.asked();
         }
     }
 
-    /// At a turn's end: tells our primary how far we are, if we have come further.
+    /// At the end of an event-loop iteration, sends `REPLCONF ACK` if one is due.
     pub(crate) fn acknowledge(&mut self, reached: Reached, now: Instant, out: &mut Out) {
         let applied = std::mem::take(&mut self.applied);
         if let Some(link) = &mut self.link {
@@ -327,15 +329,15 @@ impl Following {
         }
     }
 
-    /// Takes note of when our primary was last heard.
+    /// Records when the primary last sent data.
     fn note_freshness(&mut self) {
         if let Some(link) = self.link.as_ref().filter(|link| link.is_following()) {
             self.fresh = Some(link.heard());
         }
     }
 
-    /// When our primary was last heard while we followed its stream. Data from a file is of unknown
-    /// age until its primary was followed.
+    /// Returns when the primary last sent data on an established link. `None` until the first sync,
+    /// because data from a file is of unknown age.
     pub(crate) fn fresh(&self) -> Option<Instant> {
         match &self.link {
             Some(link) if link.is_following() => Some(link.heard()),
@@ -344,8 +346,8 @@ impl Following {
     }
 }
 
-/// What a replica says of itself; `asks`: its primary is to become its replica, `returned`: it
-/// takes back from a replica what it lost.
+/// Builds the handshake options. `asks` requests `PSYNC FAILOVER`; `returned` means that this
+/// restarted primary is copying lost writes from its replica.
 pub(crate) fn terms(config: &Config, asks: bool, returned: bool, claim: Option<Claim>) -> Terms {
     let some = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
     let announced = config.repl.announce_port;

@@ -1,11 +1,12 @@
-//! A snapshot on its way out: walked, encoded beside the machine, and written to a sink.
+//! Writes a snapshot: scans the keyspace, encodes on a background thread, and sends the result to a
+//! file or to replicas.
 //!
 //! ```text
-//! keyspace ─walk─► portions ─job─► encoded pieces ─┬─append─► temporary file ─rename─► dump.rdb
+//! keyspace ─scan─► portions ─job─► encoded pieces ─┬─append─► temporary file ─rename─► dump.rdb
 //!                                                  └─queue──► replicas' connections
 //! ```
 //!
-//! The walk waits while the sink is behind; what commands push out first is taken in any case.
+//! The scan pauses while the sink is behind. Old values that writes copy out are always accepted.
 
 use super::form::{Encoder, Form};
 use super::pages::Pages;
@@ -20,20 +21,20 @@ use store::rdb::{Encoded, Piece, Sizes};
 use store::snapshot::{Emptied, Records};
 use store::value::Page;
 
-/// The walk rests while this many bytes wait for the sink.
+/// The scan pauses while this many bytes wait for the sink.
 const AHEAD: usize = 8 << 20;
 
-/// A job makes about so many bytes of a large collection.
+/// The approximate output of one job for a large collection, in bytes.
 const RUN: usize = 1 << 20;
 
-/// The walk rests while this many portions wait for the encoder.
+/// The scan pauses while this many portions wait for the encoder.
 const PORTIONS_AHEAD: usize = 8;
 
-/// The walk looks after so many buckets whether it should rest: with large values they fill
-/// portions quickly.
+/// The scan checks whether to pause after this many buckets, because large values fill portions
+/// quickly.
 const STEP: u32 = 16;
 
-/// After so many bytes a file is synced, if that is wanted.
+/// With incremental fsync, the file is fsynced after this many bytes.
 const SHARE: usize = 4 << 20;
 
 /// A snapshot being written.
@@ -41,36 +42,36 @@ pub(super) struct Export {
     /// Absent while a job has it.
     encoder: Option<Encoder>,
     job: Option<Ticket>,
-    /// Bytes of the portion that it has, and of what it makes of that.
+    /// Bytes of the running job's input and output.
     in_job: usize,
     portions: VecDeque<Records>,
     /// The first portion has been encoded in part.
     begun: bool,
-    /// Hints to the reader.
+    /// Database sizes, written as hints for the loader.
     sizes: Vec<Sizes>,
     sink: Sink,
     /// The end has been handed to the encoder.
     ending: bool,
-    /// By `rdb-key-save-delay` nothing is walked or ended before this.
+    /// `rdb-key-save-delay` pauses the snapshot until this time.
     pub(super) paced_until: Option<Instant>,
     /// When it started.
     pub(super) since: Instant,
     /// `rdb_changes_since_last_save` at its start.
     pub(super) changes: u64,
-    /// The position of the stream that it holds, if it goes to a file that replicas wait for.
+    /// Its replication offset, if replicas are waiting for the file.
     pub(super) promised: Option<u64>,
-    /// It becomes a base of the append-only file.
+    /// It becomes an AOF base file.
     pub(super) base: bool,
 }
 
 /// Where the bytes go.
 enum Sink {
     File(FileSink),
-    /// Replicas, which know the end by this mark.
+    /// A diskless transfer to replicas, terminated by an EOF mark.
     Replicas {
         conns: Vec<ConnId>,
         mark: [u8; 40],
-        /// Bytes handed to all of them and not counted yet.
+        /// Bytes queued for all replicas and not yet added to the statistics.
         sent: u64,
         pages: Pages,
     },
@@ -83,8 +84,8 @@ struct FileSink {
     /// Appends under way, with their lengths.
     appends: VecDeque<(Ticket, usize)>,
     waiting: usize,
-    /// Bytes since the last sync, if the disk is to have its share all the while: one sync at the
-    /// end would hold up everybody else's.
+    /// Bytes since the last incremental fsync, if enabled. One large fsync at the end would stall
+    /// all other fsyncs.
     unsynced: Option<usize>,
     last: Option<Last>,
 }
@@ -96,11 +97,11 @@ enum Last {
     Renaming(Ticket),
 }
 
-/// What became of an export.
+/// The outcome of an export step.
 pub(super) enum Progress {
-    /// It goes on.
+    /// The export continues.
     Going,
-    /// The file stands under its final name.
+    /// The file has been renamed to its final name.
     Saved,
     /// These replicas have been sent all of it.
     Sent(Vec<ConnId>),
@@ -108,19 +109,19 @@ pub(super) enum Progress {
     Failed(String),
 }
 
-/// What a job gives back.
+/// The result of an encoding job.
 struct Encoding {
     encoder: Encoder,
-    /// What it made, as runs that can be written.
+    /// The encoded output.
     pages: Vec<Page>,
     /// The portion, or its empty buffer.
     portion: Option<Records>,
-    /// What the portion let go of, when all of it has been encoded.
+    /// What emptying the portion released, once it is fully encoded.
     emptied: Option<Emptied>,
 }
 
-/// Encodes a run of a portion, piece after piece, or the end. What a portion shared is let go of
-/// here, since it may be nobody else's by now.
+/// Encodes up to [`RUN`] bytes of a portion, or the trailer. Shared values are dropped here, off
+/// the event loop, because the portion may hold the last reference.
 fn encode(
     mut encoder: Encoder,
     portion: Option<Records>,
@@ -141,7 +142,7 @@ fn encode(
     Encoding { encoder, pages: pages(encoded), portion: Some(portion), emptied }
 }
 
-/// What a job of an export that has been given up brings back, if it is more than a buffer.
+/// Returns the records still held by the job of an aborted export, if any.
 pub(super) fn leftover(result: Letter) -> Option<Records> {
     let encoding = result.downcast::<Encoding>().ok()?;
     encoding.portion.filter(|_| encoding.emptied.is_none())
@@ -161,7 +162,7 @@ impl Export {
         out: &mut Out,
     ) -> Self {
         let open = FileOp::Open { file, path: temporary.clone(), mode: OpenMode::Create };
-        // If that fails, its reason is the one to be told.
+        // If opening fails, report that error rather than a later one.
         let appends = VecDeque::from([(FileOwner::Snapshot.submit(open, out), 0)]);
         let sink = Sink::File(FileSink {
             file,
@@ -175,7 +176,7 @@ impl Export {
         Export::start(keyspace, form, sink, now, out)
     }
 
-    /// Starts a snapshot of `keyspace` to replicas that have been told what is coming.
+    /// Starts a diskless transfer to replicas that have been sent `+FULLRESYNC`.
     pub(super) fn to_replicas(
         keyspace: &mut Keyspace,
         form: Form,
@@ -225,7 +226,7 @@ impl Export {
         matches!(self.sink, Sink::Replicas { .. })
     }
 
-    /// Whether the disk gets its share all the while.
+    /// Enables or disables incremental fsync.
     pub(super) fn sync_as_it_grows(&mut self, on: bool) {
         if let Sink::File(sink) = &mut self.sink {
             sink.unsynced = on.then_some(0);
@@ -237,7 +238,7 @@ impl Export {
         matches!(&self.sink, Sink::Replicas { conns, .. } if conns.contains(&conn))
     }
 
-    /// Walks on for `units`, and keeps the encoder busy.
+    /// Scans up to `units` buckets and keeps the encoder busy.
     pub(super) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -261,7 +262,8 @@ impl Export {
         }
     }
 
-    /// Waits `delay` microseconds for each key taken; if negative, one for so many keys.
+    /// Applies `rdb-key-save-delay`: `delay` microseconds per key or, if negative, one microsecond
+    /// per `-delay` keys.
     pub(super) fn pace(&mut self, keyspace: &mut Keyspace, delay: i64, now: Instant) {
         let taken = keyspace.snapshot().taken();
         let due = self.since + Span::micros(Rdb::delay(delay, taken));
@@ -284,16 +286,16 @@ impl Export {
         }
     }
 
-    /// Whether the walk can go on now. If it is the encoder or the sink that is behind, their
-    /// progress will be heard of.
+    /// Whether the scan can continue now. If the encoder or sink is behind, its progress raises an
+    /// event.
     pub(super) fn wants_time(&self, keyspace: &mut Keyspace, out: &mut Out) -> bool {
         let full = self.portions.len() >= PORTIONS_AHEAD;
         let running = keyspace.snapshot().is_running() && self.paced_until.is_none();
         running && !full && !self.sink.is_behind(out)
     }
 
-    /// Hands the next portion, or the end, to the encoder when it is at rest. A portion with large
-    /// collections is encoded in pieces, of which none is begun while the sink is behind.
+    /// Submits the next portion, or the trailer, if the encoder is idle. A portion with large
+    /// collections is encoded in pieces, and no further piece starts while the sink is behind.
     fn encode(&mut self, running: bool, out: &mut Out) {
         if self.ending || self.encoder.is_none() || (self.begun && self.sink.is_behind(out)) {
             return;
@@ -310,7 +312,7 @@ impl Export {
         self.job = Some(out.offload(|pause| Box::new(work(pause))));
     }
 
-    /// What several replicas share of it.
+    /// Takes the buffers that several replicas share.
     pub(super) fn take_pages(&mut self) -> Pages {
         match &mut self.sink {
             Sink::File(_) => Pages::default(),
@@ -318,7 +320,7 @@ impl Export {
         }
     }
 
-    /// Bytes handed to replicas since this was last asked.
+    /// Returns the bytes queued for replicas since the last call.
     pub(super) fn take_sent(&mut self) -> u64 {
         self.sink.take_sent()
     }
@@ -328,7 +330,7 @@ impl Export {
         self.job == Some(ticket)
     }
 
-    /// Takes a finished job's result.
+    /// Handles a finished encoding job.
     pub(super) fn job_done(
         &mut self,
         result: Letter,
@@ -354,7 +356,7 @@ impl Export {
         Progress::Going
     }
 
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(super) fn file_done(
         &mut self,
         ticket: Ticket,
@@ -368,7 +370,7 @@ impl Export {
         }
     }
 
-    /// A replica is gone; whether nobody is left to send to.
+    /// Removes a disconnected replica. Returns whether none is left.
     pub(super) fn forget(&mut self, conn: ConnId) -> bool {
         match &mut self.sink {
             Sink::Replicas { conns, .. } => {
@@ -379,12 +381,12 @@ impl Export {
         }
     }
 
-    /// Lets go of what has not been encoded.
+    /// Releases the portions that have not been encoded.
     pub(super) fn let_go(self, keyspace: &mut Keyspace) {
         self.portions.into_iter().for_each(|portion| keyspace.snapshot().give_up(portion));
     }
 
-    /// Gives up: removes the temporary file, or leaves the replicas, which have to be let go.
+    /// Aborts the export: removes the temporary file, or returns the replicas to disconnect.
     pub(super) fn abandon(&mut self, out: &mut Out) -> Vec<ConnId> {
         match &mut self.sink {
             Sink::File(sink) => {
@@ -449,7 +451,7 @@ impl Sink {
         }
     }
 
-    /// All is encoded and written or queued.
+    /// Finishes the output after everything has been encoded and submitted.
     fn end(&mut self, out: &mut Out) -> Progress {
         match self {
             Sink::File(sink) => {

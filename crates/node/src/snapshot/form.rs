@@ -1,4 +1,4 @@
-//! The form of a snapshot: RDB, or commands for an append-only file that has no RDB in it.
+//! Snapshot formats: RDB, or commands for an AOF base file without an RDB preamble.
 
 use super::Aux;
 use store::aof;
@@ -6,20 +6,20 @@ use store::functions::Functions;
 use store::rdb::{self, Encoded, Options, Sizes};
 use store::snapshot::Records;
 
-/// Makes bytes of a snapshot's portions.
+/// Encodes the portions of a snapshot.
 pub(super) enum Encoder {
     Rdb(Box<rdb::Encoder>),
     Commands(Box<aof::Encoder>),
 }
 
-/// A snapshot's beginning, and what makes the rest.
+/// A snapshot's encoded header and the encoder for the rest.
 pub(crate) struct Form {
     pub(super) encoder: Encoder,
     pub(super) header: Encoded,
 }
 
 impl Form {
-    /// RDB with these fields beside the keys.
+    /// RDB format with these AUX fields.
     pub(crate) fn rdb(options: Options, aux: &Aux, functions: &Functions) -> Self {
         let aux: Vec<_> = aux.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let (mut encoder, mut header) = (rdb::Encoder::new(options), Encoded::default());
@@ -27,7 +27,7 @@ impl Form {
         Form { encoder: Encoder::Rdb(Box::new(encoder)), header }
     }
 
-    /// Commands, between these lines that are none.
+    /// Command format, between the annotations `first` and `last`.
     pub(crate) fn commands((first, last): (&str, String), functions: &Functions) -> Self {
         let (mut encoder, mut header) = (aof::Encoder::new(last), Encoded::default());
         encoder.begin(first, functions, &mut header);
@@ -36,7 +36,7 @@ impl Form {
 }
 
 impl Form {
-    /// All of it, where there are no keys.
+    /// Encodes a complete snapshot that has no keys.
     pub(crate) fn without_keys(mut self) -> Vec<u8> {
         self.encoder.finish(&mut self.header);
         self.header.to_vec()
@@ -44,7 +44,7 @@ impl Form {
 }
 
 impl Encoder {
-    /// Writes about a piece of a portion; whether that was all.
+    /// Encodes the next piece of a portion. Returns whether the portion is finished.
     pub(super) fn records(
         &mut self,
         portion: &Records,
@@ -58,7 +58,7 @@ impl Encoder {
         }
     }
 
-    /// Writes the end.
+    /// Writes the trailer.
     pub(super) fn finish(&mut self, out: &mut Encoded) {
         match self {
             Encoder::Rdb(encoder) => encoder.finish(out),

@@ -1,4 +1,4 @@
-//! The one snapshot that may run: where it goes, how far it is, and what it keeps alive.
+//! Fork-free snapshots for BGSAVE, AOF rewrites and full resyncs. At most one runs at a time.
 
 mod export;
 mod form;
@@ -14,23 +14,23 @@ use pressure::Pressure;
 pub(crate) use pressure::Weighing;
 use store::keyspace::Keyspace;
 
-/// See the module's documentation.
+/// The running snapshot, if any, and the memory that it retains.
 #[derive(Default)]
 pub(crate) struct Snapshot {
     export: Option<Export>,
     pressure: Pressure,
-    /// What replicas have yet to be sent of one that is over.
+    /// Buffers of a finished snapshot that are still queued for replicas.
     leaving: Pages,
 }
 
-/// Fields that stand beside the keys.
+/// RDB AUX fields.
 pub(crate) type Aux = [(&'static str, String)];
 
-/// What became of a snapshot.
+/// The outcome of a snapshot step.
 pub(crate) enum Outcome {
-    /// It goes on, or there is none.
+    /// The snapshot continues, or none is running.
     Going,
-    /// The file stands under its final name.
+    /// The file has been renamed to its final name.
     Saved(Saved),
     /// These replicas have been sent all of it.
     Sent(Vec<ConnId>),
@@ -38,25 +38,26 @@ pub(crate) enum Outcome {
     Failed(String),
 }
 
-/// A file that is whole.
+/// A completed snapshot file.
 pub(crate) struct Saved {
     pub(crate) took: Span,
     /// `rdb_changes_since_last_save` when it began.
     pub(crate) changes: u64,
-    /// The position of the stream that it holds, if replicas wait for it.
+    /// Its replication offset, if replicas are waiting for it.
     pub(crate) promised: Option<u64>,
-    /// It is a base of the append-only file.
+    /// It is an AOF base file.
     pub(crate) base: bool,
 }
 
-/// Begins and ends.
+/// Starting and stopping.
 impl Snapshot {
-    /// Whether one runs.
+    /// Whether a snapshot is running.
     pub(crate) fn is_on(&self) -> bool {
         self.export.is_some()
     }
 
-    /// Begins one into a file: `paths` are its number, where it is written, and its final name.
+    /// Starts a snapshot to a file. `paths` holds the file ID, the temporary path and the final
+    /// path.
     pub(crate) fn begin_file(
         &mut self,
         keyspace: &mut Keyspace,
@@ -70,7 +71,7 @@ impl Snapshot {
         self.export = Some(export);
     }
 
-    /// Begins one to replicas, which know its end by this mark.
+    /// Starts a diskless transfer to replicas, terminated by the given EOF mark.
     pub(crate) fn begin_replicas(
         &mut self,
         keyspace: &mut Keyspace,
@@ -82,61 +83,62 @@ impl Snapshot {
         self.export = Some(Export::to_replicas(keyspace, form, replicas, now, out));
     }
 
-    /// Whether the disk gets its share of the file all the while, not all of it at the end.
+    /// Enables or disables incremental fsync.
     pub(crate) fn sync_as_it_grows(&mut self, on: bool) {
         if let Some(export) = &mut self.export {
             export.sync_as_it_grows(on);
         }
     }
 
-    /// The file becomes a base of the append-only file.
+    /// Marks the running snapshot as an AOF base file.
     pub(crate) fn serve_as_base(&mut self) {
         if let Some(export) = &mut self.export {
             export.base = true;
         }
     }
 
-    /// Whether one runs that does.
+    /// Whether an AOF base file is being written.
     pub(crate) fn is_base(&self) -> bool {
         self.export.as_ref().is_some_and(|export| export.base)
     }
 
-    /// Whether one runs that goes to `dbfilename`.
+    /// Whether an RDB save is running, as opposed to an AOF rewrite or a diskless transfer.
     pub(crate) fn is_save(&self) -> bool {
         let save = |export: &Export| !export.base && !export.is_for_replicas();
         self.export.as_ref().is_some_and(save)
     }
 
-    /// Replicas wait for the file: it holds the data at this position.
+    /// Records that replicas are waiting for the file, which is at this replication offset.
     pub(crate) fn promise(&mut self, position: u64) {
         if let Some(export) = &mut self.export {
             export.promised = Some(position);
         }
     }
 
-    /// The position that replicas have been promised.
+    /// Returns the offset announced to the replicas that wait for the file.
     pub(crate) fn promised(&self) -> Option<u64> {
         self.export.as_ref().and_then(|export| export.promised)
     }
 
-    /// No replica waits for the file any more; whether one did.
+    /// Records that no replica waits for the file any more. Returns whether one did.
     pub(crate) fn take_promise(&mut self) -> bool {
         self.export.as_mut().is_some_and(|export| export.promised.take().is_some())
     }
 
-    /// A replica is gone; whether the snapshot went to it alone.
+    /// Removes a disconnected replica. Returns whether it was the last recipient.
     pub(crate) fn forget(&mut self, conn: ConnId) -> bool {
         self.export.as_mut().is_some_and(|export| export.is_for_replicas() && export.forget(conn))
     }
 
-    /// Gives it up, before [`Snapshot::clear`]: its file is removed, or its replicas are let go.
+    /// Aborts the snapshot by removing its file or disconnecting its replicas. Call
+    /// [`Snapshot::clear`] afterwards.
     pub(crate) fn abandon(&mut self, out: &mut Out) {
         if let Some(export) = &mut self.export {
             export.abandon(out).into_iter().for_each(|conn| out.close(conn));
         }
     }
 
-    /// Lets go of what it holds of the data, which other threads free; how many bytes that were.
+    /// Releases the retained data for background threads to free. Returns its size in bytes.
     pub(crate) fn clear(&mut self, keyspace: &mut Keyspace) -> u64 {
         if let Some(export) = self.export.take() {
             export.let_go(keyspace);
@@ -146,12 +148,12 @@ impl Snapshot {
     }
 }
 
-/// On its way.
+/// Progress.
 impl Snapshot {
-    /// Background work of a turn's end: it gets its units.
+    /// Does up to `units` of background work at the end of an event-loop iteration.
     ///
     /// # Errors
-    /// Why it cannot go on.
+    /// The snapshot missed entries and was aborted.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -163,12 +165,12 @@ impl Snapshot {
         let Some(export) = &mut self.export else { return Ok(()) };
         let delay = config.rdb.key_save_delay;
         export.pace(keyspace, delay, now);
-        // A bucket at a time, where each key is meant to take its time.
+        // With a per-key delay, scan one bucket at a time.
         let units = if delay == 0 { units } else { units.min(1) };
         if let Err(incomplete) = export.advance(keyspace, units, out) {
             export.abandon(out).into_iter().for_each(|conn| out.close(conn));
             return Err(format!(
-                "took {} of {} entries, which must never happen",
+                "internal error: the snapshot captured {} of {} entries; please report this bug",
                 incomplete.taken, incomplete.expected
             ));
         }
@@ -176,7 +178,7 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Asks for background time: a tenth, up to a half as what commands pushed out piles up.
+    /// Requests background time: 10%, rising to 50% as copy-on-write data accumulates.
     pub(crate) fn share_time(&self, keyspace: &mut Keyspace, out: &mut Out) {
         const PILE: usize = 64 << 20;
         let Some(export) = &self.export else { return };
@@ -186,12 +188,12 @@ impl Snapshot {
         }
     }
 
-    /// When it goes on, if `rdb-key-save-delay` holds it up.
+    /// Returns when a snapshot paused by `rdb-key-save-delay` resumes.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.export.as_ref().and_then(|export| export.paced_until)
     }
 
-    /// Takes a finished job's result, and says how many bytes went to replicas.
+    /// Handles a finished job. Also returns the bytes queued for replicas.
     pub(crate) fn job_done(
         &mut self,
         ticket: Ticket,
@@ -201,7 +203,7 @@ impl Snapshot {
         out: &mut Out,
     ) -> (Outcome, u64) {
         let Some(export) = self.export.as_mut().filter(|export| export.awaits(ticket)) else {
-            // One that was given up has left it.
+            // The job belongs to an aborted snapshot.
             if let Some(portion) = leftover(result) {
                 keyspace.snapshot().give_up(portion);
             }
@@ -212,7 +214,7 @@ impl Snapshot {
         (self.conclude(progress, keyspace, now, out), sent)
     }
 
-    /// Takes the end of a file operation, if it is one of its.
+    /// Handles a completed file operation, if it belongs to the snapshot.
     pub(crate) fn file_step(
         &mut self,
         ticket: Ticket,
@@ -254,14 +256,14 @@ impl Snapshot {
     }
 }
 
-/// What is told of it.
+/// Statistics.
 impl Snapshot {
     /// Bytes taken from the data and not yet written or sent.
     pub(crate) fn waiting(&self, out: &Out) -> usize {
         self.leaving.bytes() + self.export.as_ref().map_or(0, |export| export.waiting(out))
     }
 
-    /// Whether it is on its way to this connection.
+    /// Whether the snapshot is being sent to this connection.
     pub(crate) fn feeds(&self, conn: ConnId) -> bool {
         self.export.as_ref().is_some_and(|export| export.feeds(conn))
     }
@@ -272,7 +274,7 @@ impl Snapshot {
         self.export.as_ref().map_or(-1, seconds)
     }
 
-    /// Bytes that it holds now and held at the most, and the most that the last one to a file did.
+    /// Returns the current and peak retained bytes, and the peak of the last snapshot to a file.
     pub(crate) fn held(&self) -> [usize; 3] {
         self.pressure.figures()
     }

@@ -1,12 +1,12 @@
-//! Parts of a snapshot that several replicas have yet to be sent.
+//! Accounts for snapshot buffers that are queued for several replicas.
 //!
-//! Each queue refers to the same bytes, so none can say that they are its own. They are kept here
-//! to be counted once, and are let go when nobody else refers to them.
+//! The output queues share these buffers, so none of them owns the memory. They are counted once
+//! here and dropped when no queue refers to them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// See the module's documentation.
+/// Snapshot buffers shared by several replicas' output queues.
 #[derive(Default)]
 pub(super) struct Pages {
     /// In the order in which they are sent.
@@ -15,23 +15,23 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// These bytes are queued for several replicas.
+    /// Registers a buffer that is queued for several replicas.
     pub(super) fn add(&mut self, bytes: &Arc<[u8]>) {
-        // What is encoded at once may be several pages of the same bytes.
+        // Consecutive pages may share one buffer.
         if self.shared.back().is_none_or(|last| !Arc::ptr_eq(last, bytes)) {
             self.bytes += bytes.len();
             self.shared.push_back(Arc::clone(bytes));
         }
     }
 
-    /// Lets go of what all of them have been sent.
+    /// Drops the buffers that have been sent to all replicas.
     pub(super) fn retire(&mut self) {
         while let Some(sent) = self.shared.pop_front_if(|bytes| Arc::strong_count(bytes) == 1) {
             self.bytes -= sent.len();
         }
     }
 
-    /// Bytes of memory that they take.
+    /// Returns the memory used, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,24 +1,24 @@
-//! What a snapshot keeps alive beside the data: counted, reported, and bounded.
+//! Measures and bounds the extra memory that a snapshot retains.
 //!
-//! A write that meets an unwritten bucket pushes its old records out. When those pile up faster
-//! than the encoder and the sink take them, connections that write are read more slowly: one
-//! command, then a rest until the pile has shrunk. A sink that takes nothing for `repl-timeout`
-//! meanwhile is given up, because then waiting does not help. Copies that changes make of large
-//! collections slow nobody: they are never more than the collections themselves.
+//! A write to a bucket that is not saved yet copies out its old records. When these accumulate
+//! faster than the encoder and sink drain them, writing clients are throttled: one command, then a
+//! pause until the retained memory has shrunk. A sink that makes no progress for `repl-timeout` is
+//! aborted, because waiting cannot help. Copies of large collections do not throttle writers, since
+//! they never exceed the collections themselves.
 
 use super::Snapshot;
 use front::{Awaited, Sessions};
 use machine::{Action, ConnId, Instant, Level, Out, Span};
 use store::keyspace::Keyspace;
 
-/// Less than this slows no writer, unless it is more than an eighth of the memory.
+/// Writers are not throttled below this many bytes, or below 1/8 of the memory if that is less.
 const FLOOR: u64 = 64 << 20;
-/// The part of the machine's memory that may be held: a twentieth.
+/// A snapshot may retain 1/20 of the host's memory.
 const SHARE: u64 = 20;
-/// Slowed connections go on when the pile has shrunk by this much.
+/// Throttled clients resume when the retained memory has shrunk by this many bytes.
 const STEP: usize = 256 << 10;
 
-/// How much the running snapshot holds, and who waits for it to shrink.
+/// The memory retained by the running snapshot, and the clients throttled because of it.
 #[derive(Default)]
 pub(super) struct Pressure {
     /// Bytes held now.
@@ -30,16 +30,16 @@ pub(super) struct Pressure {
     /// Writers are being slowed.
     high: bool,
     slowed: Vec<ConnId>,
-    /// Held when the slowed were last let go on, and when that was.
+    /// The retained bytes when throttled clients were last resumed, and the time of that.
     mark: usize,
     since: Instant,
 }
 
-/// The circumstances in which a pile is weighed.
+/// The inputs that determine the limit on retained memory.
 pub(crate) struct Weighing {
     /// The host's memory or the cgroup's limit, in bytes; 0 if unknown.
     pub(crate) total: u64,
-    /// We are a replica.
+    /// This node is a replica.
     pub(crate) replica: bool,
     /// `repl-timeout`.
     pub(crate) patience: Span,
@@ -54,7 +54,7 @@ impl Pressure {
         [self.held, self.peak, self.last_saved]
     }
 
-    /// The snapshot has been written to its file.
+    /// Records the peak of a snapshot that was saved to a file.
     pub(super) fn note_saved(&mut self) {
         self.last_saved = self.peak;
     }
@@ -75,31 +75,31 @@ impl Pressure {
 }
 
 impl Snapshot {
-    /// Whether who writes has to wait.
+    /// Whether writing clients are being throttled.
     #[inline]
     pub(crate) fn slows_writers(&self) -> bool {
         self.pressure.high
     }
 
-    /// A connection has written while too much is held: it waits.
+    /// Pauses a client that wrote while too much memory is retained.
     #[cold]
     pub(crate) fn slow_down(&mut self, conn: ConnId, out: &mut Out) {
         if self.pressure.slowed.last() == Some(&conn) {
             // A transaction writes more than once.
             return;
         }
-        // What it sends meanwhile stays with the system, which tells the sender to wait.
+        // Further input stays in the kernel, where TCP flow control slows the sender.
         out.act(Action::PauseReads { conn });
         self.pressure.slowed.push(conn);
     }
 
-    /// A connection is gone; its number may be another's soon.
+    /// Removes a closed connection, whose ID may soon be reused.
     pub(crate) fn forget_slowed(&mut self, conn: ConnId) {
         self.pressure.slowed.retain(|slowed| *slowed != conn);
     }
 
-    /// At a turn's end: how much is held, and whether writers may go on. Whether the snapshot's
-    /// file was given up.
+    /// Measures the retained memory and throttles or resumes writers, at the end of an event-loop
+    /// iteration. Returns true if the snapshot file was aborted.
     pub(crate) fn weigh(
         &mut self,
         keyspace: &mut Keyspace,
@@ -138,13 +138,13 @@ impl Snapshot {
             pressure.let_writers_go_on(sessions, out);
             return false;
         }
-        // The stream of our primary is never slowed: what waits in it could be lost with it.
+        // The replication stream is never throttled: unread writes could be lost with the primary.
         let hopeless = circumstances.replica && held > 2 * limit;
         (hopeless || now.since(pressure.since) > circumstances.patience)
             && self.give_up_on_sink(now, out)
     }
 
-    /// Lets go of the slowest replica, or gives up the file; whether it was that.
+    /// Disconnects the slowest replica or aborts the file. Returns true in the latter case.
     fn give_up_on_sink(&mut self, now: Instant, out: &mut Out) -> bool {
         self.pressure.since = now;
         let Some(export) = &mut self.export else { return false };
@@ -155,8 +155,8 @@ impl Snapshot {
         out.log(
             Level::Warning,
             format_args!(
-                "Replica takes its snapshot more slowly than writes pile up beside it: \
-                 disconnecting it"
+                "Disconnecting the slowest replica: its full resync is too slow for the write \
+                 load, and the snapshot has exceeded its memory limit"
             ),
         );
         out.close(conn);

@@ -1,34 +1,34 @@
-//! File operations one after another, of which each needs the one before it.
+//! Runs file operations in sequence and stops at the first failure.
 
 use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileOp, FileOutput, Out, Ticket};
 use std::collections::VecDeque;
 
-/// Operations that are being carried out.
+/// A sequence of file operations in progress.
 pub(super) struct Chain {
     owner: FileOwner,
     ops: VecDeque<FileOp>,
     ticket: Ticket,
-    /// What is being done, for who has to say that it failed.
+    /// Describes the current operation, for the error message.
     doing: String,
     /// The length of the last file that was opened.
     opened: u64,
-    /// What is missing need not be moved or removed.
+    /// "Not found" errors are ignored.
     lenient: bool,
 }
 
-/// What came of the end of an operation.
+/// The outcome of a completed operation.
 pub(super) enum Step {
-    /// It was none of these.
+    /// The operation does not belong to this sequence.
     Foreign,
     Going,
-    /// All are done; the length of the last file that was opened.
+    /// The sequence is complete. Holds the length of the last file opened.
     Done(u64),
     Failed(String),
 }
 
 impl Chain {
-    /// Begins; there is at least one operation.
+    /// Submits the first operation. `ops` must not be empty.
     pub(super) fn new(
         owner: FileOwner,
         ops: impl IntoIterator<Item = FileOp>,
@@ -46,13 +46,13 @@ impl Chain {
         chain
     }
 
-    /// What is missing need not be moved or removed.
+    /// Ignores "not found" errors.
     pub(super) fn leniently(mut self) -> Self {
         self.lenient = true;
         self
     }
 
-    /// Whether the last operation has been asked for.
+    /// Whether the last operation has been submitted.
     pub(super) fn is_at_end(&self) -> bool {
         self.ops.is_empty()
     }
@@ -65,14 +65,14 @@ impl Chain {
             FileOp::Rename { from, to } => format!("move {from} to {to}"),
             FileOp::Copy { from, to } => format!("copy {from} to {to}"),
             FileOp::Remove { path } => format!("remove {path}"),
-            FileOp::MakeFolder { path } => format!("make the folder {path}"),
+            FileOp::MakeFolder { path } => format!("create the directory {path}"),
             other => format!("{other:?}"),
         };
         self.ticket = self.owner.submit(op, out);
         true
     }
 
-    /// Takes the end of a file operation, and begins the next one.
+    /// Handles a completed file operation and submits the next one.
     pub(super) fn step(
         &mut self,
         ticket: Ticket,

@@ -1,4 +1,4 @@
-//! At the start: which files make up the data.
+//! Finds the files that make up the AOF at startup.
 
 use super::chain::{Chain, Step};
 use crate::config;
@@ -6,30 +6,30 @@ use crate::file_owner::FileOwner;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
 use store::aof::{Flaw, Manifest, Part};
 
-/// A manifest is shorter than this.
+/// The size limit of a manifest.
 const LONGEST: usize = 16 << 20;
 
-/// So many characters of a line that is wrong are shown.
+/// How many characters of an invalid manifest line an error quotes.
 const SHOWN: usize = 80;
 
-/// Looks for the data.
+/// A search for existing AOF files.
 pub(super) struct Finding {
     file: FileId,
     stage: Stage,
-    /// Nothing is to be moved.
+    /// Only read the manifest; do not move any file.
     names_only: bool,
 }
 
 enum Stage {
-    /// The manifest is opened, and read.
+    /// Opening and reading the manifest.
     Manifest(Ticket),
-    /// It names nothing but the single file: is that in the folder?
+    /// The manifest lists only the pre-7.0 single file: checking that it is in the AOF directory.
     Inside(Ticket, Manifest),
-    /// There is none. Before Redis 7 there was a single file.
+    /// There is no manifest: looking for a pre-7.0 single-file AOF.
     Single(Ticket),
-    /// Neither is there that. Is there an increment that nothing names?
+    /// There is no single file either: looking for an incremental file that no manifest lists.
     Stray(Ticket),
-    /// Such files are moved aside.
+    /// Renaming such orphaned files.
     Moving(Chain, Manifest),
 }
 
@@ -44,16 +44,16 @@ impl Stage {
     }
 }
 
-/// What was found.
+/// The result of a search step.
 pub(super) enum Found {
-    /// The file operation was none of these.
+    /// The file operation does not belong to the search.
     Foreign,
     Going,
     /// No append-only file.
     Nothing,
-    /// These files.
+    /// The files of this manifest.
     Parts(Manifest),
-    /// The single file of Redis before 7, outside the folder, and the manifest that will name it.
+    /// A pre-7.0 single-file AOF outside the AOF directory, and the manifest that will list it.
     Single(Manifest),
     Failed(String),
 }
@@ -65,12 +65,13 @@ impl Finding {
         Finding { file, stage: Stage::Manifest(ticket), names_only: false }
     }
 
-    /// Looks for names that are taken: the data is here.
+    /// Starts a search that only finds the file names in use, when the dataset is already in
+    /// memory.
     pub(super) fn names(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
         Finding { names_only: true, ..Finding::new(file, config, out) }
     }
 
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(super) fn step(
         &mut self,
         ticket: Ticket,
@@ -137,14 +138,14 @@ impl Finding {
         }
     }
 
-    /// A manifest that names nothing but the single file may have been written before that was
-    /// moved.
+    /// Handles a parsed manifest. One that lists only the single file may have been written before
+    /// that file was moved.
     fn found(&mut self, manifest: Manifest, config: &config::Aof, out: &mut Out) -> Found {
         let single = manifest.base.as_ref().is_some_and(|base| base.name == config.filename);
         let to_move = single && manifest.increments.is_empty() && !self.names_only;
         match (manifest.is_empty(), to_move) {
             (true, _) if self.names_only => Found::Nothing,
-            // Nothing but remarks, or names of what a rewrite has replaced.
+            // It has only comments or history entries.
             (true, _) => self.look_for_stray(config, out),
             (false, true) => {
                 let (path, mode) = (config.path(&config.filename), OpenMode::Read);
@@ -157,7 +158,7 @@ impl Finding {
         }
     }
 
-    /// No manifest names data.
+    /// Checks for an incremental file when no manifest lists any data.
     fn look_for_stray(&mut self, config: &config::Aof, out: &mut Out) -> Found {
         let (file, path) = (self.file, first_parts(config)[0].clone());
         self.stage = Stage::Stray(
@@ -166,8 +167,9 @@ impl Finding {
         Found::Going
     }
 
-    /// If there is an increment with data, the manifest was lost, or the file had just been turned
-    /// on when the process ended: nobody knows. What is there makes room, and is kept.
+    /// A non-empty orphaned incremental file means that the manifest was lost, or that the process
+    /// died just after the AOF was enabled. The two cannot be told apart, so the files are renamed
+    /// to `*.lost` and kept.
     fn stray(
         &mut self,
         increment: Option<&FileOutput>,
@@ -184,7 +186,7 @@ impl Finding {
         out.log(
             Level::Warning,
             format_args!(
-                "{} has data, but there is no {} that names it. It is kept as {}.lost",
+                "AOF file {} has data but is not listed in {}; renaming it to {}.lost",
                 parts[0],
                 config.manifest(),
                 parts[0]
@@ -197,7 +199,7 @@ impl Finding {
     }
 }
 
-/// The paths that a new file begins with.
+/// Returns the paths that a new AOF would use.
 fn first_parts(config: &config::Aof) -> [String; 3] {
     [
         config.path(Manifest::default().add_increment(&config.filename)),
@@ -206,8 +208,8 @@ fn first_parts(config: &config::Aof) -> [String; 3] {
     ]
 }
 
-/// What is wrong with the manifest. The parts are there, and it can be made from their names;
-/// without one a start would take their names for new files.
+/// Describes a manifest error and how to rebuild the manifest from the file names. Starting without
+/// a manifest would reuse those names for new files.
 fn explain(flaw: Flaw, config: &config::Aof) -> String {
     let (path, folder, name) = (config.manifest(), &config.folder, &config.filename);
     let place = flaw.line.map_or_else(String::new, |(number, line)| {
@@ -215,9 +217,9 @@ fn explain(flaw: Flaw, config: &config::Aof) -> String {
         format!(", line {number}, '{}'", shown.escape_debug())
     });
     format!(
-        "{path}{place}: {}. The data is in the other files of {folder}: leave them there. Put a \
-         copy of the manifest in its place, or write it anew, with a line for the base and one for \
-         each increment, in their order, like these: 'file {name}.1.base.rdb seq 1 type b', \
+        "{path}{place}: {}. The data is in the other files of {folder}: leave them there. Restore \
+         the manifest from a backup, or recreate it with one line for the base file and one for \
+         each incremental file, in order, for example: 'file {name}.1.base.rdb seq 1 type b', \
          'file {name}.1.incr.aof seq 1 type i'",
         flaw.why
     )

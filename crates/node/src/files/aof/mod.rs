@@ -1,13 +1,13 @@
-//! The append-only file: what changes the data is there before anybody hears of it.
+//! The append-only file (AOF). A write reaches the AOF before its reply is sent.
 //!
 //! ```text
-//! off ─► finding ─► (loading) ─► opening ─► on ─► rewriting ─► on
-//!                                            └──► broken ─► rewriting ─► on
+//! off ─► discovering ─► (loading) ─► opening ─► on ─► rewriting ─► on
+//!                                                └──► write error ─► rewriting ─► on
 //! ```
 //!
-//! It is one more reader of the stream. A rewrite takes a snapshot as the new base; what comes
-//! meanwhile goes to a new increment. After a failed write the file is never trusted again: writes
-//! are refused until a new base holds everything.
+//! The AOF is a consumer of the replication stream. A rewrite saves a snapshot as the new base
+//! file, while new writes go to a new incremental file. After a failed write the current files are
+//! never trusted again: writes are rejected until a new base file holds the whole dataset.
 
 mod chain;
 mod finding;
@@ -37,26 +37,26 @@ use store::table::Hash;
 pub(crate) use trial::{Trials, Tried};
 use writer::{Ended, Policy, Writer};
 
-/// See the module's documentation.
+/// The state of the AOF: its manifest, writer and rewrite.
 #[derive(Default)]
 pub(crate) struct Aof {
     stage: Stage,
     manifest: Manifest,
     writer: Option<Writer>,
-    /// How many batches earlier writers have handed over.
+    /// The number of batches submitted by previous writers.
     batches: u64,
-    /// Replies that wait for this batch, or an earlier one, may leave.
+    /// Replies that wait for this batch or an earlier one may be sent.
     safe: u64,
     recent: Recent,
-    /// Nobody may see what is not on the disk: `appendfsync always`.
+    /// `appendfsync always`: no reply may reveal data that is not fsynced.
     strict: bool,
-    /// Why nothing can be written.
+    /// The error that keeps the AOF from being written.
     broken: Option<String>,
     rewrite: Rewrite,
     rewrites: Rewrites,
-    /// Bytes of the base and of increments that are complete.
+    /// Bytes in the base file and in finished incremental files.
     size_before: u64,
-    /// All bytes after the last rewrite, or at the start.
+    /// The total size after the last rewrite, or at startup.
     size_after_rewrite: u64,
     /// The manifest may have been replaced since this was last taken.
     manifest_touched: bool,
@@ -65,45 +65,45 @@ pub(crate) struct Aof {
 
 #[derive(Default)]
 enum Stage {
-    /// There is none.
+    /// The AOF is disabled.
     #[default]
     Off,
     Finding(Finding),
-    /// Its parts, or a dump, are being loaded.
+    /// The AOF files or an RDB file are being loaded.
     Loading,
-    /// The single file of Redis before 7 is being loaded. It is moved only if that succeeds.
+    /// A pre-7.0 single-file AOF is being loaded. It is moved only if that succeeds.
     LoadingSingle,
-    /// Its end is made ready to be written to.
+    /// The last incremental file is being prepared for appending.
     Opening(Chain, FileId),
     On,
-    /// Which names are taken by files of earlier times? Then it will be on, or it stays off and
-    /// gets a base all the same.
+    /// Reading the manifest to avoid file names in use, before enabling the AOF or writing only a
+    /// base file.
     Surveying(Finding, Aim),
-    /// Nothing counts that is there: it will be on when there is a new base.
+    /// The existing files are obsolete. The AOF is on once a new base file is complete.
     Joining,
-    /// It is off, and gets a base because somebody asked for one.
+    /// The AOF is disabled, but BGREWRITEAOF is writing a base file.
     Apart,
 }
 
-/// What new files are for.
+/// Why the manifest is read: to enable the AOF, or only to write a base file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Aim {
     On,
     Base,
 }
 
-/// What the node is to do.
+/// What the node must do after an AOF file operation.
 pub(crate) enum Deed {
-    /// The file operation was none of ours.
+    /// The file operation does not belong to the AOF.
     Foreign,
     Wait,
-    /// Load these files, or the dump if there are none.
+    /// Load these files, or the RDB file if there are none.
     Load(Vec<String>),
-    /// The data is known, and every change from here on is written.
+    /// Start serving: the data is loaded and the AOF is set up.
     Serve,
-    /// The server cannot go on.
+    /// A fatal error.
     Fail(String),
-    /// What replies wait for will not come.
+    /// A write failed, so the batches that replies wait for will never complete.
     Refuse,
 }
 
@@ -135,26 +135,26 @@ impl config::Aof {
     }
 }
 
-/// Empty, since one of an attempt that came to nothing may stand there; and durable before a
-/// manifest names it.
+/// Creates or truncates an incremental file (a failed attempt may have left one), durably, before a
+/// manifest lists it.
 fn make_increment(path: String) -> FileOp {
     FileOp::Replace { path, data: Vec::new() }
 }
 
-/// Its beginning.
+/// Startup.
 impl Aof {
-    /// Looks for the data at the start.
+    /// Starts looking for the AOF files at startup.
     pub(crate) fn begin(&mut self, config: &config::Aof, ids: &mut FileIds, out: &mut Out) {
         self.stage = Stage::Finding(Finding::new(ids.next(), config, out));
     }
 
-    /// It is turned on while the server runs.
+    /// Enables the AOF at runtime.
     pub(crate) fn join(&mut self, config: &config::Aof, ids: &mut FileIds, out: &mut Out) {
         self.rewrite = Rewrite::None;
         self.stage = Stage::Surveying(Finding::names(ids.next(), config, out), Aim::On);
     }
 
-    /// Whether it is not known yet which data there is, or not possible yet to write.
+    /// Whether the AOF is still being located, loaded or opened.
     pub(crate) fn is_starting(&self) -> bool {
         matches!(
             self.stage,
@@ -162,14 +162,14 @@ impl Aof {
         )
     }
 
-    /// Whether changes are written.
+    /// Whether writes are appended to a valid AOF.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
         matches!(self.stage, Stage::On)
     }
 
-    /// The data is here: makes ready to write. `dump`: the file that it came from, if that is none
-    /// of ours; `empty`: the first base, if there is no data.
+    /// Prepares the AOF for appending after loading. Without an existing AOF, the first base file
+    /// is a copy of `dump` (the RDB file that was loaded), or else the bytes in `empty`.
     pub(crate) fn open(
         &mut self,
         config: &config::Aof,
@@ -197,12 +197,12 @@ impl Aof {
         }
         if let Stage::LoadingSingle = self.stage {
             let (from, folder) = (config.filename.clone(), &config.folder);
-            let text = format_args!("Moving the append-only file {from} into the folder {folder}");
+            let text = format_args!("Moving the append-only file {from} into directory {folder}");
             out.log(Level::Notice, text);
             ops.push(config.write_manifest(&found));
             ops.push(FileOp::Rename { to: config.path(&from), from });
         }
-        // The process before may have been killed: what could be read need not be on the disk.
+        // If the previous process was killed, data that was readable may not be fsynced yet.
         for part in found.parts() {
             let path = config.path(&part.name);
             ops.push(FileOp::Open { file, path, mode: OpenMode::Append });
@@ -215,10 +215,10 @@ impl Aof {
         }
         let last = self.manifest.increments.last().map_or("", |last| &last.name);
         let path = config.path(last);
-        // What the manifest names has to be there.
+        // Every file that the manifest lists must exist.
         ops.push(FileOp::Open { file, path, mode: OpenMode::Log });
         ops.push(if self.manifest == found {
-            // Syncs the folder, also on a disk that is full.
+            // Fsyncs the directory, and works on a full disk.
             let path = config.path(&config.manifest_name());
             FileOp::Rename { from: path.clone(), to: path }
         } else {
@@ -228,17 +228,17 @@ impl Aof {
     }
 }
 
-/// What is known of its size.
+/// Size accounting.
 impl Aof {
-    /// Its parts have been loaded.
+    /// Records the sizes of the loaded files.
     pub(super) fn loaded(&mut self, sizes: Sizes) {
         (self.size_before, self.size_after_rewrite) = (sizes.total, sizes.first);
     }
 }
 
-/// What comes of file operations.
+/// Completion of file operations.
 impl Aof {
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,
@@ -272,7 +272,7 @@ impl Aof {
                     Found::Foreign => return Deed::Foreign,
                     Found::Going => return Deed::Wait,
                     Found::Parts(manifest) | Found::Single(manifest) => self.manifest = manifest,
-                    // A damaged one names nothing that could be kept.
+                    // A damaged manifest lists nothing worth preserving.
                     Found::Nothing | Found::Failed(_) => {}
                 }
                 match aim {
@@ -313,8 +313,8 @@ impl Aof {
         std::mem::take(&mut self.manifest_touched)
     }
 
-    /// The data is known: it can be read, and is written anew when the disk allows it. But who may
-    /// not write there has to hear of it at once.
+    /// Handles a failure to open the AOF. The data is loaded, so the node serves reads and rewrites
+    /// the AOF once the disk allows it. A permission error is fatal, so that it is noticed at once.
     fn open_failed(
         &mut self,
         why: String,
@@ -336,14 +336,15 @@ impl Aof {
         Deed::Load(self.parts(config))
     }
 
-    /// Nothing that was written last can be relied on: not even what a later sync says.
+    /// Handles a write or fsync error. Recent writes cannot be trusted, even if a later fsync
+    /// succeeds.
     fn fail(&mut self, why: String, out: &mut Out) -> Deed {
         if self.broken.is_none() {
             out.log(
                 Level::Warning,
                 format_args!(
-                    "Error writing to the AOF file: {why}. Writes are refused until a new base \
-                     holds all data."
+                    "Error writing to the AOF file: {why}. Writes are refused until an AOF \
+                     rewrite succeeds; check the disk and its free space."
                 ),
             );
         }
@@ -352,7 +353,7 @@ impl Aof {
         Deed::Refuse
     }
 
-    /// Nothing that is there counts any more: there will be a new base.
+    /// Treats the existing files as obsolete and schedules a rewrite.
     pub(crate) fn begin_anew(&mut self, out: &mut Out) {
         self.drop_writer(out);
         self.stage = Stage::Joining;
@@ -367,20 +368,21 @@ impl Aof {
         }
     }
 
-    /// Bytes of all its parts.
+    /// Returns the total size of the AOF files in bytes.
     fn size(&self) -> u64 {
         self.size_before + self.writer.as_ref().map_or(0, Writer::size)
     }
 
-    /// Why writes are refused, if they are.
+    /// Returns the AOF error for which writes are rejected, if any.
     pub(crate) fn broken(&self) -> Option<&str> {
         self.broken.as_deref()
     }
 }
 
-/// What clients do.
+/// Appending and delaying replies.
 impl Aof {
-    /// A key was written to, or several: the batch that the reply waits for.
+    /// Records a write to one key, or to any (`None`). Returns the batch that the reply must wait
+    /// for.
     #[inline]
     pub(crate) fn wrote(&mut self, key: Option<Hash>) -> u64 {
         let batch = self.writer.as_ref().map_or(0, Writer::next);
@@ -393,7 +395,7 @@ impl Aof {
         self.writer.iter_mut().for_each(|writer| writer.write_local(commands));
     }
 
-    /// Hands those over before the replication stream continues, to keep their place in it.
+    /// Submits local commands before the replication stream continues, to preserve their order.
     #[inline]
     pub(crate) fn flush_local(&mut self, stream: &Stream, out: &mut Out) {
         if let Some(writer) = self.writer.as_mut().filter(|writer| writer.has_local()) {
@@ -401,39 +403,39 @@ impl Aof {
         }
     }
 
-    /// Whether who reads may have to wait.
+    /// Whether replies to reads may have to wait for an fsync.
     #[inline]
     pub(crate) fn guards_reads(&self) -> bool {
         self.strict && self.recent.batch(None) > self.safe
     }
 
-    /// The batch that has to be safe before anybody may hear of what was done so far; none where
-    /// that is safe, or nobody waits for the disk.
+    /// Returns the batch that must be fsynced before any earlier write is revealed, or `None` if it
+    /// already is or `appendfsync` is not `always`.
     pub(crate) fn unsafe_batch(&self, stream: &Stream) -> Option<u64> {
         let writer = self.writer.as_ref().filter(|_| self.strict)?;
         let last = writer.next() - u64::from(!writer.is_behind(stream));
         (last > self.safe).then_some(last)
     }
 
-    /// A key was read, or any: the batch that the reply waits for.
+    /// Returns the batch that a reply must wait for after reading one key, or any (`None`).
     #[inline]
     pub(crate) fn read(&self, key: Option<Hash>) -> u64 {
         self.recent.batch(key)
     }
 
-    /// Replies that wait for this batch, or an earlier one, may leave.
+    /// Returns the last batch whose replies may be sent.
     #[inline]
     pub(crate) fn safe(&self) -> u64 {
         self.safe
     }
 
-    /// The position of the stream up to which a start would find everything, whatever becomes of
-    /// the machine; none as long as there is no whole file.
+    /// Returns the replication offset that would survive a power failure, or `None` while there is
+    /// no complete AOF.
     pub(crate) fn synced(&self) -> Option<u64> {
         self.writer.as_ref().filter(|_| self.is_on()).map(Writer::synced)
     }
 
-    /// The process ends: everything is to be on the disk.
+    /// Writes and fsyncs everything at shutdown.
     pub(crate) fn finish(&mut self, stream: &Stream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
             out.log(Level::Notice, format_args!("Calling fsync() on the AOF file."));
@@ -451,7 +453,7 @@ impl Aof {
             .map(|writer| writer.finish(stream, FileOwner::Recovery, out))
     }
 
-    /// It is not wanted any more. What is there stays.
+    /// Disables the AOF and leaves its files in place.
     pub(crate) fn stop(&mut self, stream: &Stream, out: &mut Out) {
         if let Some(writer) = &mut self.writer {
             writer.finish(stream, FileOwner::Unawaited, out);
@@ -464,20 +466,20 @@ impl Aof {
             Rewrite::Ending(_, manifest) => self.manifest = manifest,
             _ => {}
         }
-        // Whoever waits for what was written last waits no longer.
+        // Release the replies that wait for the last batches.
         self.safe = self.batches;
         out.acknowledged(self.safe);
         self.stage = Stage::Off;
         self.broken = None;
     }
 
-    /// Nothing is written, and nothing will be.
+    /// Whether the AOF is disabled and no rewrite is pending.
     #[inline]
     pub(crate) fn is_off(&self) -> bool {
         matches!((&self.stage, &self.rewrite), (Stage::Off, Rewrite::None))
     }
 
-    /// Changes are written, or will be.
+    /// Whether the AOF is on or being turned on (`aof_enabled`).
     pub(crate) fn is_enabled(&self) -> bool {
         !matches!(self.stage, Stage::Off | Stage::Apart | Stage::Surveying(_, Aim::Base))
     }
@@ -492,20 +494,21 @@ impl Aof {
         self.writer.as_ref().is_some_and(|writer| writer.is_behind(stream))
     }
 
-    /// Whether they hold all changes up to the last turn.
+    /// Whether all submitted batches have been written to the kernel.
     pub(crate) fn is_written(&self) -> bool {
         self.writer.as_ref().is_none_or(Writer::is_written)
     }
 
-    /// Changes from the stream's end on are to be written. `db`: what it has selected there and
-    /// will not say again.
+    /// Starts appending at the current end of the replication stream. `db` is the database that the
+    /// stream has selected and will not select again.
     pub(crate) fn written_from(&mut self, stream: &Stream, db: Option<u32>) {
         if let Some(writer) = &mut self.writer {
             writer.begin(stream, db);
         }
     }
 
-    /// At a turn's end: hands over what has changed, and lets go replies that need wait no longer.
+    /// At the end of an event-loop iteration, submits new writes, fsyncs according to `appendfsync`
+    /// and releases the replies that no longer have to wait.
     pub(crate) fn write(
         &mut self,
         stream: &Stream,

@@ -1,7 +1,8 @@
-//! Where in a history the commands of an increment stand: a line of its own before them.
+//! The AOF annotation that records the replication ID and offset of the commands that follow.
 //!
-//! `#HISTORY:<replication id, or ?> <position> <database>`. Redis passes over lines that begin with
-//! `#`. From its end on every byte of the file is one of the stream, up to the next such line.
+//! The format is `#HISTORY:<replication id, or ?> <offset> <database>`. Redis ignores lines that
+//! begin with `#`. Up to the next such line, every following byte of the file is a byte of the
+//! replication stream.
 
 use super::super::Origin;
 use crate::stream::Stream;
@@ -11,7 +12,7 @@ use wire::request::encode;
 
 const NAME: &[u8] = b"#HISTORY:";
 
-/// The line for what the stream has from its position `at` on.
+/// Formats the annotation for replication offset `at`.
 pub(super) fn line(stream: &Stream, at: u64, db: u32) -> String {
     let id = match stream.has_place() {
         true => stream.identity().id.to_string(),
@@ -20,7 +21,8 @@ pub(super) fn line(stream: &Stream, at: u64, db: u32) -> String {
     format!("#HISTORY:{id} {at} {db}\r\n")
 }
 
-/// What ends a base of commands: the place that a snapshot has in its fields.
+/// Returns the trailer of a base file in command format. It carries the replication ID and offset
+/// that an RDB file has in its AUX fields.
 pub(crate) fn ending(stream: &Stream, replica: bool) -> String {
     let db = if replica { stream.followed_db() } else { stream.db() };
     let place = match stream.has_place() && stream.is_kept() {
@@ -33,7 +35,7 @@ pub(crate) fn ending(stream: &Stream, replica: bool) -> String {
     String::from_utf8_lossy(&select).into_owned() + &place
 }
 
-/// Reads the words of such a line; none if it is another one.
+/// Parses the words of an annotation. Returns `None` for any other line.
 pub(crate) fn parse(words: &[&[u8]]) -> Option<Origin> {
     let [name, position, db] = words else { return None };
     let id = ReplicationId::parse(name.strip_prefix(NAME)?);

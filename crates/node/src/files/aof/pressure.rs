@@ -32,7 +32,7 @@ impl Aof {
         self.pressure.writers.is_on()
     }
 
-    /// A client has written while the disk is behind: its next request waits.
+    /// Delays the next request of a client that wrote while the disk is behind.
     #[cold]
     pub(crate) fn delay(&mut self, session: &mut Session, out: &mut Out) {
         self.pressure.writers.apply(session, out);

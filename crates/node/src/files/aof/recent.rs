@@ -1,18 +1,18 @@
-//! Which keys were written to last: what they hold may not be on the disk yet.
+//! Tracks the AOF batch of each key's last write, so that a read waits only for the fsync that it
+//! depends on.
 
 use store::table::Hash;
 
-/// How many places there are for keys, by their hashes. Those that share one wait for each other,
-/// which costs time and nothing else.
+/// The number of hash buckets. A collision only causes an unnecessary wait.
 const PLACES: usize = 4096;
 
-/// The batches of the last writes.
+/// The batch numbers of the most recent writes.
 pub(super) struct Recent {
-    /// To a key of each place.
+    /// The last write to a key in each bucket.
     places: Box<[u64; PLACES]>,
-    /// To keys that are not told apart.
+    /// The last write that may have affected any key.
     any: u64,
-    /// To whatever key.
+    /// The last write of any kind.
     latest: u64,
 }
 
@@ -23,7 +23,7 @@ impl Default for Recent {
 }
 
 impl Recent {
-    /// A key was written to, or any key may have been.
+    /// Records a write to one key, or to any (`None`).
     #[inline]
     pub(super) fn note(&mut self, key: Option<Hash>, batch: u64) {
         match key {

@@ -1,11 +1,11 @@
-//! What INFO tells of the append-only file.
+//! The AOF fields of INFO.
 
 use super::{Aof, Progress};
 use crate::statistics::Field;
 use machine::Instant;
 
 impl Aof {
-    /// The fields that are always there, in Redis's order.
+    /// Emits the fields that are always present, in Redis's order.
     pub(crate) fn fields(&self, progress: Progress, now: Instant, field: &mut Field<'_>) {
         let rewrites = &self.rewrites;
         let state = |failed| if failed { "err" } else { "ok" };
@@ -23,7 +23,7 @@ impl Aof {
         field("aof_last_cow_size", &0);
     }
 
-    /// Those that are there while it is on.
+    /// Emits the fields that are present only while the AOF is enabled.
     pub(crate) fn size_fields(&self, progress: Progress, field: &mut Field<'_>) {
         if !self.is_enabled() {
             return;

@@ -1,7 +1,7 @@
-//! Rewriting: a snapshot becomes the new base, and what it replaces is removed.
+//! AOF rewrite: a snapshot becomes the new base file, and the files that it replaces are removed.
 //!
-//! First a new increment is made. From the moment when changes go there on, the snapshot holds what
-//! was before. Until it is whole the old files are what a start would load.
+//! A new incremental file is created first. The snapshot starts at the moment writes switch to that
+//! file. Until the new base file is complete, a restart loads the old files.
 
 use super::chain::{Chain, Step};
 use super::finding::Finding;
@@ -16,34 +16,33 @@ use machine::{
 };
 use store::aof::Manifest;
 
-/// After so many rewrites in a row that failed, the next one has to wait.
+/// Automatic rewrites back off after this many consecutive failures.
 const PATIENT: u32 = 3;
-/// For how long at first, and at the most: it is doubled each time.
+/// The initial and maximum backoff. It doubles with each failure.
 const REST: (Span, Span) = (Span::secs(60), Span::secs(3600));
-/// Without a base nothing can be written: that is tried again before long.
+/// The retry delay when there is no valid base file, so that nothing can be appended.
 const SOON: Span = Span::secs(1);
 
-/// How far a rewrite is.
+/// The state of a rewrite.
 #[derive(Default)]
 pub(super) enum Rewrite {
     #[default]
     None,
-    /// One is to begin, as soon as it can and not before this.
+    /// A rewrite starts as soon as possible, but not before this time.
     Wanted(Instant),
-    /// A new increment is made.
+    /// A new incremental file is being created.
     Opening(Chain, FileId, Manifest),
-    /// That is there, if one is needed: the next moment without another snapshot is where it
-    /// begins.
+    /// The incremental file, if needed, exists. The snapshot starts when no other one is running.
     Ready(Option<FileId>, Manifest),
-    /// The new base is written; then this is what there is.
+    /// The new base file is being written. Holds the manifest that will follow.
     Saving(Manifest),
-    /// The manifest is changed.
+    /// The manifest is being replaced.
     Ending(Chain, Manifest),
-    /// That is done, and the base is so long: old files are removed.
+    /// The old files are being removed. Holds the size of the new base file.
     Clearing(Chain, Manifest, u64),
 }
 
-/// The same for who asks.
+/// The state of a rewrite as commands and INFO report it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Progress {
     None,
@@ -51,22 +50,22 @@ pub(crate) enum Progress {
     Running,
 }
 
-/// What is told of rewrites.
+/// Rewrite statistics and backoff.
 #[derive(Default)]
 pub(super) struct Rewrites {
     pub(super) count: u64,
-    /// That failed in a row.
+    /// Consecutive failures.
     pub(super) failures: u32,
     pub(super) last_failed: bool,
     /// When the running one began, and how many seconds the last one took.
     pub(super) began: Option<Instant>,
     pub(super) took: Option<u64>,
-    /// None begins by itself before this.
+    /// No automatic rewrite starts before this time.
     rests_until: Instant,
 }
 
 impl Aof {
-    /// How far one is. `busy`: a snapshot for something else runs, which it waits for.
+    /// Returns the rewrite status. `busy` means that another snapshot is running, which delays it.
     pub(crate) fn progress(&self, busy: bool, now: Instant) -> Progress {
         match (&self.rewrite, &self.stage) {
             (Rewrite::Wanted(at), _) if *at > now => Progress::Scheduled,
@@ -77,19 +76,19 @@ impl Aof {
         }
     }
 
-    /// Whether there is one, or one is wanted.
+    /// Whether a rewrite is running or scheduled.
     pub(crate) fn has_rewrite(&self) -> bool {
         !matches!(self.rewrite, Rewrite::None)
     }
 
-    /// One is asked for.
+    /// Schedules a rewrite.
     pub(crate) fn rewrite_soon(&mut self) {
         if let Rewrite::None | Rewrite::Wanted(_) = self.rewrite {
             self.rewrite = Rewrite::Wanted(Instant::default());
         }
     }
 
-    /// The file has grown enough for one; by how many per cent.
+    /// Returns the growth in percent if an automatic rewrite is due.
     pub(crate) fn is_overgrown(&self, config: &config::Aof, now: Instant) -> Option<u64> {
         let size = self.size();
         let idle = matches!((&self.stage, &self.rewrite), (Stage::On, Rewrite::None));
@@ -105,8 +104,8 @@ impl Aof {
         (growth >= config.growth).then_some(growth)
     }
 
-    /// At a turn's end, with no other snapshot running and nothing being loaded: begins what is
-    /// wanted. Whether a new base can be begun now, by [`Aof::begin_base`].
+    /// Starts a scheduled rewrite. Called at the end of an event-loop iteration when no snapshot or
+    /// load is running. Returns whether [`Aof::begin_base`] can be called now.
     #[inline]
     pub(crate) fn advance(
         &mut self,
@@ -125,8 +124,8 @@ impl Aof {
         }
     }
 
-    /// Changes go to the new increment from here on, and the data is to be saved as it is now: the
-    /// path for that. `db` is as for [`Aof::written_from`].
+    /// Switches writes to the new incremental file. Returns the path to which the caller must now
+    /// save a snapshot. `db` is as for [`Aof::written_from`].
     pub(crate) fn begin_base(
         &mut self,
         config: &config::Aof,
@@ -148,8 +147,8 @@ impl Aof {
         let mut next = manifest.clone();
         let path = config.path(next.add_base(&config.filename, config.preamble));
         next.retire_increments(usize::from(file.is_some()));
-        // As long as nothing counts that is there, no manifest names the increment: if this fails,
-        // the next attempt makes it anew.
+        // While the existing files are obsolete, no manifest lists the incremental file. If this
+        // rewrite fails, the next one recreates it.
         if !matches!(self.stage, Stage::Joining) {
             self.manifest = manifest;
         }
@@ -157,8 +156,8 @@ impl Aof {
         Some(path)
     }
 
-    /// An increment that was made for a rewrite is named by the manifest: a start would load it
-    /// behind what does not count any more. What comes from here on needs another one.
+    /// Stops using an incremental file that was prepared for a rewrite. The manifest lists it, so a
+    /// restart would load it on top of obsolete files; later writes need another file.
     pub(super) fn renounce_increment(&mut self, out: &mut Out) {
         match std::mem::take(&mut self.rewrite) {
             Rewrite::Opening(_, file, manifest) | Rewrite::Ready(Some(file), manifest) => {
@@ -175,7 +174,7 @@ impl Aof {
         self.rewrites.count += 1;
         if let Stage::Off = self.stage {
             self.rewrite = Rewrite::None;
-            // If that fails, so does what needs it.
+            // If this fails, so does the next operation in the directory.
             FileOwner::Aof.submit(FileOp::MakeFolder { path: config.folder.clone() }, out);
             let finding = Finding::names(ids.next(), config, out);
             self.stage = Stage::Surveying(finding, Aim::Base);
@@ -199,7 +198,7 @@ impl Aof {
         self.rewrite = Rewrite::Opening(Chain::new(FileOwner::Aof, ops, out), file, manifest);
     }
 
-    /// The new base is written.
+    /// Commits the manifest after the new base file has been written.
     pub(crate) fn base_saved(&mut self, config: &config::Aof, ids: &mut FileIds, out: &mut Out) {
         let Rewrite::Saving(next) = std::mem::take(&mut self.rewrite) else { return };
         let file = ids.next();
@@ -212,8 +211,8 @@ impl Aof {
         self.rewrite = Rewrite::Ending(Chain::new(FileOwner::Aof, ops, out), next);
     }
 
-    /// The manifest names the new base: what that replaces can go. Whatever becomes of this, the
-    /// rewrite has succeeded.
+    /// Removes the files that the new base file replaces. The rewrite has succeeded even if this
+    /// fails.
     fn clear(&mut self, config: &config::Aof, size: u64, out: &mut Out) {
         let mut next = self.manifest.clone();
         let mut ops = Vec::new();
@@ -226,7 +225,7 @@ impl Aof {
             Rewrite::Clearing(Chain::new(FileOwner::Aof, ops, out).leniently(), next, size);
     }
 
-    /// The new base could not be written, or is not wanted.
+    /// Handles a failed or cancelled rewrite, and schedules a retry or backs off.
     pub(crate) fn base_failed(&mut self, why: &str, now: Instant, out: &mut Out) {
         out.log(self.tone(Level::Warning), format_args!("Background AOF rewrite failed: {why}"));
         let rewrites = &mut self.rewrites;
@@ -253,13 +252,14 @@ impl Aof {
         }
     }
 
-    /// How grave a line about a rewrite is: what is tried every second is not told every time.
+    /// Returns the log level for rewrite messages. It is lowered while a rewrite is retried every
+    /// second.
     pub(crate) fn tone(&self, usual: Level) -> Level {
         let again = matches!(self.stage, Stage::Joining) && self.rewrites.failures >= PATIENT;
         if again { Level::Verbose } else { usual }
     }
 
-    /// The new base was given up for something more urgent: another one follows.
+    /// Reschedules a rewrite that was aborted for a more urgent snapshot.
     pub(crate) fn base_given_up(&mut self) {
         if let Stage::Apart = self.stage {
             self.stage = Stage::Off;
@@ -273,7 +273,7 @@ impl Aof {
         self.rewrite = Rewrite::None;
     }
 
-    /// Takes the end of a file operation, if it is one of a rewrite.
+    /// Handles a completed file operation, if it belongs to the rewrite.
     pub(super) fn rewrite_step(
         &mut self,
         (ticket, result): (Ticket, &Result<FileOutput, FileError>),
@@ -300,7 +300,8 @@ impl Aof {
             (Rewrite::Opening(chain, file, manifest), Step::Failed(why)) => {
                 FileOwner::Aof.submit(FileOp::Close { file }, out);
                 if chain.is_at_end() {
-                    // The manifest may be there all the same. The increment is, and stays empty.
+                    // The manifest may have been written despite the error. The incremental file
+                    // exists and stays empty.
                     self.manifest = manifest;
                 }
                 self.base_failed(&why, now.mono, out);
@@ -310,8 +311,8 @@ impl Aof {
                 self.clear(config, size, out);
             }
             (Rewrite::Ending(_, manifest), Step::Failed(why)) => {
-                // Which manifest is there now is not known. All files of both are, and the next
-                // attempt must not use their names again.
+                // Either manifest may be on disk now. The files of both exist, and the next attempt
+                // must not reuse their names.
                 self.manifest = manifest;
                 self.base_failed(&why, now.mono, out);
             }
@@ -335,7 +336,7 @@ impl Aof {
         if let Stage::Apart = self.stage {
             self.stage = Stage::Off;
         } else if self.writer.is_none() {
-            // Nothing counts any more since it began.
+            // The files became obsolete again during this rewrite.
             return self.rewrite_soon();
         } else {
             self.stage = Stage::On;

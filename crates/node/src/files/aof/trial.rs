@@ -1,5 +1,7 @@
-//! Whether there can be an append-only file: tried before CONFIG SET turns it on. Who hears that it
-//! is on relies on it, so what would keep every base from being written has to be known before.
+//! File system checks for CONFIG SET `appendonly` and `dir`.
+//!
+//! A client relies on the AOF once CONFIG SET replies OK, so a directory that cannot be written
+//! must be detected before the reply.
 
 use super::chain::{Chain, Step};
 use super::make_increment;
@@ -7,7 +9,7 @@ use crate::config::{self, Change};
 use crate::file_owner::FileOwner;
 use machine::{ConnId, FileError, FileOp, FileOutput, Out, Ticket};
 
-/// Those under way.
+/// The checks in progress.
 #[derive(Default)]
 pub(crate) struct Trials(Vec<Trial>);
 
@@ -15,23 +17,23 @@ struct Trial {
     conn: ConnId,
     changes: Vec<Change>,
     chain: Chain,
-    /// A file that is made to see whether one can be; none if the directory is changed.
+    /// The test file, or `None` if the working directory is being changed.
     path: Option<String>,
 }
 
-/// The end of one.
+/// The result of a check.
 pub(crate) struct Tried {
-    /// Who wants these settings.
+    /// The client that sent CONFIG SET.
     pub(crate) conn: ConnId,
     pub(crate) changes: Vec<Change>,
-    /// It has changed the directory, or has failed to.
+    /// It was an attempt to change the working directory.
     pub(crate) is_for_dir: bool,
-    /// Why there can be no file.
+    /// The error, if the check failed.
     pub(crate) failed: Option<String>,
 }
 
 impl Trials {
-    /// Begins one for a client that wants these settings.
+    /// Starts checking that files can be created in the AOF directory.
     pub(crate) fn begin(
         &mut self,
         (conn, changes): (ConnId, Vec<Change>),
@@ -45,14 +47,14 @@ impl Trials {
         self.0.push(Trial { conn, changes, chain, path: Some(path) });
     }
 
-    /// Changes the working directory for a client that wants these settings.
+    /// Starts changing the working directory.
     pub(crate) fn enter(&mut self, asked: (ConnId, Vec<Change>), path: String, out: &mut Out) {
         let (conn, changes) = asked;
         let chain = Chain::new(FileOwner::DirectoryTrial, [FileOp::EnterFolder { path }], out);
         self.0.push(Trial { conn, changes, chain, path: None });
     }
 
-    /// Takes the end of a file operation: the trial that has ended with it, if one has.
+    /// Handles a completed file operation. Returns the result if it finished a check.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,
@@ -65,7 +67,7 @@ impl Trials {
         let failed = match step {
             Step::Foreign | Step::Going => return None,
             Step::Done(_) => None,
-            // For a directory Redis gives the system's words alone.
+            // For `dir`, Redis reports only the OS error.
             Step::Failed(_) if self.0[at].path.is_none() => {
                 result.as_ref().err().map(FileError::to_string)
             }
@@ -79,7 +81,7 @@ impl Trials {
         Some(Tried { conn, changes, is_for_dir, failed })
     }
 
-    /// Whose connection is over hears nothing; what it wanted still happens.
+    /// Detaches a closed connection. Its configuration change still takes effect.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         for trial in self.0.iter_mut().filter(|trial| trial.conn == conn) {
             trial.conn = ConnId(u32::MAX);

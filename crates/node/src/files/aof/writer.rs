@@ -1,7 +1,8 @@
-//! The end of the append-only file, where it grows.
+//! Appends to the current incremental AOF file and fsyncs it.
 //!
-//! What a turn adds is a *batch*. It is handed over at the turn's end, and replies that need it
-//! wait until the system has it, or the disk, as `appendfsync` says.
+//! The writes of one event-loop iteration form a *batch*, which is submitted at the end of the
+//! iteration. Replies that depend on a batch wait until it is written or fsynced, according to
+//! `appendfsync`.
 
 use super::place;
 use crate::file_owner::FileOwner;
@@ -13,41 +14,42 @@ use std::ops::Range;
 use std::sync::Arc;
 use wire::request::encode;
 
-/// Writes one increment after another.
+/// Appends the replication stream to successive incremental files.
 pub(super) struct Writer {
     file: FileId,
     /// Its length.
     size: u64,
-    /// The position of the stream that it has come to, and the database selected there that the
-    /// stream will not name again.
+    /// The replication offset written so far, and the database that the stream has selected there
+    /// and will not select again.
     position: u64,
     db: Option<u32>,
-    /// The history that it has named last, which may be one that nobody knows; none: from here on
-    /// the file does not go on as the stream does.
+    /// The replication ID in the last annotation (inner `None`: `?`). `None` if the file no longer
+    /// mirrors the stream and needs a new annotation.
     history: Option<Option<ReplicationId>>,
-    /// The second of the last line with a time.
+    /// The Unix time of the last `#TS` annotation.
     second: u64,
-    /// The last batch handed over, that which the system has, and how far the disk is.
+    /// The last batch submitted, the last written to the kernel, and the last fsynced.
     handed: u64,
     written: u64,
     synced: Mark,
-    /// Under way, in order, with their lengths; the last one of a batch has its number.
+    /// Pending appends in order, with their lengths. The last append of a batch carries its number.
     appends: VecDeque<(Ticket, Option<u64>, usize)>,
     sync: Option<Sync>,
-    /// An increment that is complete, and where it ends. It has to reach the disk first.
+    /// The previous incremental file and its end. It must be fsynced before the current one is
+    /// written.
     retired: Option<(FileId, Mark)>,
     buffer: Buffer,
-    /// Another file is wanted: with this batch on the disk there is little left to wait for.
+    /// A file switch is pending. Once this batch is fsynced, little is left to wait for.
     turning: Option<u64>,
     /// When the last sync began.
     since: Instant,
 }
 
-/// What the kernel does not have yet.
+/// Data not yet written to the kernel.
 #[derive(Default)]
 struct Buffer {
-    /// What is for the current file while a retired one is not on disk: a power cut could take the
-    /// end of the one and leave what follows in the other.
+    /// Data for the current file, held back until the retired file is fsynced. Otherwise a power
+    /// failure could lose the end of the old file but keep later writes.
     held: Vec<Held>,
     /// Commands that are for the file but not in the replication stream.
     local: Vec<u8>,
@@ -55,7 +57,7 @@ struct Buffer {
     bytes: usize,
 }
 
-/// Bytes that wait to be handed over, and the batch that ends with them.
+/// Bytes waiting to be submitted, and the batch that they complete.
 type Held = (Arc<[u8]>, Range<usize>, Option<u64>);
 
 struct Sync {
@@ -66,34 +68,34 @@ struct Sync {
     is_late: bool,
 }
 
-/// The end of a batch, and the position of the stream there.
+/// A batch number and the replication offset at its end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Mark {
     batch: u64,
     position: u64,
 }
 
-/// When what was written has to reach the disk.
+/// `appendfsync`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Policy {
-    /// Before anybody hears of it.
+    /// Fsync before replying.
     Always,
     /// Once a second.
     EverySecond,
-    /// When the system sees fit.
+    /// Leave flushing to the kernel.
     No,
 }
 
-/// What came of the end of a file operation.
+/// The outcome of a file operation.
 pub(super) enum Ended {
-    /// It was none of these.
+    /// The operation does not belong to the writer.
     Foreign,
     Done,
     Failed(String),
 }
 
 impl Writer {
-    /// Goes on with a file of this length, after so many batches.
+    /// Creates a writer for a file of `size` bytes that continues numbering after `batches`.
     pub(super) fn new(file: FileId, size: u64, batches: u64, now: Instant) -> Self {
         Writer {
             file,
@@ -114,7 +116,7 @@ impl Writer {
         }
     }
 
-    /// What comes from here on is in a new file.
+    /// Switches to a new incremental file.
     pub(super) fn turn_to(&mut self, file: FileId) {
         let old = std::mem::replace(&mut self.file, file);
         self.retired = Some((old, self.end()));
@@ -122,7 +124,7 @@ impl Writer {
         self.size = 0;
     }
 
-    /// Nothing more is written.
+    /// Closes the files.
     pub(super) fn close(self, out: &mut Out) {
         let retired = self.retired.map(|(file, _)| file);
         for file in retired.into_iter().chain([self.file]) {
@@ -130,13 +132,15 @@ impl Writer {
         }
     }
 
-    /// Whether it could go on in another file. If not, it will be able to before long.
+    /// Whether the writer can switch files now. If not, it requests the fsync that makes it
+    /// possible.
     pub(super) fn may_turn(&mut self) -> bool {
         let batch = *self.turning.get_or_insert(self.handed);
         self.retired.is_none() && self.synced.batch >= batch
     }
 
-    /// The stream goes on from its end. `db`: what it has selected there without saying so again.
+    /// Starts at the current end of the replication stream. `db` is the database that the stream
+    /// has selected and will not select again.
     pub(super) fn begin(&mut self, stream: &Stream, db: Option<u32>) {
         (self.position, self.db, self.history) = (stream.end(), db, None);
         if self.is_synced() {
@@ -144,17 +148,17 @@ impl Writer {
         }
     }
 
-    /// The end of what was handed over.
+    /// Returns the end of the last submitted batch.
     fn end(&self) -> Mark {
         Mark { batch: self.handed, position: self.position }
     }
 
-    /// Whether the stream has become longer.
+    /// Whether there is data to submit.
     pub(super) fn is_behind(&self, stream: &Stream) -> bool {
         self.position != stream.end() || self.has_local()
     }
 
-    /// Whether commands of [`Writer::write_local`] have yet to be handed over.
+    /// Whether commands of [`Writer::write_local`] have yet to be submitted.
     pub(super) fn has_local(&self) -> bool {
         !self.buffer.local.is_empty()
     }
@@ -175,38 +179,38 @@ impl Writer {
         self.sync.as_mut().is_some_and(|it| is_late && !std::mem::replace(&mut it.is_late, true))
     }
 
-    /// Bytes in the increment at hand.
+    /// Returns the size of the current incremental file in bytes.
     pub(super) fn size(&self) -> u64 {
         self.size
     }
 
-    /// The batch that the next turn's end hands over.
+    /// Returns the number of the next batch.
     pub(super) fn next(&self) -> u64 {
         self.handed + 1
     }
 
-    /// The last batch that may be heard of.
+    /// Returns the last batch whose replies may be sent.
     pub(super) fn safe(&self, policy: Policy) -> u64 {
         if policy == Policy::Always { self.synced.batch } else { self.written }
     }
 
-    /// Whether the system has everything handed over.
+    /// Whether everything submitted has been written to the kernel.
     pub(super) fn is_written(&self) -> bool {
         self.appends.is_empty() && self.buffer.held.is_empty()
     }
 
-    /// Whether everything handed over is on the disk.
+    /// Whether everything submitted has been fsynced.
     pub(super) fn is_synced(&self) -> bool {
         self.synced.batch == self.handed && self.retired.is_none()
     }
 
-    /// The position of the stream that the disk has come to.
+    /// Returns the fsynced replication offset.
     pub(super) fn synced(&self) -> u64 {
         self.synced.position
     }
 
-    /// At a turn's end: hands over what the stream has become longer by. `second`: for lines with
-    /// the time.
+    /// Submits the new part of the replication stream as a batch. `second` is the Unix time, if
+    /// timestamp annotations are enabled.
     pub(super) fn write(&mut self, stream: &Stream, second: Option<u64>, out: &mut Out) {
         self.pass_over(stream);
         if stream.backlog().is_none() || !self.is_behind(stream) {
@@ -221,7 +225,8 @@ impl Writer {
             encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut head);
         }
         let history = Some(stream.has_place().then(|| stream.identity().id));
-        // Readers count the bytes from that line on: what is in the file alone stands before one.
+        // The loader counts bytes from the annotation, so anything that is not part of the stream
+        // must precede one.
         if stream.was_placed() && (history != self.history || !head.is_empty()) {
             self.history = history;
             head.extend_from_slice(place::line(stream, self.position, stream.db()).as_bytes());
@@ -263,7 +268,7 @@ impl Writer {
         self.append(Arc::from(bytes), out);
     }
 
-    /// Hands over what the stream has up to the next messages, or to its end.
+    /// Submits the stream up to the next pub/sub messages, or to its end.
     fn write_data(&mut self, stream: &Stream, out: &mut Out) {
         let Some(backlog) = stream.backlog() else { return };
         let until = stream.aside(self.position).map_or(u64::MAX, |aside| aside.start);
@@ -279,8 +284,8 @@ impl Writer {
         }
     }
 
-    /// Leaves out messages that stand at the position reached; whether there were any. Behind them
-    /// the file does not go on as the stream does.
+    /// Skips pub/sub messages at the current offset and returns whether there were any. After them,
+    /// the file needs a new annotation.
     fn pass_over(&mut self, stream: &Stream) -> bool {
         let aside = stream.aside(self.position).filter(|aside| aside.start <= self.position);
         let Some(aside) = aside else { return false };
@@ -308,7 +313,7 @@ impl Writer {
         self.appends.push_back((ticket, None, len));
     }
 
-    /// What was held back is handed over.
+    /// Submits the data that was held back.
     fn release(&mut self, out: &mut Out) {
         for (data, range, batch) in std::mem::take(&mut self.buffer.held) {
             let len = range.len();
@@ -318,7 +323,7 @@ impl Writer {
         }
     }
 
-    /// Has the disk take what it should have by now.
+    /// Starts an fsync if one is due.
     pub(super) fn sync(&mut self, policy: Policy, now: Instant, out: &mut Out) {
         if self.sync.is_some() {
             return;
@@ -342,8 +347,8 @@ impl Writer {
         self.since = now;
     }
 
-    /// Everything is to be on the disk, since the process ends. Returns the ticket of the last
-    /// sync, whose completion goes to `owner`.
+    /// Writes and fsyncs everything before closing. Returns the ticket of the last fsync, whose
+    /// completion goes to `owner`.
     pub(super) fn finish(&mut self, stream: &Stream, owner: FileOwner, out: &mut Out) -> Ticket {
         self.write(stream, None, out);
         if let Some((file, _)) = self.retired {
@@ -353,7 +358,7 @@ impl Writer {
         owner.submit(FileOp::Sync { file: self.file }, out)
     }
 
-    /// Takes the end of a file operation.
+    /// Handles a completed file operation.
     pub(super) fn step(
         &mut self,
         ticket: Ticket,
@@ -365,7 +370,7 @@ impl Writer {
                 return Ended::Failed(error.to_string());
             }
             self.synced = self.synced.max(sync.upto);
-            // A sync that began before the last batch was there does not count.
+            // An fsync that started before the file's last batch does not count.
             let whole = |retired: &mut _| *retired == (sync.file, sync.upto);
             if self.retired.take_if(whole).is_some() {
                 FileOwner::Aof.submit(FileOp::Close { file: sync.file }, out);
