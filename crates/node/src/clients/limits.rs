@@ -1,4 +1,4 @@
-//! Clients that are idle, that do not read what they are sent, or that take too much memory.
+//! Enforces `timeout`, `client-output-buffer-limit` and `maxmemory-clients`.
 
 use super::output::counted;
 use super::{figures, kind};
@@ -9,13 +9,13 @@ use machine::{ConnId, Instant, Level, Out, Span};
 use replication::Stage;
 use std::collections::BTreeMap;
 
-/// With less than this for clients nobody could talk to the server, not even to set it right.
+/// The lowest effective `maxmemory-clients`. Below it, no client could even correct the setting.
 const LEAST_FOR_CLIENTS: u64 = 128 << 10;
 
-/// What is known of clients near their limits.
+/// Soft-limit timers and disconnection counters.
 #[derive(Default)]
 pub(crate) struct Limits {
-    /// Since when clients have had more output than the soft limit.
+    /// When each client exceeded its soft output limit.
     over: BTreeMap<ConnId, Instant>,
     /// `client_output_buffer_limit_disconnections`.
     overflowed: u64,
@@ -25,12 +25,12 @@ pub(crate) struct Limits {
     swept: Instant,
 }
 
-/// The clients, and what holds for them.
+/// The sessions and configuration that the limits are checked against.
 pub(crate) struct Limited<'n> {
     pub(crate) sessions: &'n mut Sessions,
     pub(crate) serving: &'n Serving,
     pub(crate) config: &'n Config,
-    /// Position of the stream's end.
+    /// The current replication offset.
     pub(crate) end: u64,
 }
 
@@ -42,7 +42,7 @@ impl Limited<'_> {
     fn limit(&self, kind: Kind) -> OutputLimit {
         let limits = self.config.clients.output;
         match kind {
-            // Less than the backlog would end what a partial sync has just begun.
+            // A limit below the backlog size would abort a partial resync that has just started.
             Kind::Replica if limits.replica.hard > 0 => OutputLimit {
                 hard: limits.replica.hard.max(self.config.repl_backlog_size),
                 ..limits.replica
@@ -53,8 +53,8 @@ impl Limited<'_> {
         }
     }
 
-    /// What waits to be sent to a client; for a replica the part of the stream it has not got, but
-    /// not a snapshot: that is taken from memory no faster than the replica reads it.
+    /// Returns a client's output buffer size. For a replica this is the unsent replication stream,
+    /// excluding the snapshot, which is produced no faster than the replica reads it.
     fn output(&self, conn: ConnId, kind: Kind, out: &Out) -> u64 {
         let queued = out.queued(conn) as u64;
         match self.serving.replicas().get(conn) {
@@ -69,7 +69,7 @@ impl Limited<'_> {
 }
 
 impl Limits {
-    /// What is looked after a few times a second.
+    /// Runs the periodic checks, a few times a second.
     pub(crate) fn check(&mut self, clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
         self.check_outputs(clients, now, out);
         self.evict(clients, out);
@@ -79,7 +79,7 @@ impl Limits {
         }
     }
 
-    /// Closes those whose output has grown beyond a limit, or beyond the soft one for too long.
+    /// Closes clients that exceed the hard output limit, or the soft limit for too long.
     fn check_outputs(&mut self, clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
         let mut over = Vec::new();
         for session in clients.sessions.iter().filter(|session| !session.closing) {
@@ -103,7 +103,7 @@ impl Limits {
         over.into_iter().for_each(|conn| self.overflow(conn, clients.sessions, out));
     }
 
-    /// After a client's requests: whether their replies are beyond the hard limit at once.
+    /// Closes a client right after its requests if their replies exceed the hard limit.
     #[cold]
     pub(crate) fn check_output(&mut self, conn: ConnId, clients: &mut Limited<'_>, out: &mut Out) {
         let Some(session) = clients.sessions.get(conn) else { return };
@@ -130,8 +130,8 @@ impl Limits {
         sessions.hang_up(conn, out);
     }
 
-    /// Closes the largest clients until all together take no more than `maxmemory-clients`. Gives
-    /// what the closed ones took.
+    /// Closes the largest clients until the total is within `maxmemory-clients`. Returns the bytes
+    /// that they used.
     pub(crate) fn evict(&mut self, clients: &mut Limited<'_>, out: &mut Out) -> u64 {
         let config = clients.config;
         let limit = config.clients.max_memory.bytes(config.memory.limit);
@@ -169,13 +169,13 @@ impl Limits {
         [self.overflowed, self.evicted]
     }
 
-    /// A client is gone.
+    /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.over.remove(&conn);
     }
 }
 
-/// Closes those that have said nothing for `timeout` seconds.
+/// Closes clients that have been idle for `timeout` seconds.
 fn check_idle(clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
     let limit = clients.config.clients.timeout;
     if limit == 0 {

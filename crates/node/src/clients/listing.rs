@@ -1,7 +1,7 @@
-//! CLIENT LIST: at once for a few clients, in portions over several turns for many.
+//! CLIENT LIST: built at once for few clients, and incrementally for many.
 //!
-//! The list is of those who were there when it was asked for and still are when their line is
-//! written. Who asked waits meanwhile, and nobody else does.
+//! The list has the clients that were connected when it was requested and still are when their line
+//! is written. Only the requesting client waits.
 
 use super::{figures, kind};
 use crate::serving::Serving;
@@ -10,7 +10,7 @@ use machine::{ConnId, Instant, Out};
 use std::collections::VecDeque;
 use wire::reply::{Protocol, Reply};
 
-/// So many clients are listed within the turn in which that is asked for.
+/// Up to this many clients are listed within one event-loop iteration.
 const AT_ONCE: usize = 1000;
 /// Clients listed in one unit of background work.
 const CLIENTS_A_UNIT: usize = 2;
@@ -18,30 +18,30 @@ const CLIENTS_A_UNIT: usize = 2;
 const SHARE: u8 = 30;
 /// Lines are collected in pieces of this size.
 const PIECE: usize = 64 << 10;
-/// What a line takes at the most, names apart.
+/// The maximum length of a line, excluding names.
 const LINE: usize = 512;
 
-/// A list that is being made over several turns.
+/// A CLIENT LIST reply under construction.
 pub(crate) struct Listing {
     conn: ConnId,
     filter: Filter,
     protocol: Protocol,
-    /// The line of who asked, as of then.
+    /// The requesting client's own line, as of the request.
     own: Vec<u8>,
-    /// The ids that are still to be looked at.
+    /// The range of client IDs still to visit.
     next: u64,
     last: u64,
     pieces: Vec<Vec<u8>>,
 }
 
 impl Listing {
-    /// The list that a session wants; `own` is its own line.
+    /// Starts a list for `session`, whose own line is `own`.
     pub(crate) fn new(session: &Session, filter: Filter, own: Vec<u8>, last: u64) -> Self {
         let (conn, protocol) = (session.conn, session.protocol);
         Listing { conn, filter, protocol, own, next: 0, last, pieces: Vec::new() }
     }
 
-    /// The whole list.
+    /// Builds the whole list at once.
     pub(crate) fn complete(
         mut self,
         sessions: &Sessions,
@@ -61,7 +61,7 @@ impl Listing {
         self.pieces.last_mut().expect("there is one now")
     }
 
-    /// Lists at most so many more clients; whether all are listed.
+    /// Lists up to `most` more clients. Returns whether the list is complete.
     fn list(
         &mut self,
         most: usize,
@@ -101,24 +101,24 @@ impl Listing {
     }
 }
 
-/// Lists that are being made.
+/// The CLIENT LIST replies being built incrementally.
 #[derive(Default)]
 pub(crate) struct Listings(VecDeque<Listing>);
 
 impl Listings {
-    /// Whether a list is made within the turn.
+    /// Whether there are few enough clients to list at once.
     pub(crate) fn is_short(sessions: &Sessions) -> bool {
         sessions.len() <= AT_ONCE
     }
 
-    /// Begins one; who asked waits.
+    /// Queues a list and blocks its client.
     pub(crate) fn begin(&mut self, listing: Listing, session: &mut Session, out: &mut Out) {
         session.waiting.begin(Awaited::Listing);
         self.0.push_back(listing);
         out.more_work(SHARE);
     }
 
-    /// A portion of the list that was asked for first. Who has got it, if it is whole.
+    /// Continues the oldest list. Returns its client if the list is now complete.
     pub(crate) fn advance(
         &mut self,
         units: u32,
@@ -143,7 +143,7 @@ impl Listings {
         Some(conn)
     }
 
-    /// A client is gone.
+    /// Cancels the list of a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.0.retain(|listing| listing.conn != conn);
     }

@@ -1,6 +1,6 @@
-//! Clients beyond their requests: what each takes, who is too much, who watches others.
+//! Client management: limits, CLIENT LIST and MONITOR.
 //!
-//! All of it costs a client nothing while it is not used: `execute` sees one closed gate at most.
+//! Unused features cost a request at most one flag check in `execute`.
 
 mod limits;
 mod listing;
@@ -17,7 +17,7 @@ use crate::serving::Serving;
 use front::{Awaited, Figures, Kind, Session};
 use machine::Out;
 
-/// What a client is to us.
+/// Returns the client type of a session.
 pub(crate) fn kind(session: &Session, serving: &Serving) -> Kind {
     match serving.kind(session.conn) {
         Kind::Normal if session.hearing.subscribed.is_some() => Kind::Pubsub,
@@ -25,7 +25,7 @@ pub(crate) fn kind(session: &Session, serving: &Serving) -> Kind {
     }
 }
 
-/// What a client is and takes, as far as its session does not say it.
+/// Returns the CLIENT LIST values that the session itself does not store.
 pub(crate) fn figures(session: &Session, kind: Kind, out: &Out) -> Figures {
     Figures {
         kind,

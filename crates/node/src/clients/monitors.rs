@@ -6,7 +6,7 @@ use machine::{ConnId, Out, Peer, UnixMicros};
 use wire::command::{Command, CommandId, flag};
 use wire::words;
 
-/// Those that are shown every command.
+/// The clients in MONITOR mode.
 #[derive(Default)]
 pub(crate) struct Monitors(Vec<ConnId>);
 
@@ -16,17 +16,18 @@ impl Monitors {
         self.0.is_empty()
     }
 
-    /// A client wants to see what runs.
+    /// Adds a monitor.
     pub(crate) fn add(&mut self, conn: ConnId) {
         self.0.push(conn);
     }
 
-    /// It does not any more, or is gone.
+    /// Removes a monitor.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.0.retain(|monitor| *monitor != conn);
     }
 
-    /// Shows a command that has run. What its own session is shown goes into `buffer`.
+    /// Sends an executed command to the monitors. If its own session is one, that copy goes to
+    /// `buffer`.
     pub(crate) fn show(
         &self,
         row: &Command,
@@ -40,7 +41,8 @@ impl Monitors {
         }
     }
 
-    /// Shows a command whatever its row says: a script, before what it runs.
+    /// Sends a command to the monitors regardless of its flags. Used for a script, before the
+    /// commands that it runs.
     pub(crate) fn tell(
         &self,
         row: &Command,

@@ -1,16 +1,16 @@
-//! What waits to be sent to a client, as Redis counts it: its limits and its lists go by that.
+//! Converts queued output into Redis's output buffer accounting, for limits and CLIENT LIST.
 
-/// So much of a client's output is kept in the client itself, and does not count.
+/// The size of Redis's static reply buffer, which does not count towards limits.
 const INNER: u64 = 16 << 10;
-/// The rest is kept in pieces of this size, which count as a whole.
+/// Further output is counted in whole blocks of this size.
 const PIECE: u64 = 20 << 10;
 
-/// What of a client's output its limits count.
+/// Returns the bytes that count towards the output buffer limits.
 pub(super) fn counted(queued: u64) -> u64 {
     queued.saturating_sub(INNER).next_multiple_of(PIECE)
 }
 
-/// Bytes in the client itself, those in pieces, and how many pieces those are.
+/// Returns `obl`, `omem` and `oll`.
 pub(super) fn listed(queued: usize) -> (usize, usize, usize) {
     let queued = queued as u64;
     let counted = counted(queued);

@@ -1,4 +1,4 @@
-//! What no log may show of a request: names and passwords.
+//! Redacts user names and passwords in MONITOR and SLOWLOG.
 
 use wire::command::CommandId;
 

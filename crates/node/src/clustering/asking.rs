@@ -1,19 +1,19 @@
-//! CLUSTER commands that the control plane works on, and the clients that wait for them.
+//! Forwards CLUSTER commands to the control plane and tracks the clients that wait for them.
 
 use super::Clustering;
 use cluster::mail::{Held, ToCluster};
 use front::{Awaited, Session, Sessions};
 use machine::{ConnId, Out};
 
-/// A client's command.
+/// A client's CLUSTER command that the control plane is processing.
 pub(super) struct Asked {
     number: u64,
     conn: ConnId,
-    /// The answer, while one to an earlier command of the client is still to come.
+    /// The reply, buffered until the client's other pending commands have theirs.
     reply: Option<Vec<u8>>,
 }
 
-/// The words after CLUSTER, and what the control plane has to know of our data for them.
+/// The arguments after CLUSTER, and the facts about the keyspace that the control plane needs.
 pub(crate) type Command = (Vec<Vec<u8>>, Held);
 
 impl Clustering {
@@ -22,25 +22,25 @@ impl Clustering {
         self.numbers + 1
     }
 
-    /// Hands a changing command to the control plane; the client waits.
+    /// Sends a state-changing command to the control plane and blocks the client.
     pub(crate) fn ask(&mut self, (words, held): Command, session: &mut Session, out: &mut Out) {
         let number = self.wait(session);
         self.tell(ToCluster::Command { number, words, held }, out);
     }
 
-    /// All commands of a transaction, as one.
+    /// Sends all commands of a transaction as one request.
     pub(crate) fn ask_all(&mut self, commands: Vec<Command>, session: &mut Session, out: &mut Out) {
         let number = self.wait(session);
         self.tell(ToCluster::Transaction { number, commands }, out);
     }
 
-    /// The client's command is done, and answered with OK once the picture shows it.
+    /// Delays the `+OK` of a finished command until the topology reflects it.
     pub(crate) fn await_picture(&mut self, session: &mut Session, out: &mut Out) {
         let number = self.wait(session);
         self.tell(ToCluster::Fence { number }, out);
     }
 
-    /// Has nodes.conf written, without a client that waits for it.
+    /// Requests a save of nodes.conf that no client waits for.
     pub(crate) fn save_config(&self, out: &mut Out) {
         let (words, held) = (vec![b"SAVECONFIG".to_vec()], Held::default());
         self.tell(ToCluster::Command { number: 0, words, held }, out);
@@ -53,7 +53,7 @@ impl Clustering {
         self.numbers
     }
 
-    /// The control plane has answered.
+    /// Handles a reply from the control plane.
     pub(crate) fn answer(
         &mut self,
         number: u64,
@@ -66,7 +66,7 @@ impl Clustering {
         let Some(asker) = asked.iter_mut().find(|asked| asked.number == number) else { return };
         asker.reply = Some(reply.to_vec());
         let conn = asker.conn;
-        // A client that has several under way is answered when all are done, and goes on.
+        // A client with several pending commands resumes when all of them are done.
         if asked.iter().any(|one| one.conn == conn && one.reply.is_none()) {
             return;
         }
@@ -75,7 +75,7 @@ impl Clustering {
         sessions.answer_late(conn, Awaited::Cluster, &replies, out);
     }
 
-    /// A client is gone: nobody waits for the answer any more.
+    /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.asked.retain(|asked| asked.conn != conn);
         self.writers.retain(|writer| *writer != conn);

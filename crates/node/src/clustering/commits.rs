@@ -20,7 +20,7 @@ const MIN_WAIT: Span = Span::secs(1);
 /// Time for a reconnect, however short node-timeout is. Replicas retry at least once a second.
 const RECONNECT_WAIT: Span = Span::secs(2);
 
-/// Commits have rising numbers and end in that order.
+/// The pending commits. They are numbered, and end in that order.
 #[derive(Default)]
 pub(crate) struct Commits {
     pending: VecDeque<Commit>,
@@ -30,7 +30,8 @@ pub(crate) struct Commits {
     requested: bool,
     /// Replicas that have acknowledged less than this offset are not waited for.
     in_sync: u64,
-    /// So many replicas that are not marked as failed have timed out, and are not waited for.
+    /// The number of replicas that timed out without being marked as failed, and are not waited
+    /// for.
     left_behind: usize,
     /// The commit that covers the last deletion by MIGRATE.
     pub(super) last_migrated: u64,
@@ -124,7 +125,7 @@ impl Commits {
         self.left_behind
     }
 
-    /// This node has become a replica: offsets of its former replication stream mean nothing.
+    /// Resets the replica state when this node becomes a replica, which invalidates its offsets.
     pub(crate) fn forget_replicas(&mut self) {
         (self.in_sync, self.left_behind) = (0, 0);
     }

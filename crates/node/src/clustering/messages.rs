@@ -50,7 +50,7 @@ impl Clustering {
         }
     }
 
-    /// Takes the control plane's report on its progress.
+    /// Records the control plane's flow control report.
     pub(crate) fn forwarded(&mut self, bytes: u64, queued: u64) {
         self.messages.in_flight = self.messages.in_flight.saturating_sub(bytes);
         self.messages.on_links = queued;

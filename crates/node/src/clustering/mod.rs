@@ -1,8 +1,11 @@
-//! The data plane's part in a cluster: serving by the picture the control plane gives.
+//! Cluster mode in the data plane: serves requests according to the topology and write lease that
+//! the control plane publishes.
 //!
-//! `route` decides whether a request is for this node, `asking` keeps what clients have asked the
-//! control plane, `notes` is what it tells the replicas' one, `commits` waits for the replicas,
-//! `nodes` writes a picture out.
+//! - [`route`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
+//! - [`asking`] forwards CLUSTER commands to the control plane.
+//! - [`notes`] replicates slot migration state.
+//! - [`commits`] waits for replicas during a slot migration.
+//! - [`nodes`] formats CLUSTER NODES, SLOTS and SHARDS.
 
 mod asking;
 mod commits;
@@ -29,40 +32,41 @@ use proxy::ProxyFeed;
 use std::sync::Arc;
 use wire::bus::SlotSet;
 
-/// A turn that took longer than this is looked at again before its replies leave.
+/// After an event-loop iteration longer than this, the lease is checked again before replies are
+/// sent.
 const LONG_TURN: Span = Span::millis(100);
 
-/// What a node in cluster mode knows.
+/// The data plane's cluster state.
 pub(crate) struct Clustering {
     /// The control plane.
     address: Address,
-    /// The picture being served; none until the first has come.
+    /// The current topology; `None` until the control plane has sent one.
     topology: Option<Arc<Topology>>,
     lease: Lease,
-    /// Slots whose requests need no second look; see [`Clustering::is_plain`].
+    /// Slots whose requests need no further routing checks; see [`Clustering::is_plain`].
     plain: SlotSet,
-    /// Whether we serve slots of our own.
+    /// Whether this node serves any slots.
     serves: bool,
-    /// CLUSTER commands that the control plane is working on, those of a client in its order.
+    /// CLUSTER commands that the control plane is processing, in order for each client.
     asked: Vec<Asked>,
     numbers: u64,
-    /// For the replicas.
+    /// Slot state changes to replicate.
     notes: Vec<notes::Note>,
     commits: Commits,
-    /// The control plane is to hear how replication stands.
+    /// A replication status report to the control plane is due.
     tell_soon: bool,
     /// Nothing more of the primary's stream may be applied.
     frozen: bool,
     /// The election for which the stream is being read to its end.
     draining: Option<u64>,
-    /// Clients that have written in this turn.
+    /// Clients that have written in this event-loop iteration.
     writers: Vec<ConnId>,
     messages: Messages,
     proxy: Option<ProxyFeed>,
 }
 
 impl Clustering {
-    /// A node that has heard nothing yet from the control plane at this address.
+    /// Creates the state, without a topology, for the control plane at `address`.
     pub(crate) fn new(address: Address, proxy: Option<Address>) -> Self {
         Clustering {
             address,
@@ -95,41 +99,42 @@ impl Clustering {
         }
     }
 
-    /// Tells the control plane something.
+    /// Sends a message to the control plane.
     pub(crate) fn tell(&self, message: ToCluster, out: &mut Out) {
         out.mail(self.address, Box::new(message));
     }
 
-    /// The control plane is to hear at this turn's end how replication stands.
+    /// Schedules a replication status report for the end of this event-loop iteration.
     pub(crate) fn tell_soon(&mut self) {
         self.tell_soon = true;
     }
 
-    /// Whether it is to hear that now.
+    /// Returns whether a report is due, and clears the flag.
     pub(crate) fn take_tell_soon(&mut self) -> bool {
         std::mem::take(&mut self.tell_soon)
     }
 }
 
-/// The picture, and what it lets us do.
+/// Topology and write lease.
 impl Clustering {
-    /// The picture being served; none until the first has come.
+    /// Returns the current topology; `None` until the control plane has sent one.
     pub(crate) fn topology(&self) -> Option<&Arc<Topology>> {
         self.topology.as_ref()
     }
 
-    /// Slots on their way to us and from us.
+    /// Returns the migrating and importing slots.
     #[inline]
     fn moving(&self) -> Option<&Moving> {
         self.topology.as_ref()?.moving.as_deref()
     }
 
-    /// Nobody may copy our data: we do not know whether it is still the shard's.
+    /// Whether this node's data may be stale after a restart, so that no replica may sync from it.
     pub(crate) fn is_recovering(&self) -> bool {
         self.topology.as_ref().is_none_or(|topology| topology.recovering)
     }
 
-    /// Serves by this picture from now on. Whether we served slots of our own before, and do now.
+    /// Installs a new topology. Returns whether this node served slots before, and whether it does
+    /// now.
     pub(crate) fn show(&mut self, topology: Arc<Topology>) -> (bool, bool) {
         let before = self.serves;
         let same = |old: &Arc<Topology>| {
@@ -144,7 +149,7 @@ impl Clustering {
         (before, self.serves)
     }
 
-    /// Whether we may execute writes.
+    /// Whether this node holds a valid write lease.
     #[inline]
     pub(crate) fn is_leased(&self, now: Instant) -> bool {
         self.lease.allows(now)
@@ -155,14 +160,14 @@ impl Clustering {
         self.serves && !self.is_leased(now)
     }
 
-    /// Has this lease from now on. Whether we served under one before.
+    /// Installs a new lease. Returns whether this node was serving slots under a valid one.
     pub(crate) fn take_lease(&mut self, lease: Lease, now: Instant) -> bool {
         let served = self.lease.allows(now) && self.serves;
         self.lease = lease;
         served
     }
 
-    /// A client has written in this turn.
+    /// Records that a client has written in this event-loop iteration.
     #[inline]
     pub(crate) fn note_writer(&mut self, conn: ConnId) {
         if self.writers.last() != Some(&conn) {
@@ -170,8 +175,9 @@ impl Clustering {
         }
     }
 
-    /// Before replies leave: if the turn took so long that the lease ran out in it, another node
-    /// may have taken over before the writes of this turn. Those who sent them learn nothing.
+    /// Checks the lease before replies are sent. If it expired during a long event-loop iteration,
+    /// another node may have taken over before the writes ran, so their clients are disconnected
+    /// without a reply.
     pub(crate) fn check_lease(&mut self, began: Instant, now: Instant, out: &mut Out) {
         let late = now.since(began) > LONG_TURN;
         if self.writers.is_empty() || !late || self.lease.allows(now) {
@@ -181,7 +187,8 @@ impl Clustering {
         out.log(
             Level::Warning,
             format_args!(
-                "The lease ran out within a turn; {} clients are not told of their writes",
+                "Write lease expired during a slow event-loop iteration: disconnecting {} clients \
+                 without acknowledging their writes",
                 writers.len()
             ),
         );
@@ -202,37 +209,37 @@ impl Clustering {
         self.commits.last_migrated
     }
 
-    /// The commit before which no client may be sent to the target: a successor that still had the
-    /// key would overwrite what the client writes there.
+    /// Returns the commit that must end before an ASK redirect is sent. Otherwise a promoted
+    /// replica that still had the key could overwrite what the client writes on the target.
     pub(crate) fn commit_for_ask(&self) -> u64 {
         self.commits.last_migrated
     }
 }
 
-/// An election: how far the stream is applied.
+/// Freezing the replication offset for an election.
 impl Clustering {
     /// Whether nothing more of the primary's stream may be applied.
     pub(crate) fn is_frozen(&self) -> bool {
         self.frozen
     }
 
-    /// The stream is to be read to its end first, for this election.
+    /// Starts reading the replication stream to its end for the election in `epoch`.
     pub(crate) fn drain(&mut self, epoch: u64) {
         self.draining = Some(epoch);
     }
 
-    /// The election for which the stream is being read to its end.
+    /// Returns the epoch of the election for which the stream is being drained.
     pub(crate) fn draining(&self) -> Option<u64> {
         self.draining
     }
 
-    /// Nothing more of the stream may be applied.
+    /// Stops applying the replication stream.
     pub(crate) fn freeze(&mut self) {
         self.frozen = true;
         self.draining = None;
     }
 
-    /// It may again; whether it could not.
+    /// Resumes applying the replication stream. Returns whether it was frozen.
     pub(crate) fn thaw(&mut self) -> bool {
         self.draining = None;
         std::mem::take(&mut self.frozen)

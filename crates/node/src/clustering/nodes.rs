@@ -1,11 +1,11 @@
-//! How a picture of the cluster is written out: CLUSTER NODES, SLOTS, SHARDS.
+//! Formats the topology for CLUSTER NODES, CLUSTER SLOTS and CLUSTER SHARDS.
 
 use cluster::topology::{Endpoint, NOBODY};
 use cluster::{NodeView, Topology};
 use std::fmt::Write;
 use wire::reply::Reply;
 
-/// CLUSTER NODES: a line a node.
+/// CLUSTER NODES: one line per node.
 pub(crate) fn nodes(topology: &Topology) -> String {
     topology.nodes.iter().map(|node| line(topology, node) + "\n").collect()
 }
@@ -76,7 +76,7 @@ pub(crate) fn slots(topology: &Topology, prefer: &str, reply: &mut Reply<'_>) {
         let owner = &topology.nodes[usize::from(owner)];
         let mut replicas: Vec<&NodeView> =
             topology.replicas(owner.id).filter(|node| !node.fail && !node.data.loading).collect();
-        // Every node says the same, whichever of them it is itself.
+        // Sort so that every node gives the same reply.
         replicas.sort_by_key(|replica| replica.id);
         reply.array(3 + replicas.len());
         reply.integer(i64::from(first));
@@ -106,7 +106,7 @@ fn slot_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
     }
 }
 
-/// Where clients are sent, as `cluster-preferred-endpoint-type` has it.
+/// Returns the endpoint for clients, according to `cluster-preferred-endpoint-type`.
 pub(super) fn endpoint<'n>(at: &'n Endpoint, prefer: &str) -> &'n str {
     match prefer {
         "hostname" if at.hostname.is_empty() => "?",

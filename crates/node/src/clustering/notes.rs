@@ -1,7 +1,7 @@
-//! What the control plane notes for our replicas': it travels in the stream, as the argument of a
-//! PING, which other makes swallow.
+//! Replicates slot migration state. The control plane's *notes* travel in the replication stream as
+//! the argument of a PING, which Redis and Valkey replicas ignore.
 //!
-//! A replica that joins is told all that is open: what was noted before it came it may have missed.
+//! A replica that comes online is sent all open slots, because it may have missed earlier notes.
 
 use super::Clustering;
 use super::commits::{Outcome, Shard};
@@ -13,10 +13,10 @@ use machine::{Instant, Level, Out, Span};
 use replication::Stage;
 use wire::request::encode;
 
-/// What a note begins with.
+/// The prefix that identifies a note.
 const MARK: &[u8] = b"slots ";
 
-/// A note, kept until the command that waits for it is answered: then the picture shows it.
+/// A slot state change. It is kept until its command is answered and the topology reflects it.
 pub(super) struct Note {
     number: u64,
     text: String,
@@ -24,11 +24,11 @@ pub(super) struct Note {
     commit: Option<u64>,
 }
 
-/// The stream that notes travel in, and who reads it.
+/// The replication state needed to send notes and decide commits.
 pub(crate) struct Carrier<'n> {
     pub(crate) stream: &'n mut Stream,
     pub(crate) serving: &'n mut Serving,
-    /// We are a replica, whose stream is our primary's.
+    /// This node is a replica and must not add to the replication stream.
     pub(crate) replica: bool,
     /// A pause is on, during which the replication offset must not move.
     pub(crate) paused: bool,
@@ -46,18 +46,18 @@ impl Carrier<'_> {
 }
 
 impl Clustering {
-    /// A command of the control plane was answered.
+    /// Drops the note of a command that the control plane has answered.
     pub(super) fn forget_note(&mut self, number: u64) {
         self.notes.retain(|note| note.number != number);
     }
 
-    /// Takes a note of the control plane.
+    /// Queues a note from the control plane.
     pub(crate) fn take_note(&mut self, number: u64, text: String) {
         self.notes.push(Note { number, text, commit: None });
     }
 
-    /// At a turn's end: puts notes into the replication stream, and ends the commits that are
-    /// decided.
+    /// At the end of an event-loop iteration, adds notes to the replication stream and ends the
+    /// commits that are decided.
     pub(crate) fn advance_notes(
         &mut self,
         mut to: Carrier<'_>,
@@ -131,14 +131,14 @@ impl Clustering {
             self.tell(ToCluster::Noted { number: note.number, committed, kept }, out);
         }
         if !committed {
-            // Their queued replies promise what a successor may not have.
+            // Their queued replies acknowledge changes that a promoted replica may lack.
             let waiting = sessions.iter().filter(|session| session.written.commit >= commit);
             waiting.for_each(|session| out.close(session.conn));
         }
         out.replicated(commit);
     }
 
-    /// All that is open, as one note.
+    /// Returns one note that lists all migrating and importing slots.
     fn open_slots(&self) -> String {
         let mut text = String::from("none");
         if let Some(moving) = self.moving() {
@@ -146,20 +146,20 @@ impl Clustering {
             let from = moving.from.iter().map(|(slot, id)| format!(",{slot} importing {id}"));
             text.extend(to.chain(from));
         }
-        // The picture may not show these yet.
+        // The topology may not reflect these yet.
         text.extend(self.notes.iter().map(|note| format!(",{}", note.text)));
         text
     }
 
-    /// Our primary's stream has a CLUSTER command. Valkey 8 and later tell replicas of a SETSLOT
-    /// so; what else they tell is of imports that do not concern the data here.
+    /// Handles a CLUSTER command in the replication stream. Valkey 8 and later replicate SETSLOT
+    /// this way; their other subcommands concern imports that do not affect this node's data.
     pub(crate) fn heed_setslot(&self, args: &[&[u8]], out: &mut Out) {
         if let Some(text) = note_of(args) {
             self.tell(ToCluster::Note { text }, out);
         }
     }
 
-    /// Our primary's stream has a PING: maybe with a note for the control plane.
+    /// Handles a PING in the replication stream, and passes any note in it to the control plane.
     pub(crate) fn heed_note(&self, args: &[&[u8]], out: &mut Out) {
         if let Some(text) = args.get(1).and_then(|word| word.strip_prefix(MARK)) {
             let text = String::from_utf8_lossy(text).into_owned();
@@ -168,7 +168,7 @@ impl Clustering {
     }
 }
 
-/// What one of our primaries would have noted for this CLUSTER command; none: it is no SETSLOT.
+/// Converts a replicated CLUSTER SETSLOT into a note. Returns `None` for other subcommands.
 fn note_of(args: &[&[u8]]) -> Option<String> {
     let [_, name, slot, how, other @ ..] = args else { return None };
     let id = other.first().filter(|word| !word.eq_ignore_ascii_case(b"TIMEOUT"));

@@ -1,4 +1,5 @@
-//! Whether a request is for this node.
+//! Decides whether a request runs on this node or gets MOVED, ASK, TRYAGAIN, CROSSSLOT or
+//! CLUSTERDOWN.
 
 use super::Clustering;
 use super::nodes::endpoint;
@@ -14,7 +15,7 @@ use store::keyspace::Keyspace;
 use wire::command::{self, Command, CommandId, flag};
 use wire::slot::slot;
 
-/// Why a request is not run here.
+/// The redirect or error for a request that does not run on this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Refusal {
     CrossSlot,
@@ -46,11 +47,11 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// What a decision looks at beside the picture.
+/// The node state that routing needs in addition to the topology.
 pub(crate) struct Here<'n> {
     pub(crate) keyspace: &'n Keyspace,
     pub(crate) config: &'n Cluster,
-    /// Slots are being handed over, so that a lease may be missing for a moment.
+    /// A failover is in progress, so the lease may be missing briefly.
     pub(crate) handover: bool,
     pub(crate) scripting: &'n Scripting,
     pub(crate) migrations: &'n Migrations,
@@ -58,8 +59,8 @@ pub(crate) struct Here<'n> {
 }
 
 impl Here<'_> {
-    /// The command as which a request is admitted: a script that has said that it may write goes
-    /// where a plain write does.
+    /// Returns the command to route the request as. A script declared without `no-writes` is routed
+    /// like a plain write.
     fn counts_as(&self, row: &'static Command, args: &[&[u8]]) -> &'static Command {
         let flags = self.scripting.flags(row.id, args);
         let writes = flags.is_some_and(|flags| flags.declared && !flags.no_writes);
@@ -67,22 +68,22 @@ impl Here<'_> {
     }
 }
 
-/// Which keys of a request are here.
+/// Which keys of a request exist on this node.
 #[derive(Default)]
 struct Presence {
     first: Option<Vec<u8>>,
-    /// They are not all the same.
+    /// The request has more than one distinct key.
     several: bool,
     here: bool,
     missing: bool,
 }
 
 impl Presence {
-    /// Looks which keys of a request are here.
+    /// Looks up the keys of a request.
     #[cold]
     fn look_for(&mut self, row: &'static Command, args: &[&[u8]], here: &Here<'_>) {
         if row.flags.has(flag::PUBSUB) {
-            // A channel is here as long as its slot is.
+            // A shard channel stays on this node as long as its slot does.
             return;
         }
         for key in command::key_positions(row, args) {
@@ -97,7 +98,7 @@ impl Presence {
 }
 
 impl Clustering {
-    /// Decides on a request whose keys lie in `first` (the slot of its first key).
+    /// Routes a request. `first` is the slot of its first key.
     pub(crate) fn route(
         &self,
         row: &'static Command,
@@ -124,7 +125,7 @@ impl Clustering {
         self.admit(like, slot, session, self.may_write(here), here.config)
     }
 
-    /// Whether the queued requests may still run here: all their keys in one slot, and that ours.
+    /// Routes a transaction at EXEC: all its keys must be in one slot that this node serves.
     pub(crate) fn route_queue(&self, session: &Session, here: &Here<'_>) -> Result<(), Refusal> {
         let Some(queue) = &session.transaction.queue else { return Ok(()) };
         let mut common = None;
@@ -140,7 +141,7 @@ impl Clustering {
             if self.is_open(slot) {
                 presence.look_for(row, &args, here);
                 let row = here.counts_as(row, &args);
-                // One that writes speaks for all.
+                // One write makes the whole transaction a write.
                 if open.is_none() || row.flags.has(flag::WRITE) {
                     open = Some((row, slot));
                 }
@@ -155,14 +156,14 @@ impl Clustering {
         self.lease.allows(here.now.mono) || here.handover
     }
 
-    /// Whether a slot is on its way to us or from us.
+    /// Whether a slot is migrating or importing.
     #[inline]
     fn is_open(&self, slot: u16) -> bool {
         self.moving()
             .is_some_and(|moving| moving.to.contains_key(&slot) || moving.from.contains_key(&slot))
     }
 
-    /// Decides on a request whose keys lie in a slot that moves.
+    /// Routes a request for a migrating or importing slot.
     #[cold]
     fn route_open(
         &self,
@@ -182,7 +183,7 @@ impl Clustering {
         let taking = giving.is_none() && moving.from.contains_key(&slot);
         let unleased = row.flags.has(flag::WRITE) && !leased;
         if row.id == CommandId::Migrate && (giving.is_some() || taking) {
-            // Keys must be free to go either way.
+            // MIGRATE must be able to move keys in either direction.
             return if unleased { Err(Refusal::Down) } else { Ok(()) };
         }
         if let Some(to) = giving.filter(|_| presence.missing) {
@@ -205,7 +206,7 @@ impl Clustering {
         usual
     }
 
-    /// Whether who waits for keys in a slot may go on doing so here.
+    /// Checks whether a client blocked on keys in `slot` may stay blocked on this node.
     pub(crate) fn may_wait(
         &self,
         row: &'static Command,
@@ -235,16 +236,15 @@ pub(crate) fn common_slot(row: &'static Command, args: &[&[u8]]) -> Result<Optio
 }
 
 impl Clustering {
-    /// Whether it is clear at a glance that a request whose key lies in `slot` runs here: nearly
-    /// all do.
+    /// The fast path: whether a single-key request in `slot` runs here without further checks.
     #[inline]
     pub(crate) fn is_plain(&self, row: &'static Command, slot: u16, now: Now) -> bool {
         let leased = |now: Now| self.lease.allows(now.mono);
         row.one_key && self.plain.contains(slot) && (!row.flags.has(flag::WRITE) || leased(now))
     }
 
-    /// Why a request is refused whose keys lie in several slots: if nobody has the slot of the
-    /// first, that was noticed before.
+    /// Chooses the error for a cross-slot request. As in Redis, an unassigned first slot takes
+    /// precedence.
     #[cold]
     fn first_refusal(&self, row: &'static Command, args: &[&[u8]], refusal: Refusal) -> Refusal {
         let first = command::key_positions(row, args).first().map(|key| slot(args[key.index]));

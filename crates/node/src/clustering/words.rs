@@ -1,12 +1,12 @@
-//! The words of CLUSTER commands that change the cluster.
+//! Classifies and parses the CLUSTER subcommands that change the cluster.
 
 use wire::command::CommandId;
 use wire::number;
 use wire::slot::SLOTS;
 
-/// Whether a subcommand is one that changes the cluster: the control plane does it. A transaction
-/// of such alone goes there as a whole, as `redis-cli --cluster fix` wants it; among others they
-/// are refused, since their replies would come too late for their places.
+/// Whether a subcommand changes the cluster and so runs in the control plane. A transaction of only
+/// such commands is forwarded as a whole, as `redis-cli --cluster fix` requires. Mixed with other
+/// commands they are rejected, because their replies would arrive out of order.
 pub(crate) fn is_change(id: CommandId) -> bool {
     matches!(
         id,
@@ -27,9 +27,8 @@ pub(crate) fn is_change(id: CommandId) -> bool {
     )
 }
 
-/// Whether a pipelined command is the same SETSLOT as the one before it, for a higher slot. Such a
-/// run is handed over together, without an answer in between, and nodes.conf is saved once for it:
-/// neither of them can depend on what the other does.
+/// Whether a pipelined command is the same SETSLOT as the previous one, for a higher slot. Such
+/// commands are independent, so they are forwarded together and nodes.conf is saved once.
 pub(crate) fn is_next_of(before: &[&[u8]], next: &[&[u8]]) -> bool {
     let [cluster, name, slot, rest @ ..] = before else { return false };
     name.eq_ignore_ascii_case(b"setslot")
@@ -40,14 +39,14 @@ pub(crate) fn is_next_of(before: &[&[u8]], next: &[&[u8]]) -> bool {
         && slot_number(slot).is_some_and(|slot| Some(slot) < slot_number(next[2]))
 }
 
-/// The slot that a command wants to give an owner, if it is such a command.
+/// Returns the slot of a `CLUSTER SETSLOT <slot> NODE <id>` command.
 pub(crate) fn assigned_slot(args: &[&[u8]]) -> Option<u16> {
     let [_, name, slot, how, _] = args else { return None };
     let is = name.eq_ignore_ascii_case(b"setslot") && how.eq_ignore_ascii_case(b"node");
     slot_number(slot).filter(|_| is)
 }
 
-/// A slot's number.
+/// Parses a slot number.
 pub(crate) fn slot_number(word: &[u8]) -> Option<u16> {
     let slot = number::parse_i64(word)?;
     u16::try_from(slot).ok().filter(|slot| usize::from(*slot) < SLOTS)

@@ -1,15 +1,15 @@
-//! MEMORY DOCTOR: what is wrong with the use of memory, in words.
+//! The MEMORY DOCTOR report.
 
 use super::Figures;
 use std::fmt::Write;
 
-/// With less in use nothing can be said.
+/// Below this usage no diagnosis is made.
 const LITTLE: u64 = 5 << 20;
 /// Differences below this are noise.
 const NOISE: i64 = 10 << 20;
 
 impl Figures {
-    /// What MEMORY DOCTOR answers. Scripts look at how the sentences begin.
+    /// Returns the MEMORY DOCTOR report. Scripts match the beginnings of its sentences.
     pub(crate) fn diagnosis(&self) -> String {
         if self.used < LITTLE {
             return String::from(
@@ -20,8 +20,8 @@ impl Figures {
         let issues: Vec<String> = self.issues();
         if issues.is_empty() {
             return String::from(
-                "Hi Sam, I can't find any memory issue in your instance. All figures are what \
-                 they should be.\n",
+                "Hi Sam, I can't find any memory issue in your instance. All metrics are \
+                 normal.\n",
             );
         }
         let mut text =
@@ -41,9 +41,9 @@ impl Figures {
             (
                 peak > 1.5,
                 format!(
-                    "Peak memory: more than 150% of what is in use now was in use once. What was \
-                     freed since may not have gone back to the system; it is used again as data \
-                     grows. MEMORY PURGE hands back what can be. (peak / used: {peak:.2})"
+                    "Peak memory: the peak was more than 150% of current usage. Freed memory may \
+                     not have been returned to the OS; it is reused as the dataset grows. MEMORY \
+                     PURGE releases what it can. (peak / used: {peak:.2})"
                 ),
             ),
             (
@@ -66,14 +66,14 @@ impl Figures {
                 kept.value() > 1.1 && kept.difference() > NOISE,
                 format!(
                     "High allocator RSS overhead: the allocator keeps empty pages, usually after \
-                     a peak. MEMORY PURGE hands them back. (kept / active: {:.2})",
+                     a peak. MEMORY PURGE releases them. (kept / active: {:.2})",
                     kept.value()
                 ),
             ),
             (
                 beside.value() > 1.1 && beside.difference() > NOISE,
                 format!(
-                    "High process RSS overhead: memory is taken beside the allocator. (RSS / \
+                    "High process RSS overhead: memory is in use outside the allocator. (RSS / \
                      kept: {:.2})",
                     beside.value()
                 ),

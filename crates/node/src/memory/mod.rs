@@ -1,8 +1,9 @@
-//! The limit on memory: what counts towards it, how far it is exceeded, and what is being freed.
+//! `maxmemory` accounting: what counts towards the limit, the eviction budget, and background
+//! freeing.
 //!
-//! Where there is too much, keys go by the policy: a few for the command at hand, more from what
-//! the turn may spend, and the rest at the ends of this turn and the next ones. `changes/room.rs`
-//! evicts them.
+//! Over the limit, keys are evicted according to the policy: a few for the current command, more
+//! from the event-loop iteration's budget, and the rest at the end of this and later iterations.
+//! The node's eviction code performs the deletions.
 
 mod doctor;
 mod oom;
@@ -21,40 +22,39 @@ use store::evict::Rule;
 use store::keyspace::Keyspace;
 use store::table::Table;
 
-/// With more samples a choice gets no better, only later.
+/// More samples only slow eviction down without improving it.
 const MOST_SAMPLES: u32 = 64;
-/// After so many reports of the allocator, other threads have freed what they were handed.
+/// Background freeing is assumed complete after this many allocator reports.
 const REPORTS: u8 = 3;
-/// A few buffers come and go all the time, and count as used either way: what a buffer is at the
-/// moment should not move the limit.
+/// This many bytes of spare buffers always count as used, so that their turnover does not move the
+/// limit.
 const ORDINARY_SPARE: usize = 64 * 1024;
 
-/// What a node knows of its limit on memory.
+/// The node's `maxmemory` state and counters.
 #[derive(Default)]
 pub(crate) struct Memory {
     /// `evicted_keys`.
     evicted: u64,
     /// `used_memory_startup`.
     startup: u64,
-    /// Since when there has been too much, if there is, and for how long there was before that.
+    /// When the limit was exceeded, if it still is, and the total duration of earlier periods.
     exceeded: Option<Instant>,
     exceeded_before: Span,
-    /// Keys that may still go in this turn, beyond each command's own.
+    /// How many more keys may be evicted in this event-loop iteration, beyond each command's own.
     left: u32,
-    /// When clients were last weighed.
+    /// When client memory was last measured.
     weighed: Instant,
-    /// What the clients take that were closed in this turn and in the last one.
+    /// The memory of clients closed in this event-loop iteration and the previous one.
     leaving: [u64; 2],
-    /// What a snapshot held that was dropped, and for how many more reports of the allocator other
-    /// threads may take to free it.
+    /// Bytes held by an aborted snapshot, and the allocator reports left until they count as freed.
     settling: (u64, u8),
-    /// What other threads are freeing, with its bytes.
+    /// Background free jobs, with their sizes in bytes.
     freeing: Vec<(Ticket, u64)>,
     /// How many such jobs have ended: `lazyfreed_objects`.
     freed: u64,
 }
 
-/// What takes memory beside the data.
+/// The components other than the keyspace that use memory.
 pub(crate) struct Beside<'n> {
     pub(crate) stream: &'n Stream,
     pub(crate) serving: &'n Serving,
@@ -66,14 +66,15 @@ pub(crate) struct Beside<'n> {
     pub(crate) cluster_links: u64,
 }
 
-/// How much there is.
+/// Memory usage.
 impl Memory {
-    /// Notes what is in use before anything is loaded.
+    /// Records `used_memory_startup`.
     pub(crate) fn start(&mut self, used: u64) {
         self.startup = used;
     }
 
-    /// Bytes in use: what the allocator says or, where it does not tell, what the data takes.
+    /// Returns the bytes in use according to the allocator, or the dataset size if it does not
+    /// report.
     pub(crate) fn used(keyspace: &Keyspace, out: &Out) -> u64 {
         out.memory().unwrap_or_else(|| data_bytes(keyspace))
     }
@@ -93,14 +94,14 @@ impl Memory {
         }
     }
 
-    /// Of what the allocator says, what evicting keys would not lessen, or what goes by itself: the
-    /// stream that slow replicas need, what a snapshot holds, the AOF buffer, packets for the
-    /// cluster bus, buffers kept for later replies, and what is being freed.
+    /// Returns `mem_not_counted_for_evict`, the memory that eviction cannot reduce or that is
+    /// released anyway: backlog retained for slow replicas, snapshot data, the AOF buffer, cluster
+    /// bus packets, spare reply buffers and pending frees.
     fn not_counted(&self, keyspace: &Keyspace, beside: &Beside<'_>, out: &Out) -> u64 {
         let stream = beside.stream.backlog().map_or(0, |backlog| {
             let kept = backlog.footprint() as u64;
-            // Part of it may have left the backlog for the connections of slow replicas. What
-            // those queue that are being sent a snapshot is the snapshot's.
+            // Slow replicas' queues may hold chunks that have left the backlog. The queues of
+            // replicas that receive a snapshot are counted with the snapshot.
             let replicas = beside.serving.replicas().iter();
             let replicas = replicas.filter(|(conn, _)| !beside.snapshot.feeds(*conn));
             let queued = replicas.map(|(conn, _)| out.exclusive(conn) as u64);
@@ -110,7 +111,7 @@ impl Memory {
         let held = held + beside.snapshot.waiting(out);
         let snapshot = held as u64 + self.settling.0;
         let freeing: u64 = self.freeing.iter().map(|(_, bytes)| bytes).sum();
-        // What goes at this turn's end is as good as gone.
+        // Memory released at the end of this iteration counts as freed.
         let freeing = freeing + keyspace.dropped_bytes() as u64;
         let leaving: u64 = self.leaving.iter().sum();
         let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
@@ -118,31 +119,31 @@ impl Memory {
     }
 }
 
-/// What may go.
+/// Eviction.
 impl Memory {
-    /// At a turn's end: keys may go in the next one, too. How many this one has left.
+    /// Resets the eviction budget at the end of an event-loop iteration. Returns the unused budget.
     pub(crate) fn next_turn(&mut self, tenacity: u32) -> u32 {
         self.leaving = [0, self.leaving[0]];
         std::mem::replace(&mut self.left, keys_a_turn(tenacity))
     }
 
-    /// Changed settings say how many keys may go in this turn.
+    /// Resets the eviction budget after a configuration change.
     pub(crate) fn obey(&mut self, tenacity: u32) {
         self.left = keys_a_turn(tenacity);
     }
 
-    /// Takes what keys may still go in this turn.
+    /// Takes the remaining eviction budget.
     pub(crate) fn take_left(&mut self) -> u32 {
         std::mem::take(&mut self.left)
     }
 
-    /// So many may still go.
+    /// Sets the remaining eviction budget.
     pub(crate) fn set_left(&mut self, left: u32) {
         self.left = left;
     }
 
-    /// Whether clients may be weighed again. With many of them it takes long: it gets a small part
-    /// of the time.
+    /// Whether client memory may be measured again. This is slow with many clients, so it is
+    /// rate-limited.
     pub(crate) fn may_weigh(&mut self, clients: usize, now: Instant) -> bool {
         let due = now.since(self.weighed) > Span::micros(clients as u64);
         if due {
@@ -151,18 +152,18 @@ impl Memory {
         due
     }
 
-    /// Clients were closed that take so much.
+    /// Records the memory of clients that were just closed.
     pub(crate) fn closed(&mut self, bytes: u64) {
         self.leaving[0] += bytes;
     }
 
-    /// Keys were evicted, and there is still too much, or there is not.
+    /// Counts evicted keys and records whether the limit is still exceeded.
     pub(crate) fn evicted(&mut self, keys: u32, exceeded: bool, now: Now) {
         self.evicted += u64::from(keys);
         self.set_exceeded(exceeded, now);
     }
 
-    /// There is too much, or there is not any more.
+    /// Records whether the limit is exceeded.
     pub(crate) fn set_exceeded(&mut self, exceeded: bool, now: Now) {
         match (exceeded, self.exceeded) {
             (true, None) => self.exceeded = Some(now.mono),
@@ -175,14 +176,14 @@ impl Memory {
     }
 }
 
-/// What is being freed.
+/// Background freeing.
 impl Memory {
-    /// A snapshot was dropped that held so much. Other threads free part of it, some time later.
+    /// Records the bytes held by an aborted snapshot, which background threads free later.
     pub(crate) fn settle(&mut self, held: u64) {
         self.settling = (held, REPORTS);
     }
 
-    /// The allocator has reported.
+    /// Records an allocator report.
     pub(crate) fn reported(&mut self) {
         self.settling.1 = self.settling.1.saturating_sub(1);
         if self.settling.1 == 0 {
@@ -190,8 +191,8 @@ impl Memory {
         }
     }
 
-    /// At a turn's end: has another thread free the tables and collections that the data has let go
-    /// of. With millions of entries that takes long.
+    /// Frees discarded tables and collections on a background thread, because millions of entries
+    /// take long. Called at the end of an event-loop iteration.
     pub(crate) fn free(&mut self, keyspace: &mut Keyspace, out: &mut Out) {
         let discarded = keyspace.take_discarded();
         if !discarded.is_empty() {
@@ -210,7 +211,7 @@ impl Memory {
         }
     }
 
-    /// Has another thread free something that is no data.
+    /// Drops a value that is not part of the dataset on a background thread.
     pub(crate) fn dispose(&mut self, garbage: impl Send + 'static, out: &mut Out) {
         let job = out.offload(move |_| {
             drop(garbage);
@@ -219,7 +220,7 @@ impl Memory {
         self.freeing.push((job, 0));
     }
 
-    /// Takes the result of a job that was to free something; any other is given back.
+    /// Handles a finished free job. Returns the result if it belongs to another component.
     pub(crate) fn freed(
         &mut self,
         ticket: Ticket,
@@ -239,7 +240,7 @@ impl Memory {
     }
 }
 
-/// What INFO counts.
+/// INFO counters.
 impl Memory {
     /// `evicted_keys`.
     pub(crate) fn evicted_keys(&self) -> u64 {
@@ -252,14 +253,14 @@ impl Memory {
         [(self.exceeded_before.0 + current.0) / 1_000_000, current.0 / 1_000_000]
     }
 
-    /// Starts counting anew, as CONFIG RESETSTAT does.
+    /// Resets the counters for CONFIG RESETSTAT.
     pub(crate) fn reset(&mut self) {
         (self.evicted, self.freed) = (0, 0);
         self.exceeded_before = Span::default();
     }
 }
 
-/// Which keys go, if any may.
+/// Returns the eviction rule, or `None` for `noeviction`.
 pub(crate) fn rule(config: &config::Config, now: Now) -> Option<Rule> {
     let memory = &config.memory;
     Some(Rule {
@@ -280,8 +281,8 @@ fn bytes_of(table: &Table) -> u64 {
     (table.footprint() + table.overhead()) as u64
 }
 
-/// `maxmemory-eviction-tenacity` as keys evicted in a turn: Redis says it in microseconds, fifty a
-/// step up to ten and 15 % more a step beyond, of which a key takes about two.
+/// Converts `maxmemory-eviction-tenacity` to keys per event-loop iteration. Redis allows 50 µs per
+/// step up to 10 and 15% more per step above; one key takes about 2 µs.
 fn keys_a_turn(tenacity: u32) -> u32 {
     match tenacity {
         0..=10 => tenacity * 25,

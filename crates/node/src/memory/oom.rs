@@ -1,7 +1,7 @@
-//! `oom-score-adj`: how soon the system ends this process when the host's memory runs out.
+//! `oom-score-adj`: sets the process's priority for the kernel's OOM killer.
 //!
-//! The score is a file. What it says before we change it is what `relative` adds to, and what `no`
-//! goes back to. It follows the role: who can be replaced goes first.
+//! The score is a file in `/proc`. `relative` adds to its original value and `no` restores that.
+//! The score depends on the role, so that replicas can be killed first.
 
 use crate::config::{Change, Config};
 use crate::file_owner::FileOwner;
@@ -13,10 +13,10 @@ use std::sync::Arc;
 const PATH: &str = "/proc/self/oom_score_adj";
 /// The file holds a number of at most five characters.
 const LEN: usize = 64;
-/// What the system takes.
+/// The kernel's limit on the absolute value.
 const MOST: i64 = 1000;
 
-/// How the score stands, and what is to become of it.
+/// The original score and the pending updates.
 #[derive(Default)]
 pub(crate) struct Oom {
     /// What it was before we set it.
@@ -25,25 +25,25 @@ pub(crate) struct Oom {
     wishes: VecDeque<Wish>,
 }
 
-/// What is to be made true next: settings that a client wants, or those in force.
+/// A pending update, for a client's CONFIG SET or for the current configuration.
 struct Wish {
     conn: Option<ConnId>,
     changes: Vec<Change>,
 }
 
-/// The score is as settings say, or could not be made so.
+/// The result of an update.
 pub(crate) struct Granted {
-    /// Who asked for them, and now hears of it.
+    /// The client to reply to.
     pub(crate) conn: Option<ConnId>,
     pub(crate) changes: Vec<Change>,
     pub(crate) done: bool,
 }
 
-/// A file operation under way: its file is opened, used and closed in one go.
+/// A read or write of the score file in progress: open, access and close are submitted together.
 struct Step {
     wish: Wish,
     reads: bool,
-    /// It puts things back as they were.
+    /// It restores the original score.
     last: bool,
     opening: Ticket,
     using: Ticket,
@@ -57,19 +57,19 @@ impl Wish {
 }
 
 impl Oom {
-    /// The settings or the role have changed: the score is to follow them.
+    /// Schedules an update after a configuration or role change.
     pub(crate) fn follow(&mut self, config: &Config) {
         if config.process.face.oom.mode != "no" || !self.is_at_rest() {
             self.wishes.push_back(Wish { conn: None, changes: Vec::new() });
         }
     }
 
-    /// A client wants other settings, which hold once the score is as they say.
+    /// Queues a CONFIG SET that takes effect once the score has been written.
     pub(crate) fn wish(&mut self, conn: ConnId, changes: Vec<Change>) {
         self.wishes.push_back(Wish { conn: Some(conn), changes });
     }
 
-    /// Whether settings want another score than those in force.
+    /// Whether `config` requires a different score than `old`.
     pub(crate) fn is_wanted(&self, config: &Config, old: &Config) -> bool {
         let rule = &config.process.face.oom;
         *rule != old.process.face.oom && !(rule.mode == "no" && self.is_at_rest())
@@ -79,7 +79,7 @@ impl Oom {
         self.base.is_none() && self.step.is_none() && self.wishes.is_empty()
     }
 
-    /// Begins with the next wish, if none is being worked on; one that needs no work is granted.
+    /// Starts the next update, if none is running. Returns its result if it needs no I/O.
     pub(crate) fn advance(
         &mut self,
         config: &Config,
@@ -117,7 +117,7 @@ impl Oom {
         None
     }
 
-    /// Takes the end of a file operation, if it is one on the score.
+    /// Handles a completed file operation, if it is on the score file.
     pub(crate) fn step(
         &mut self,
         ticket: Ticket,
@@ -136,7 +136,7 @@ impl Oom {
             (None, Ok(FileOutput::Bytes(bytes))) if step.reads => {
                 let text = String::from_utf8_lossy(bytes);
                 self.base = Some(text.trim().parse().unwrap_or(0));
-                // Now it is known what to write.
+                // The original score is known now, so retry the update.
                 self.wishes.push_front(step.wish);
                 None
             }
@@ -152,7 +152,7 @@ impl Oom {
         }
     }
 
-    /// Whose connection is over hears nothing; what it wanted still happens.
+    /// Detaches a closed connection. Its configuration change still takes effect.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         let under_way = self.step.iter_mut().map(|step| &mut step.wish);
         for wish in under_way.chain(&mut self.wishes).filter(|wish| wish.conn == Some(conn)) {

@@ -1,4 +1,4 @@
-//! What INFO and MEMORY tell of memory.
+//! Memory statistics for INFO, MEMORY STATS and MEMORY MALLOC-STATS.
 
 use super::{Beside, Memory};
 use crate::clients::{figures, kind};
@@ -10,26 +10,26 @@ use machine::{Out, Vitals};
 use store::keyspace::Keyspace;
 use wire::reply::Reply;
 
-/// Figures as of when they were asked for.
+/// Memory statistics at one point in time.
 #[derive(Clone, Default)]
 pub(crate) struct Figures {
     /// Bytes in use.
     pub(super) used: u64,
-    /// The most that was in use.
+    /// Peak bytes in use.
     pub(super) peak: u64,
-    /// Of those in use, what does not count towards the limit.
+    /// Bytes in use that do not count towards `maxmemory`.
     not_counted: u64,
-    /// Those in use before anything was loaded.
+    /// Bytes in use before any data was loaded.
     startup: u64,
-    /// Those of entries and their values.
+    /// Bytes of keys and values.
     dataset: u64,
-    /// What ordinary clients take, and how many they are.
+    /// The bytes and number of normal clients.
     pub(super) clients: (u64, u64),
-    /// What replicas take: their connections, and the stream beyond the backlog's own size.
+    /// The bytes and number of replicas, including backlog retained beyond its configured size.
     pub(super) replicas: (u64, u64),
-    /// The backlog within its size, and all that is kept of the stream.
+    /// Backlog bytes within its configured size, and in total.
     backlog: (u64, u64),
-    /// What other threads are freeing, and have freed.
+    /// Pending and completed background free jobs.
     freeing: (usize, u64),
     aof_buffer: u64,
     cluster_links: u64,
@@ -39,7 +39,8 @@ pub(crate) struct Figures {
 }
 
 impl Memory {
-    /// Takes the figures. `asking` is the session that is taken out meanwhile.
+    /// Collects the statistics. `asking` is the calling session, which is not in `sessions`
+    /// meanwhile.
     pub(crate) fn measure(
         &self,
         keyspace: &Keyspace,
@@ -89,12 +90,12 @@ impl Figures {
         self.used
     }
 
-    /// The most that was in use.
+    /// Returns the peak bytes in use.
     pub(crate) fn peak(&self) -> u64 {
         self.peak
     }
 
-    /// The section of INFO.
+    /// Emits the memory section of INFO.
     pub(crate) fn section(&self, config: &Config, field: &mut Field<'_>) {
         let (vitals, startup, dataset) = (&self.vitals, self.startup, self.dataset);
         let both = |name: &str, bytes: u64, field: &mut Field<'_>| {
@@ -134,8 +135,8 @@ impl Figures {
         field("lazyfreed_objects", &self.freeing.1);
     }
 
-    /// Where the process has more memory than is in use: in the allocator's pages, in pages that it
-    /// keeps for later, beside the allocator, and all in all.
+    /// Returns allocator fragmentation, allocator RSS overhead, process RSS overhead and total
+    /// fragmentation.
     pub(super) fn gaps(&self) -> [Gap; 4] {
         let (active, kept) = (self.vitals.memory_active, self.vitals.memory_kept);
         let resident = self.vitals.memory_resident;
@@ -236,7 +237,7 @@ fn database_stats(keyspace: &Keyspace, db: u32, reply: &mut Reply<'_>) {
     number(reply, "overhead.hashtable.slot-to-keys", 0);
 }
 
-/// Scripts have a machine of their own, and so have functions.
+/// Emits the scripting fields. Scripts and functions have separate Lua VMs.
 fn script_fields(scripts: &ScriptSizes, functions: &FunctionSizes, field: &mut Field<'_>) {
     let (machines, texts) = (scripts.machine + functions.machine, scripts.texts + functions.texts);
     for (name, value) in [
@@ -258,8 +259,8 @@ fn script_fields(scripts: &ScriptSizes, functions: &FunctionSizes, field: &mut F
     }
 }
 
-/// Bytes within other bytes, with the names of their ratio and of their difference: in MEMORY STATS
-/// and in INFO.
+/// Two byte counts to compare, with the names of their ratio and difference in MEMORY STATS and
+/// INFO.
 pub(super) struct Gap {
     of: u64,
     to: u64,
@@ -277,7 +278,7 @@ impl Gap {
     }
 }
 
-/// How much of the whole a part is, in percent.
+/// Returns `part` as a percentage of `whole`.
 fn share(part: u64, whole: u64) -> f64 {
     part as f64 * 100.0 / whole.max(1) as f64
 }

@@ -1,4 +1,4 @@
-//! Requests that wait for keys on their way.
+//! Delays writes to keys that are being migrated.
 
 use super::Migrations;
 use crate::waiting::Held;
@@ -12,7 +12,7 @@ impl Migrations {
         !self.closed.is_empty() || self.jobs.iter().any(|job| !job.words.copy)
     }
 
-    /// Whether a request has to wait until what it would change has arrived.
+    /// Whether a request must wait for a migration or slot assignment to finish.
     pub(crate) fn delays(&self, row: &'static Command, args: &[&[u8]], session: &Session) -> bool {
         if !self.holds_back() {
             return false;
@@ -22,13 +22,13 @@ impl Migrations {
                 let (row, args, _) = queue.requests.get(index);
                 self.concerns(row, &args)
             }),
-            // It is queued only.
+            // Inside MULTI the command is only queued.
             Some(_) => false,
             None => self.concerns(row, args),
         }
     }
 
-    /// Whether a request would change what is under way.
+    /// Whether a request would modify a key that is being migrated, or a closed slot.
     fn concerns(&self, row: &'static Command, args: &[&[u8]]) -> bool {
         let script = matches!(row.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
         if !script && !row.flags.has(flag::WRITE) {
@@ -46,12 +46,12 @@ impl Migrations {
         })
     }
 
-    /// Keeps a request.
+    /// Stores a delayed request.
     pub(crate) fn hold(&mut self, held: Held) {
         self.held.push(held);
     }
 
-    /// The requests that may run, once something that was waited for is over.
+    /// Takes the delayed requests for a retry, if a migration or slot assignment has finished.
     pub(crate) fn take_held(&mut self) -> Vec<Held> {
         match std::mem::take(&mut self.over) {
             true => std::mem::take(&mut self.held),

@@ -1,4 +1,4 @@
-//! One MIGRATE under way.
+//! The state of one MIGRATE command.
 
 use super::Arrival;
 use super::words::Words;
@@ -15,35 +15,36 @@ use wire::request::encode;
 const WRITING: &str = "-IOERR error or timeout writing to target instance";
 const READING: &str = "-IOERR error or timeout reading to target instance";
 
-/// How much may wait to be sent before the next key is encoded.
+/// No further key is encoded while more than this many bytes are queued for the target.
 pub(super) const AHEAD: usize = 1 << 20;
-/// Collections up to this size are encoded at once: another thread may have much to do before.
+/// Collections up to this size are encoded inline, because the background thread may have a
+/// backlog.
 const SOON: usize = 64 << 10;
 
-/// See the module's documentation.
+/// One running MIGRATE command.
 pub(super) struct Job {
-    /// Who waits for the answer; none: the client is gone.
+    /// The client to reply to; `None` if it has disconnected.
     pub(super) asker: Option<ConnId>,
     pub(super) words: Words,
     /// The database the keys are in.
     db: u32,
     keys: Vec<Arc<[u8]>>,
-    /// The same keys.
+    /// The same keys, for lookup.
     pub(super) under_way: BTreeSet<Arc<[u8]>>,
     pub(super) state: State,
-    /// How many of the keys were sent, or have vanished before.
+    /// How many keys have been sent, or skipped because they no longer exist.
     sent: usize,
-    /// The last of them is a large collection, which another thread encodes.
+    /// The background job that encodes the last of them, a large collection.
     encoding: Option<Ticket>,
-    /// What the target has yet to answer.
+    /// The replies outstanding from the target.
     awaited: VecDeque<Awaited>,
-    /// The target has answered something over this connection.
+    /// The target has replied at least once on this connection.
     heard: bool,
-    /// Keys that the target has.
+    /// The keys that the target has acknowledged.
     arrived: Vec<Arc<[u8]>>,
-    /// What the target has refused first.
+    /// The first error from the target.
     refusal: Option<String>,
-    /// Its AUTH or SELECT was refused: no key counts as arrived.
+    /// AUTH or SELECT failed, so no key counts as transferred.
     barred: bool,
     patience: Patience,
     /// It is the second attempt.
@@ -53,7 +54,7 @@ pub(super) struct Job {
 pub(super) enum State {
     Reaching(Reach),
     Talking(ConnId),
-    /// With this reply.
+    /// Finished, with this reply for the client.
     Over(String),
 }
 
@@ -61,24 +62,24 @@ pub(super) enum State {
 enum Awaited {
     /// AUTH or SELECT.
     Entry,
-    /// The key at this place.
+    /// RESTORE of the key at this index.
     Key(usize),
 }
 
-/// How long the target is waited for.
+/// The timeout for the target.
 #[derive(Default)]
 struct Patience {
     until: Instant,
-    /// What it had yet to take when that was last looked at.
+    /// Bytes queued for the target at the last check.
     unsent: usize,
 }
 
-/// A value as the target will be sent it.
+/// A serialized value, ready for RESTORE.
 struct Ready {
     payload: Encoded,
     /// Expiry in Unix milliseconds.
     expires: Option<u64>,
-    /// To a node of a cluster.
+    /// Cluster mode: use RESTORE-ASKING.
     slotted: bool,
 }
 
@@ -130,18 +131,17 @@ impl Job {
         matches!(self.state, State::Over(_))
     }
 
-    /// When the target is given up; it is not waited for while a value is being encoded.
+    /// Returns when the target times out. There is no deadline while a value is being encoded.
     pub(super) fn deadline(&self) -> Option<Instant> {
         (!self.is_over() && self.encoding.is_none()).then_some(self.patience.until)
     }
 
-    /// The target has shown that it lives.
+    /// Restarts the timeout after progress.
     pub(super) fn hear(&mut self, now: Instant) {
         self.patience.until = now + self.words.timeout;
     }
 
-    /// Whether the target is still taking what it is sent: it has taken some since this was asked
-    /// last, and there is more.
+    /// Whether the target has read some queued bytes since the last call, and more remain.
     pub(super) fn flows(&mut self, out: &Out) -> bool {
         let Some(conn) = self.conn() else { return false };
         let unsent = out.queued(conn);
@@ -149,7 +149,7 @@ impl Job {
         0 < unsent && unsent < before
     }
 
-    /// The connection stands; `selected`: its database, if that is known.
+    /// Sends AUTH and SELECT as needed. `selected` is the connection's database, if known.
     pub(super) fn greet(&mut self, conn: ConnId, selected: Option<i64>, out: &mut Out) {
         self.state = State::Talking(conn);
         (self.sent, self.heard, self.encoding) = (0, false, None);
@@ -166,7 +166,7 @@ impl Job {
         out.queue(conn, &bytes);
     }
 
-    /// Sends keys, as many as the target takes in for now.
+    /// Sends keys until the output queue is full.
     pub(super) fn send(&mut self, keyspace: &Keyspace, wall: u64, out: &mut Out) {
         let State::Talking(conn) = self.state else { return };
         while self.sent < self.keys.len() && self.encoding.is_none() {
@@ -197,7 +197,7 @@ impl Job {
         }
     }
 
-    /// Whether this is the job that encodes for it.
+    /// Whether this is the ticket of its encoding job.
     pub(super) fn awaits(&self, ticket: Ticket) -> bool {
         self.encoding == Some(ticket)
     }
@@ -210,7 +210,7 @@ impl Job {
         }
     }
 
-    /// Sends the last key that was taken up.
+    /// Sends RESTORE for the current key.
     fn put(&mut self, ready: Ready, wall: u64, out: &mut Out) {
         let State::Talking(conn) = self.state else { return };
         let Ready { payload, expires, slotted } = ready;
@@ -235,12 +235,12 @@ impl Job {
         out.queue(conn, if self.words.replace { b"\r\n$7\r\nREPLACE\r\n" } else { b"\r\n" });
         self.patience.unsent = out.queued(conn);
         if self.patience.unsent > AHEAD {
-            // Its answer may take as long again.
+            // Restart the timeout when the queue drains, so that the reply gets the full time.
             out.tell_drained(conn);
         }
     }
 
-    /// A line of the target; whether one was awaited.
+    /// Handles a reply line from the target. Returns false if none was expected.
     pub(super) fn answered(&mut self, line: &[u8]) -> bool {
         let Some(awaited) = self.awaited.pop_front() else { return false };
         self.heard = true;
@@ -259,7 +259,7 @@ impl Job {
         true
     }
 
-    /// Whether the target has answered all there is.
+    /// Whether all keys have been sent and all replies received.
     pub(super) fn is_answered(&self) -> bool {
         self.awaited.is_empty() && self.sent == self.keys.len()
     }
@@ -269,7 +269,7 @@ impl Job {
         self.refusal.is_none()
     }
 
-    /// All is answered: what the client will be told.
+    /// Finishes the command and sets the client's reply.
     pub(super) fn end(&mut self) {
         let refusal = self.refusal.take();
         self.state = State::Over(match refusal {
@@ -278,14 +278,15 @@ impl Job {
         });
     }
 
-    /// What is left to do when it is over.
+    /// Converts a finished command into its result.
     pub(super) fn arrival(self) -> Arrival {
         let reply = if let State::Over(reply) = self.state { reply } else { String::new() };
         let moved = if self.words.copy { Vec::new() } else { self.arrived };
         Arrival { asker: self.asker, reply, db: self.db, moved }
     }
 
-    /// The target cannot be reached. Who is refused learns that in Redis as it writes.
+    /// Fails the command because the target is unreachable. Redis reports a refused connection as a
+    /// write error.
     pub(super) fn end_unconnected(&mut self, why: Option<NetError>) {
         self.state = State::Over(String::from(match why {
             Some(NetError::Refused | NetError::Reset) => WRITING,
@@ -293,7 +294,7 @@ impl Job {
         }));
     }
 
-    /// The connection is lost; whether to try once more.
+    /// Handles the loss of the connection. Returns whether to retry once.
     pub(super) fn end_lost(&mut self, failure: Failure, unsent: bool) -> bool {
         let Some(_) = self.conn() else { return false };
         if failure == Failure::Closed && !self.heard && !self.again {

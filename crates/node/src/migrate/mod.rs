@@ -1,29 +1,29 @@
-//! MIGRATE: keys on their way to another server.
+//! MIGRATE: moves keys to another server without blocking the event loop.
 //!
-//! Redis does nothing else until the target has answered. Here only the client that asked waits,
-//! and whoever would change what is under way. What must hold, and why it does:
+//! Redis blocks until the target replies. Here only the calling client waits, along with clients
+//! that would modify the keys. The invariants:
 //!
-//! - *A key is at the target before it is removed here.* Nothing may change it in between, or the
-//!   change would be removed with it. So until the command ends, requests that write one of its
-//!   keys are held back, and all that write without naming keys (FLUSHALL, SWAPDB). Then they are
-//!   run as if they had just come: in a cluster they are sent after the key.
-//! - *Reads go on.* Until the key is removed nobody else is sent to the target for it, so what is
-//!   read here is the newest there is.
-//! - *A key may vanish meanwhile*, expired or evicted. Then there is nothing to remove; the target
-//!   has its time to live and expires it as well.
-//! - *Authority may end meanwhile.* Only a primary removes, under its lease in a cluster; otherwise
-//!   the keys stay, the client is told, and who repeats the command says REPLACE.
-//! - *A pause moves no position*: keys are removed when it is over.
-//! - *An answer that does not come*: whether the target has taken the key is unknown, as in Redis,
-//!   and the key stays.
-//! - A slot that gets another owner by SETSLOT is closed from the count of its keys to the control
-//!   plane's answer: requests that write keys in it are held back in the same way.
+//! - *A key is on the target before it is deleted here.* A write in between would be lost, so
+//!   writes to the command's keys, and writes without keys (FLUSHALL, SWAPDB), are delayed until it
+//!   ends. They are then processed as new requests, and in a cluster are redirected.
+//! - *Reads continue.* No client is redirected until the key is deleted, so the local value is
+//!   current.
+//! - *A key may expire or be evicted meanwhile.* Then there is nothing to delete; the target has
+//!   the TTL and expires it too.
+//! - *The node may lose its authority meanwhile.* Only a primary deletes keys, and in a cluster
+//!   only under its lease. Otherwise the keys stay, the client gets an error, and a retry needs
+//!   REPLACE.
+//! - *A pause freezes the replication offset*, so keys are deleted after it ends.
+//! - *Without a reply* it is unknown whether the target has the key, as in Redis, and the key
+//!   stays.
+//! - A slot that SETSLOT reassigns is *closed* from when its keys are counted until the control
+//!   plane replies. Writes to it are delayed in the same way.
 //!
-//! With COPY nothing is removed, so nothing is held back.
+//! COPY deletes nothing, so it delays nothing.
 //!
-//! Keys are encoded one at a time, and only as far as the target takes them in: what waits in
-//! memory is bounded by [`job::AHEAD`] and one value, and a value's long parts are shared with the
-//! keyspace. Another thread encodes large collections, which takes long.
+//! Keys are encoded one at a time, as fast as the target reads them. Buffered data is bounded by
+//! [`job::AHEAD`] plus one value, whose long strings are shared with the keyspace. Large
+//! collections are encoded on a background thread.
 
 mod held;
 mod job;
@@ -42,31 +42,31 @@ use target::Idle;
 const TOKENS: u64 = 1 << 62;
 /// How long a connection to a target is kept for the next command.
 const IDLE: Span = Span::secs(10);
-/// No more are kept.
+/// The maximum number of cached connections.
 const MOST_IDLE: usize = 64;
 
-/// See the module's documentation.
+/// The running MIGRATE commands, cached connections and delayed requests.
 #[derive(Default)]
 pub(crate) struct Migrations {
     jobs: Vec<Job>,
     idle: Vec<Idle>,
-    /// Slots of which the control plane decides, by the number of the command.
+    /// Closed slots, each with the number of the pending control plane command.
     closed: Vec<(u64, u16)>,
-    /// Requests that wait.
+    /// Delayed requests.
     held: Vec<Held>,
-    /// Something that was waited for is over.
+    /// A migration or slot assignment has finished since the delayed requests were last retried.
     over: bool,
     tokens: u64,
 }
 
-/// A command that is over.
+/// The result of a finished MIGRATE.
 pub(crate) struct Arrival {
-    /// Who asked for it; none: the client is gone.
+    /// The client to reply to; `None` if it has disconnected.
     pub(crate) asker: Option<ConnId>,
-    /// What it is told.
+    /// The reply for the client.
     pub(crate) reply: String,
     pub(crate) db: u32,
-    /// Keys that are the target's now.
+    /// The keys that the target now has, to be deleted locally.
     pub(crate) moved: Vec<Arc<[u8]>>,
 }
 
@@ -76,36 +76,36 @@ impl Migrations {
         self.idle.iter().any(|idle| idle.conn == conn) || self.job_of(conn).is_some()
     }
 
-    /// Whether a look-up or an attempt to connect is for a target.
+    /// Whether a DNS lookup or connection attempt belongs to MIGRATE.
     pub(crate) fn owns_token(token: Token) -> bool {
         token.0 >= TOKENS
     }
 
-    /// Writers of a slot wait until a command of the control plane is answered.
+    /// Delays writes to `slot` until the control plane has answered command `number`.
     pub(crate) fn close_slot(&mut self, number: u64, slot: u16) {
         self.closed.push((number, slot));
     }
 
-    /// Whether writers of a slot wait for the control plane.
+    /// Whether writes to a slot are waiting for the control plane.
     pub(crate) fn is_closed(&self, slot: u16) -> bool {
         self.closed.iter().any(|(_, closed)| *closed == slot)
     }
 
-    /// A command of the control plane was answered.
+    /// Reopens the slots closed for command `number`.
     pub(crate) fn open_slot(&mut self, number: u64) {
         let before = self.closed.len();
         self.closed.retain(|(of, _)| *of != number);
         self.over |= self.closed.len() < before;
     }
 
-    /// The next command that is over.
+    /// Takes the result of the next finished command.
     pub(crate) fn take_arrival(&mut self) -> Option<Arrival> {
         let at = self.jobs.iter().position(Job::is_over)?;
         self.over = true;
         Some(self.jobs.remove(at).arrival())
     }
 
-    /// A client is gone. What it has asked for is done all the same.
+    /// Detaches a closed connection. Its MIGRATE still completes.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.held.retain(|held| held.conn != conn);
         for job in self.jobs.iter_mut().filter(|job| job.asker == Some(conn)) {
@@ -113,7 +113,7 @@ impl Migrations {
         }
     }
 
-    /// When a target is waited for no longer.
+    /// Returns the earliest target timeout.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.jobs.iter().filter_map(Job::deadline).min()
     }
@@ -123,7 +123,7 @@ impl Migrations {
         self.idle.len() + self.jobs.iter().filter(|job| job.conn().is_some()).count()
     }
 
-    /// How many clients wait.
+    /// Returns the number of blocked clients.
     pub(crate) fn waiting(&self) -> usize {
         self.held.len() + self.jobs.iter().filter(|job| job.asker.is_some()).count()
     }

@@ -1,4 +1,4 @@
-//! The other server of a MIGRATE: reached, and spoken to.
+//! Connections to MIGRATE targets: connecting, caching, replies and timeouts.
 
 use super::job::{Failure, Job, State};
 use super::words::Words;
@@ -8,7 +8,7 @@ use core::net::IpAddr;
 use machine::{ConnId, Instant, Letter, NetError, Now, Out, Ticket, Token};
 use store::keyspace::Keyspace;
 
-/// A line of a target is no longer than this.
+/// The length limit of a reply line.
 const LINE: usize = 16 << 10;
 
 /// A connection that the next command to the same target may use.
@@ -21,9 +21,9 @@ pub(super) struct Idle {
     pub(super) since: Instant,
 }
 
-/// Reaching it.
+/// Connecting.
 impl Migrations {
-    /// Begins to carry out a client's command on keys that are here.
+    /// Starts a MIGRATE command for keys that exist on this node.
     pub(crate) fn begin(
         &mut self,
         (asker, words): (ConnId, Words),
@@ -36,7 +36,7 @@ impl Migrations {
         self.reach(self.jobs.len() - 1, keyspace, now, out);
     }
 
-    /// Begins an attempt: over a connection that is kept, or a new one.
+    /// Starts an attempt on a cached connection or a new one.
     fn reach(&mut self, at: usize, keyspace: &Keyspace, now: Now, out: &mut Out) {
         let token = self.token();
         let Some(job) = self.jobs.get_mut(at) else { return };
@@ -56,7 +56,7 @@ impl Migrations {
         self.jobs.iter_mut().find(|job| job.is_waiting_for(token))
     }
 
-    /// The look-up of its name ended.
+    /// Handles the result of resolving the target's host name.
     pub(crate) fn resolved(&mut self, token: Token, found: &[IpAddr], now: Now, out: &mut Out) {
         let Some(job) = self.job_for(token) else { return };
         job.hear(now.mono);
@@ -67,14 +67,14 @@ impl Migrations {
         }
     }
 
-    /// An attempt to connect failed.
+    /// Handles a failed connection attempt.
     pub(crate) fn connect_failed(&mut self, token: Token, why: NetError) {
         if let Some(job) = self.job_for(token) {
             job.end_unconnected(Some(why));
         }
     }
 
-    /// A connection stands.
+    /// Starts the transfer on a new connection.
     pub(crate) fn connected(
         &mut self,
         token: Token,
@@ -90,9 +90,9 @@ impl Migrations {
     }
 }
 
-/// Speaking to it.
+/// Transferring keys.
 impl Migrations {
-    /// There is room for more.
+    /// Sends more keys after the output queue has drained.
     pub(crate) fn drained(&mut self, conn: ConnId, keyspace: &Keyspace, now: Now, out: &mut Out) {
         if let Some(at) = self.job_of(conn) {
             self.jobs[at].hear(now.mono);
@@ -101,7 +101,7 @@ impl Migrations {
         }
     }
 
-    /// Takes the result of a job that has encoded a value for a target; any other is given back.
+    /// Handles a finished encoding job. Returns the result if it belongs to another component.
     pub(crate) fn encoded(
         &mut self,
         ticket: Ticket,
@@ -119,7 +119,7 @@ impl Migrations {
         None
     }
 
-    /// Bytes of a target.
+    /// Processes replies from a target.
     pub(crate) fn received(
         &mut self,
         conn: ConnId,
@@ -129,7 +129,7 @@ impl Migrations {
         out: &mut Out,
     ) {
         let Some(at) = self.job_of(conn) else {
-            // Nothing was asked.
+            // Unexpected data on an idle connection.
             self.idle.retain(|idle| idle.conn != conn);
             out.consumed(bytes.len());
             return out.close(conn);
@@ -163,9 +163,9 @@ impl Migrations {
     }
 }
 
-/// Losing it.
+/// Failures.
 impl Migrations {
-    /// A connection ended.
+    /// Handles a closed connection.
     pub(crate) fn closed(&mut self, conn: ConnId, keyspace: &Keyspace, now: Now, out: &mut Out) {
         self.idle.retain(|idle| idle.conn != conn);
         if let Some(at) = self.job_of(conn) {
@@ -181,7 +181,7 @@ impl Migrations {
         }
     }
 
-    /// Gives a connection up.
+    /// Closes a job's connection, then retries or fails the job.
     fn give_up(
         &mut self,
         at: usize,
@@ -209,7 +209,7 @@ impl Migrations {
         }
     }
 
-    /// What is due by time.
+    /// Handles timeouts and trims the connection cache.
     pub(crate) fn tick(&mut self, keyspace: &Keyspace, now: Now, out: &mut Out) {
         for at in 0..self.jobs.len() {
             let job = &mut self.jobs[at];

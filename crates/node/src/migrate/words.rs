@@ -1,28 +1,28 @@
-//! The words of MIGRATE.
+//! Parses the arguments of MIGRATE.
 
 use client::{Credentials, Target};
 use machine::Span;
 use wire::number;
 
-/// How long a target is waited for if the command does not say.
+/// The timeout in milliseconds if the command's is not positive.
 const TIMEOUT: i64 = 1000;
 
-/// What a client asks for.
+/// The options of a MIGRATE command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Words {
     pub(super) to: Target,
-    /// The target's database. It may not be one.
+    /// The destination database. Only the target validates it.
     pub(super) db: i64,
-    /// Without a sign of life for so long, the target is given up.
+    /// The longest time without progress.
     pub(super) timeout: Span,
     pub(super) copy: bool,
     pub(super) replace: bool,
-    /// What the target is told with AUTH, if anything.
+    /// The credentials from AUTH or AUTH2.
     pub(super) credentials: Option<Credentials>,
 }
 
 impl Words {
-    /// Reads a request; its keys are the arguments from the returned place on, and so many.
+    /// Parses a MIGRATE request into its options and keys.
     pub(crate) fn read(args: &[&[u8]]) -> Result<(Self, Vec<Vec<u8>>), &'static str> {
         let (mut copy, mut replace, mut credentials) = (false, false, None);
         let mut keys = vec![args[3].to_vec()];
@@ -57,7 +57,7 @@ impl Words {
         let timeout = number::parse_i64(args[5]).ok_or(NOT_INTEGER)?;
         let db = number::parse_i64(args[4]).ok_or(NOT_INTEGER)?;
         let timeout = if timeout <= 0 { TIMEOUT } else { timeout };
-        // As far as the clock reaches.
+        // Clamp to the range of the clock.
         let timeout = Span::millis((timeout as u64).min(u64::MAX / 4_000_000));
         let host = String::from_utf8_lossy(args[1]).into_owned();
         let to = Target { host, port: port(args[2]) };
@@ -68,14 +68,14 @@ impl Words {
 const SYNTAX: &str = "ERR syntax error";
 const NOT_INTEGER: &str = "ERR value is not an integer or out of range";
 
-/// The digits a word begins with; what is no port becomes one to which nobody can connect.
+/// Parses the leading digits as a port. An invalid port becomes 0, to which connecting fails.
 fn port(word: &[u8]) -> u16 {
     let digits = word.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let number = number::parse_u64(&word[..digits]).and_then(|port| u16::try_from(port).ok());
     number.unwrap_or(0)
 }
 
-/// Whether an argument is part of a name and password.
+/// Whether the argument at `index` is a user name or password.
 pub(crate) fn is_secret(index: usize, args: &[&[u8]]) -> bool {
     let mut at = 6;
     while at < args.len() {

@@ -1,19 +1,19 @@
-//! Scripts by their digests.
+//! The script cache, keyed by SHA-1 digest.
 
 use script::{Engine, Flags, Script, header};
 use std::collections::BTreeMap;
 
-/// Forty hexadecimal digits, small letters.
+/// A SHA-1 digest as 40 lowercase hexadecimal digits.
 pub(crate) type Name = [u8; 40];
 
-/// Beyond so many scripts of EVAL the least recently used is evicted: programs that write values
-/// into their scripts make a new one with each call.
+/// The number of EVAL scripts above which the least recently used is evicted. Applications that
+/// embed values in their scripts create a new one with each call.
 const CALLED: usize = 500;
 
 #[derive(Default)]
 pub(super) struct Known {
     scripts: BTreeMap<Name, Row>,
-    /// Those that came with EVAL.
+    /// The scripts added by EVAL, which may be evicted.
     called: Vec<Name>,
     /// Counts the uses of all scripts.
     uses: u64,
@@ -24,14 +24,14 @@ struct Row {
     script: Script,
     flags: Flags,
     len: usize,
-    /// It came with SCRIPT LOAD.
+    /// It was added by SCRIPT LOAD and is never evicted.
     kept: bool,
     /// The number of its last use.
     used: u64,
 }
 
 impl Known {
-    /// A script's flags. It has been used now.
+    /// Marks a script as used and returns its flags.
     pub(super) fn touch(&mut self, name: &Name) -> Option<Flags> {
         let row = self.scripts.get_mut(name)?;
         self.uses += 1;
@@ -52,7 +52,7 @@ impl Known {
         self.flags(name).is_some()
     }
 
-    /// Makes a script known; else what is wrong with it.
+    /// Compiles and caches a script, or returns the error reply.
     pub(super) fn add(
         &mut self,
         name: &Name,
@@ -71,7 +71,7 @@ impl Known {
         Ok(flags)
     }
 
-    /// Forgets what came with EVAL and is too much.
+    /// Evicts the least recently used EVAL script if there are too many.
     pub(super) fn trim(&mut self, engine: &mut Engine) {
         let last_use = |at: &usize| self.scripts.get(&self.called[*at]).map(|row| row.used);
         if self.called.len() > CALLED
@@ -83,7 +83,7 @@ impl Known {
         }
     }
 
-    /// It came with SCRIPT LOAD.
+    /// Exempts a script from eviction, for SCRIPT LOAD.
     pub(super) fn keep(&mut self, name: &Name) {
         if let Some(row) = self.scripts.get_mut(name).filter(|row| !row.kept) {
             row.kept = true;

@@ -1,7 +1,7 @@
-//! Function libraries, ready to run.
+//! Compiled function libraries.
 //!
-//! Their texts are data, which comes from clients, files and primaries. What is ready here follows
-//! them when it is needed: [`Libraries::follow`] is called first.
+//! Their source code is part of the dataset and comes from clients, files and the primary. It is
+//! compiled lazily: call [`Libraries::follow`] before any other method.
 
 use machine::{Level, Out};
 use script::{Engine, Flags, Function, Script, title};
@@ -9,19 +9,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::functions::Functions;
 
-/// See the module's documentation.
+/// The compiled libraries and their Lua VM.
 #[derive(Default)]
 pub(crate) struct Libraries {
-    /// Made with the first library. Whoever runs a function has taken it.
+    /// Created with the first library, and taken out while a function runs.
     engine: Option<Box<Engine>>,
-    /// The texts as of when all of this was made.
+    /// The sources that were last compiled.
     seen: Functions,
     ready: BTreeMap<Vec<u8>, Library>,
-    /// Functions by their names in small letters.
+    /// Functions by lowercase name.
     names: BTreeMap<Vec<u8>, Callable>,
 }
 
-/// How many there are, and what they take in bytes.
+/// Library and function counts, and their memory in bytes.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct FunctionSizes {
     pub(crate) libraries: usize,
@@ -30,12 +30,12 @@ pub(crate) struct FunctionSizes {
     pub(crate) texts: usize,
 }
 
-/// Libraries that are about to join the others, by name.
+/// Libraries being loaded together, by name.
 type Batch = BTreeMap<Vec<u8>, Library>;
 
 struct Library {
     text: Arc<[u8]>,
-    /// None, if it cannot be run.
+    /// Empty if the library failed to load.
     functions: Vec<Function>,
 }
 
@@ -48,31 +48,31 @@ pub(crate) struct Callable {
     library: Vec<u8>,
 }
 
-/// What becomes of the libraries that are there when others come.
+/// The FUNCTION RESTORE policy for existing libraries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Policy {
-    /// All go.
+    /// Delete them all.
     Flush,
-    /// They stay; one of a name that comes is an error.
+    /// Keep them; a name collision is an error.
     Append,
-    /// Those of a name that comes go.
+    /// Replace those with the same name.
     Replace,
 }
 
 impl Libraries {
-    /// Makes ready what has come since it was last needed, and lets go of what is gone.
+    /// Compiles new and changed libraries, and drops deleted ones.
     pub(crate) fn follow(&mut self, texts: &Functions, out: &mut Out) {
         let runs = self.engine.is_none() && !self.ready.is_empty();
         if self.seen.is(texts) || runs {
             return;
         }
         if texts.is_empty() {
-            // With the machine goes whatever they left there.
+            // Dropping the VM also frees whatever the libraries left in it.
             *self = Libraries::default();
         }
         let gone = |(name, library): (&Vec<u8>, &Library)| {
             let same = texts.get(name).is_some_and(|text| Arc::ptr_eq(text, &library.text));
-            // Whatever stood in the way of one that cannot be run may be gone.
+            // Retry a library that failed to load: the conflict may be gone.
             let stays = same && !library.functions.is_empty();
             (!stays).then(|| name.clone())
         };
@@ -88,7 +88,7 @@ impl Libraries {
                 out.log(
                     Level::Warning,
                     format_args!(
-                        "The function library {} cannot be run, and is kept as it is: {why}",
+                        "Function library {} cannot be run; its source is kept unchanged: {why}",
                         String::from_utf8_lossy(name)
                     ),
                 );
@@ -101,7 +101,7 @@ impl Libraries {
         self.seen = texts.clone();
     }
 
-    /// FUNCTION LOAD: the library's name, or what is wrong.
+    /// FUNCTION LOAD. Returns the library's name or an error message.
     pub(crate) fn load(
         &mut self,
         text: &[u8],
@@ -117,7 +117,7 @@ impl Libraries {
         Ok(name)
     }
 
-    /// Takes in all of these libraries, or none and says what is wrong.
+    /// Loads all of these libraries, or none if one fails.
     pub(crate) fn restore(
         &mut self,
         coming: &[&[u8]],
@@ -156,7 +156,7 @@ impl Libraries {
         Ok(())
     }
 
-    /// Makes a library ready beside others that come with it.
+    /// Compiles a library into `batch`.
     fn make(&mut self, text: &Arc<[u8]>, batch: &mut Batch, out: &mut Out) -> Result<(), String> {
         let title = title(text)?;
         let name = title.name.into_bytes();
@@ -184,7 +184,7 @@ impl Libraries {
         Ok(())
     }
 
-    /// Whether no function that comes has the name of one that stays.
+    /// Checks that no function in `batch` has the name of one in a library that remains.
     fn check(&self, batch: &Batch) -> Result<(), String> {
         for function in batch.values().flat_map(|library| &library.functions) {
             let known = self.names.get(&function.name.to_ascii_lowercase().into_bytes());
@@ -214,14 +214,14 @@ impl Libraries {
         self.discard([library]);
     }
 
-    /// Lets go of functions that nobody can call.
+    /// Unloads the functions of these libraries.
     fn discard(&mut self, libraries: impl IntoIterator<Item = Library>) {
         if let Some(engine) = &mut self.engine {
             libraries.into_iter().for_each(|library| engine.unload(library.functions));
         }
     }
 
-    /// A function by its name.
+    /// Looks up a function, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&Callable> {
         match name.iter().any(u8::is_ascii_uppercase) {
             true => self.names.get(&name.to_ascii_lowercase()),
@@ -236,7 +236,7 @@ impl Libraries {
             .map(|(name, library)| (&name[..], &library.text[..], &library.functions[..]))
     }
 
-    /// How many there are, and what they take.
+    /// Returns the counts and memory usage.
     pub(crate) fn sizes(&self) -> FunctionSizes {
         FunctionSizes {
             libraries: self.ready.len(),

@@ -1,4 +1,5 @@
-//! Scripts: those that are known, the machine that runs them, and the one that has paused.
+//! Lua scripting state: the script cache, function libraries, and the script that has yielded to
+//! the event loop.
 
 mod known;
 mod libraries;
@@ -15,7 +16,7 @@ use script::{Engine, Flags, header};
 use std::collections::BTreeMap;
 use wire::command::CommandId;
 
-/// What scripts take, in bytes, and how many are known.
+/// The memory of cached scripts in bytes, and their number.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct ScriptSizes {
     pub(crate) machine: usize,
@@ -23,27 +24,27 @@ pub(crate) struct ScriptSizes {
     pub(crate) count: usize,
 }
 
-/// See the module's documentation.
+/// The node's scripts, functions and Lua VMs.
 #[derive(Default)]
 pub(crate) struct Scripting {
-    /// Made with the first script. Whoever runs one has taken it.
+    /// Created with the first script, and taken out while a script runs.
     engine: Option<Box<Engine>>,
     known: Known,
     libraries: Libraries,
     /// The script that has paused.
     run: Option<Box<Run>>,
-    /// It has run for too long: others are told so.
+    /// It has exceeded `busy-reply-threshold`, so other clients get `-BUSY`.
     slow: bool,
     /// The error that a script ends with has been counted.
     told: bool,
-    /// What the control plane has said meanwhile.
+    /// Control plane messages deferred until the script ends.
     letters: Vec<ToNode>,
     /// The scripts that the replication stream or the AOF has named, and may call by EVALSHA.
     replicated: BTreeMap<Name, Vec<u8>>,
 }
 
 impl Scripting {
-    /// The flags of a script, which is made known if its text is given; else why it cannot be run.
+    /// Returns a script's flags, compiling and caching it if `text` is given, or the error reply.
     pub(crate) fn find(
         &mut self,
         name: &Name,
@@ -62,7 +63,7 @@ impl Scripting {
         Ok(flags)
     }
 
-    /// What the script or function that a request calls has said of itself, if it is known.
+    /// Returns the flags of the script or function that a request calls, if it is known.
     pub(crate) fn flags(&self, id: CommandId, args: &[&[u8]]) -> Option<Flags> {
         use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
         let called = args.get(1)?;
@@ -74,7 +75,7 @@ impl Scripting {
         }
     }
 
-    /// Has a script stay known until all are forgotten.
+    /// Keeps a script cached until SCRIPT FLUSH.
     pub(crate) fn keep(&mut self, name: &Name) {
         self.known.keep(name);
     }
@@ -89,14 +90,14 @@ impl Scripting {
         self.replicated.values().map(Vec::as_slice)
     }
 
-    /// One of those scripts, to be called.
+    /// Prepares a call of one of those scripts.
     pub(crate) fn replicated_callee(&mut self, name: &Name) -> Option<Callee> {
         let text = self.replicated.get(name).filter(|_| !self.known.has(name)).cloned();
         self.find(name, text.as_deref(), crate::REDIS_VERSION).ok()?;
         self.callee(name)
     }
 
-    /// Whether a script is known.
+    /// Whether a script is cached.
     pub(crate) fn knows(&self, name: &[u8]) -> bool {
         self.known.has(name)
     }
@@ -104,11 +105,11 @@ impl Scripting {
     /// Forgets all scripts.
     pub(crate) fn flush(&mut self) {
         self.known = Known::default();
-        // With the machine goes whatever they left there.
+        // Dropping the VM also frees whatever the scripts left in it.
         self.engine = None;
     }
 
-    /// A known script, to be called.
+    /// Prepares a call of a cached script.
     pub(crate) fn callee(&self, name: &Name) -> Option<Callee> {
         let script = self.known.script(name)?;
         let name = String::from_utf8_lossy(name).into_owned();
@@ -120,12 +121,12 @@ impl Scripting {
         &mut self.libraries
     }
 
-    /// The machine for scripts or the one for functions, for whoever runs one.
+    /// Takes the Lua VM for scripts or for functions, to run one.
     pub(crate) fn take_engine(&mut self, functions: bool) -> Option<Box<Engine>> {
         self.engine_of(functions).take()
     }
 
-    /// Gives the machine back.
+    /// Puts the VM back.
     pub(crate) fn put_back(&mut self, engine: Box<Engine>) {
         let functions = engine.is_for_functions();
         *self.engine_of(functions) = Some(engine);
@@ -150,39 +151,39 @@ impl Scripting {
         self.run.as_deref()
     }
 
-    /// The transaction that it is a part of goes on after it.
+    /// Stores the rest of the transaction that contains the paused script.
     pub(crate) fn keep_rest(&mut self, rest: Rest) {
         if let Some(run) = &mut self.run {
             run.rest = Some(rest);
         }
     }
 
-    /// The script that ends gives back the error of a command, which has been counted.
+    /// Records that the script returns a command's error that has already been counted.
     pub(crate) fn set_told(&mut self, told: bool) {
         self.told = told;
     }
 
-    /// Whether it was so; once.
+    /// Returns and clears that flag.
     pub(crate) fn take_told(&mut self) -> bool {
         std::mem::take(&mut self.told)
     }
 
-    /// Keeps what the control plane says until the script has ended.
+    /// Defers a control plane message until the script has ended.
     pub(crate) fn keep_letter(&mut self, letter: ToNode) {
         self.letters.push(letter);
     }
 
-    /// What it has said.
+    /// Takes the deferred messages.
     pub(crate) fn take_letters(&mut self) -> Vec<ToNode> {
         std::mem::take(&mut self.letters)
     }
 
-    /// The same, to change it.
+    /// Returns the paused script mutably.
     pub(crate) fn paused_mut(&mut self) -> Option<&mut Run> {
         self.run.as_deref_mut()
     }
 
-    /// Has it end with an error.
+    /// Makes the paused script end with an error.
     pub(crate) fn kill(&mut self) {
         let functions = self.run.as_ref().is_some_and(|run| run.callee.function);
         if let Some(engine) = self.engine_of(functions) {
@@ -190,34 +191,34 @@ impl Scripting {
         }
     }
 
-    /// The script runs for too long, or has ended.
+    /// Sets whether a script has exceeded `busy-reply-threshold`.
     pub(crate) fn set_slow(&mut self, slow: bool) {
         self.slow = slow;
     }
 
-    /// Whether one runs that is told of.
+    /// Whether a script has exceeded `busy-reply-threshold`.
     pub(crate) fn is_slow(&self) -> bool {
         self.slow
     }
 
-    /// Whether the script that has paused is this client's. One that is gone may have left its
-    /// connection's number to another.
+    /// Whether the paused script belongs to this client. A closed connection's ID may have been
+    /// reused.
     pub(crate) fn is_of(&self, conn: ConnId) -> bool {
         self.run.as_ref().is_some_and(|run| run.conn == conn && run.orphan.is_none())
     }
 
-    /// When the script that has paused will have run for so many milliseconds; 0: never.
+    /// Returns when the paused script exceeds the busy threshold, given in milliseconds (0: never).
     pub(crate) fn deadline(&self, patience: u64) -> Option<Instant> {
         let run = self.run.as_ref().filter(|_| !self.slow && patience > 0)?;
         Some(run.began.mono + machine::Span::millis(patience))
     }
 
-    /// What function libraries take.
+    /// Returns the memory used by function libraries.
     pub(crate) fn function_sizes(&self) -> FunctionSizes {
         self.libraries.sizes()
     }
 
-    /// What scripts take.
+    /// Returns the memory used by cached scripts.
     pub(crate) fn sizes(&self) -> ScriptSizes {
         let machine = self.engine.as_ref().map_or(0, |engine| engine.memory());
         ScriptSizes { machine, texts: self.known.bytes(), count: self.known.len() }
@@ -231,5 +232,5 @@ fn engine<'e>(
     if engine.is_none() {
         *engine = Some(Box::new(Engine::new(version).map_err(|why| format!("ERR {why}"))?));
     }
-    engine.as_deref_mut().ok_or_else(|| String::from("ERR a script runs already"))
+    engine.as_deref_mut().ok_or_else(|| String::from("ERR a script is already running"))
 }

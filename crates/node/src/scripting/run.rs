@@ -1,4 +1,4 @@
-//! A script's run: what it may do, and what it goes on with after a pause.
+//! The state of a running script: its restrictions, and what it needs to resume after yielding.
 
 use front::{Queue, Replies, Requests, Session};
 use machine::{ConnId, Now};
@@ -10,13 +10,13 @@ use wire::reply::Protocol;
 pub(crate) struct Rules {
     /// It must not write.
     pub(crate) read_only: bool,
-    /// Memory was short when it began, and it has not said that it may run then.
+    /// `maxmemory` was exceeded when it began, and it lacks the `allow-oom` flag.
     pub(crate) short: bool,
     /// All its keys have to be in one slot.
     pub(crate) one_slot: bool,
 }
 
-/// What is called.
+/// The script or function being called.
 #[derive(Clone, Debug)]
 pub(crate) struct Callee {
     /// Its name in errors.
@@ -40,18 +40,18 @@ pub(crate) struct Run {
     pub(crate) rules: Rules,
     /// The slot of the keys that it has used.
     pub(crate) slot: Option<u16>,
-    /// It has run a command that writes: from then on it is not stopped half-way.
+    /// It has run a write command, so it can no longer be killed.
     pub(crate) wrote: bool,
     /// It is a part of a transaction that goes on after it.
     pub(crate) within: bool,
-    /// When it began: for its commands no time passes.
+    /// When it began. Its commands all see this time.
     pub(crate) began: Now,
-    /// The stopwatch then.
+    /// The stopwatch reading when it began.
     pub(crate) ticks: u64,
     pub(crate) own: Own,
     /// The request that called it; kept when it pauses.
     pub(crate) request: Requests,
-    /// Its client, if that is gone: it ends all the same.
+    /// Its session, if the client has disconnected. The script still runs to completion.
     pub(crate) orphan: Option<Box<Session>>,
     /// What of the transaction is still to run.
     pub(crate) rest: Option<Rest>,
@@ -60,7 +60,7 @@ pub(crate) struct Run {
 /// The rest of a transaction.
 pub(crate) struct Rest {
     pub(crate) queue: Box<Queue>,
-    /// The next request of it.
+    /// The index of its next request.
     pub(crate) next: usize,
     /// The stopwatch when it began.
     pub(crate) began: u64,
@@ -68,8 +68,8 @@ pub(crate) struct Rest {
     pub(crate) orphaned: bool,
 }
 
-/// What a script has otherwise than its client, whose session it runs in: the one that is not in
-/// force is here.
+/// The session settings that differ between a script and its client, which share a session. This
+/// holds the set that is currently inactive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Own {
     pub(crate) db: u32,
@@ -78,12 +78,12 @@ pub(crate) struct Own {
 }
 
 impl Own {
-    /// What a script begins with.
+    /// Returns a script's initial settings.
     pub(crate) fn of(session: &Session) -> Self {
         Own { db: session.db, protocol: Protocol::Resp2, replies: Replies::All }
     }
 
-    /// The other one comes into force.
+    /// Swaps these settings with the session's.
     pub(crate) fn swap(&mut self, session: &mut Session) {
         std::mem::swap(&mut self.db, &mut session.db);
         std::mem::swap(&mut self.protocol, &mut session.protocol);

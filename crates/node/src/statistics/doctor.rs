@@ -1,4 +1,4 @@
-//! LATENCY DOCTOR: what was slow, in words.
+//! The LATENCY DOCTOR report.
 
 use super::latency::{Latency, Series};
 
@@ -6,12 +6,13 @@ use super::latency::{Latency, Series};
 pub(crate) fn advise(latency: &Latency, threshold: u64, now: u64) -> String {
     if threshold == 0 {
         return String::from(
-            "Nothing is watched: latency monitoring is off. CONFIG SET latency-monitor-threshold \
-             <milliseconds> turns it on; take the longest delay that your application can bear.\n",
+            "No events are recorded: latency monitoring is off. Enable it with CONFIG SET \
+             latency-monitor-threshold <milliseconds>, using the longest delay that your \
+             application tolerates.\n",
         );
     }
     if latency.series.is_empty() {
-        return format!("Nothing took {threshold} ms or more since the watch began.\n");
+        return format!("Nothing took {threshold} ms or more since monitoring began.\n");
     }
     let mut text = format!("What took {threshold} ms or more, by event:\n\n");
     for (number, (event, series)) in latency.series.iter().enumerate() {
@@ -46,19 +47,19 @@ fn describe(series: &Series, now: u64) -> String {
 fn advice(event: &str) -> &'static [&'static str] {
     match event {
         "command" => &[
-            "SLOWLOG GET names the commands. Those over many keys or large values are better \
-             split; KEYS is better replaced by SCAN.",
-            "A DEL of large values keeps others waiting less as UNLINK.",
+            "SLOWLOG GET names the commands. Split commands on many keys or large values, and \
+             use SCAN instead of KEYS.",
+            "Use UNLINK instead of DEL for large values.",
         ],
         "fast-command" => &[
-            "Commands that are fast by nature were slow: look whether the machine swaps, is short \
-             of processors, or has a busy neighbour.",
+            "Normally fast commands were slow: check whether the host is swapping, is short of \
+             CPU, or has a noisy neighbour.",
         ],
         "expire-cycle" => &["Many keys expire at the same moment: spread their times to live."],
         "eviction-cycle" | "eviction-del" => {
             &["Memory is at its limit: raise maxmemory, or write less at a time."]
         }
-        _ => &["Look at what else the machine was doing at that time."],
+        _ => &["Check what else the host was doing at that time."],
     }
 }
 

@@ -1,6 +1,6 @@
-//! How INFO writes what is counted.
+//! Formatting helpers for INFO.
 
-/// Takes a name and its value.
+/// A callback that emits one INFO field.
 pub(crate) type Field<'f> = dyn FnMut(&str, &dyn std::fmt::Display) + 'f;
 
 /// A number of bytes as Redis abbreviates it.

@@ -1,13 +1,13 @@
-//! LATENCY GRAPH: the latest samples as columns of letters.
+//! LATENCY GRAPH: an ASCII chart of the latest samples.
 
 use super::latency::{Sample, Series};
 
-/// Height of the columns, and what they may be wide together.
+/// The height and maximum width of the chart.
 const ROWS: usize = 4;
 const COLUMNS: usize = 80;
 /// The top of a column within its row: a low one and a high one.
 const TOPS: [char; 2] = ['_', '#'];
-/// Empty lines between the columns and how long ago they were.
+/// Empty lines between the chart and its age labels.
 const GAP: usize = 1;
 
 /// The samples of an event, oldest first, each with its age written downwards below it.

@@ -6,7 +6,7 @@ use wire::reply::Reply;
 /// How many samples of an event are kept.
 const SAMPLES: usize = 160;
 
-/// Something that was slow.
+/// A latency spike.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Sample {
     /// When, in Unix seconds.
@@ -15,7 +15,7 @@ pub(super) struct Sample {
     pub(super) millis: u64,
 }
 
-/// The slow times of one kind of event.
+/// The latency spikes of one event.
 #[derive(Default)]
 pub(crate) struct Series {
     pub(super) samples: VecDeque<Sample>,
@@ -24,7 +24,7 @@ pub(crate) struct Series {
 }
 
 impl Series {
-    /// Keeps a sample; of one second only the longest.
+    /// Adds a sample, keeping only the longest per second.
     pub(super) fn add(&mut self, at: u64, millis: u64) {
         self.longest = self.longest.max(millis);
         match self.samples.back_mut() {
@@ -39,14 +39,14 @@ impl Series {
     }
 }
 
-/// What was slow, by the name of the event.
+/// The latency monitor: spikes by event name.
 #[derive(Default)]
 pub(crate) struct Latency {
     pub(super) series: BTreeMap<&'static str, Series>,
 }
 
 impl Latency {
-    /// Forgets some events, or all; how many.
+    /// Resets the named events, or all if none is named. Returns how many were reset.
     pub(crate) fn reset(&mut self, names: &[&[u8]]) -> usize {
         let before = self.series.len();
         self.series.retain(|event, _| {
@@ -56,7 +56,7 @@ impl Latency {
         before - self.series.len()
     }
 
-    /// What is known of an event, with its name as we write it.
+    /// Returns an event's canonical name and samples, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &Series)> {
         let mut series = self.series.iter();
         let found = series.find(|(event, _)| name.eq_ignore_ascii_case(event.as_bytes()))?;
@@ -64,7 +64,7 @@ impl Latency {
     }
 }
 
-/// What LATENCY answers.
+/// LATENCY replies.
 impl Latency {
     /// Keeps the time of an event, in milliseconds.
     pub(super) fn add(&mut self, event: &'static str, at: u64, millis: u64) {

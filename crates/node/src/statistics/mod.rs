@@ -1,4 +1,4 @@
-//! What INFO and LATENCY count.
+//! Counters for INFO, the latency monitor and the slow log.
 
 mod doctor;
 mod field;
@@ -37,7 +37,7 @@ pub(crate) struct CommandStats {
     histogram: [u64; 64],
 }
 
-/// All counts.
+/// The server's statistics.
 pub(crate) struct Statistics {
     commands: Vec<CommandStats>,
     errors: BTreeMap<String, u64>,
@@ -52,17 +52,17 @@ pub(crate) struct Statistics {
     pub rejected_connections: u64,
     /// `total_error_replies`.
     pub error_replies: u64,
-    /// `acl_access_denied_auth`, and others that are only counted.
+    /// The number of protocol errors.
     pub protocol_errors: u64,
-    /// What was slow, for LATENCY.
+    /// The latency monitor.
     pub latency: Latency,
-    /// Figures per second.
+    /// Per-second rates.
     pub rates: Rates,
     /// `used_memory_peak`.
     pub memory_peak: u64,
-    /// What goes over connections.
+    /// Network counters.
     pub traffic: Traffic,
-    /// What expires without being asked for.
+    /// Active expiry counters.
     pub expiry: Expiry,
     /// `unexpected_error_replies`: errors between a primary and its replicas.
     pub unexpected: u64,
@@ -77,12 +77,12 @@ pub(crate) struct Thresholds {
     pub millisecond: u64,
 }
 
-/// Counts of what goes over connections.
+/// Network I/O counters.
 #[derive(Default)]
 pub(crate) struct Traffic {
-    /// How often bytes were taken from one.
+    /// Reads from connections.
     pub reads: u64,
-    /// How often replies were given to one.
+    /// Writes of replies to connections.
     pub writes: u64,
     /// Bytes of snapshots and streams from primaries.
     pub repl_input: u64,
@@ -90,19 +90,19 @@ pub(crate) struct Traffic {
     pub repl_output: u64,
 }
 
-/// Counts of the search for what has expired.
+/// Counters of the active expiry cycle.
 #[derive(Default)]
 pub(crate) struct Expiry {
-    /// Its time.
+    /// Its total time, in ticks.
     pub ticks: u64,
     /// How often it stopped with more to do.
     pub stops: u64,
-    /// The share of keys that had expired among those looked at, of late.
+    /// The moving average of the expired fraction of sampled keys.
     pub stale: f64,
 }
 
 impl Expiry {
-    /// Takes note of one search.
+    /// Records one expiry cycle.
     pub(crate) fn searched(&mut self, ticks: u64, cycle: store::keyspace::Cycle) {
         self.ticks += ticks;
         self.stops += u64::from(cycle.more);
@@ -112,7 +112,7 @@ impl Expiry {
 }
 
 impl Statistics {
-    /// No counts yet; a second has this many ticks.
+    /// Creates zeroed statistics for a stopwatch with this rate.
     pub(crate) fn new(ticks_per_second: u64) -> Self {
         Statistics {
             commands: vec![CommandStats::new(); command::COUNT],
@@ -154,7 +154,7 @@ impl Statistics {
         self.error(reply);
     }
 
-    /// The same for a script, by the error of a command that was counted then.
+    /// Counts a script that failed with a command's error, without counting that error twice.
     pub(crate) fn failed_again(&mut self, id: CommandId) {
         self.commands[id as usize].failed += 1;
     }
@@ -180,12 +180,12 @@ impl Statistics {
         }
     }
 
-    /// Microseconds of that many ticks.
+    /// Converts ticks to microseconds.
     pub(crate) fn micros(&self, ticks: u64) -> f64 {
         ticks as f64 * 1e6 / self.ticks_per_second as f64
     }
 
-    /// Ticks of that many microseconds.
+    /// Converts microseconds to ticks.
     pub(crate) fn ticks(&self, micros: u64) -> u64 {
         (u128::from(micros) * u128::from(self.ticks_per_second) / 1_000_000) as u64
     }
@@ -208,8 +208,8 @@ impl Statistics {
         &self.errors
     }
 
-    /// Calls at or below each power of two of microseconds, cumulated, as LATENCY HISTOGRAM
-    /// tells them; powers without a call are left out.
+    /// Returns the cumulative call counts per power of two of microseconds, for LATENCY HISTOGRAM.
+    /// Empty buckets are omitted.
     pub(crate) fn histogram(&self, stats: &CommandStats) -> Vec<(u64, u64)> {
         let mut by_micros = [0; BUCKETS];
         for (log, count) in stats.histogram.iter().enumerate() {
@@ -243,7 +243,7 @@ impl Statistics {
         0.0
     }
 
-    /// Keeps the time of an event, if `latency-monitor-threshold` wants it.
+    /// Records an event in the latency monitor if it reaches `latency-monitor-threshold`.
     #[inline]
     pub(crate) fn watch(&mut self, event: &'static str, ticks: u64, slow: &Slow, seconds: u64) {
         if slow.watch_from == 0 {

@@ -1,8 +1,8 @@
-//! How much happens in a second: commands and traffic, over the last moments.
+//! The `instantaneous_*` rates of INFO: commands and bytes per second.
 
 use machine::Instant;
 
-/// Samples that a figure is the mean of.
+/// The number of samples that each rate averages.
 const SAMPLES: usize = 16;
 
 /// Five totals, sampled a few times a second.
@@ -14,8 +14,8 @@ pub(crate) struct Rates {
 }
 
 impl Rates {
-    /// Takes note of the totals by now: commands, bytes read, bytes written, and of these
-    /// the ones between primary and replicas.
+    /// Samples the totals: commands, bytes read, bytes written, replication bytes read and
+    /// replication bytes written.
     pub(crate) fn sample(&mut self, now: Instant, totals: [u64; 5]) {
         let before = self.last.replace((now, totals));
         let Some((since, before)) = before else { return };

@@ -20,7 +20,7 @@ struct Entry {
 
 /// The latest slow requests, newest first.
 pub(crate) struct Slowlog {
-    /// From how many ticks on a request is slow; `u64::MAX`: never.
+    /// The duration in ticks from which a request is logged; `u64::MAX` disables the log.
     pub(crate) threshold: u64,
     entries: VecDeque<Entry>,
     next: u64,

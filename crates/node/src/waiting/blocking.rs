@@ -1,11 +1,11 @@
-//! Clients that wait for elements: BLPOP, XREAD and their kin.
+//! Clients blocked on keys: BLPOP, XREAD and similar commands.
 //!
-//! A command that finds nothing to take is kept with the keys it waits for. When one of these keys
-//! has been written to and holds what the command takes, the command is run anew, as if it had come
-//! now: first come, first served, key by key in the order in which they were written to, right
-//! after the command or the transaction that wrote them. In a cluster, the command's way to this
-//! node is not looked at again: who may wait here is decided when the picture of the cluster
-//! changes. Only one whose key is gone is routed anew, since the key may have moved.
+//! A command that finds nothing is stored with its keys. When one of them is written and can
+//! satisfy it, the command is executed again, right after the writing command or transaction. Keys
+//! are served in the order of their writes, and clients first come, first served.
+//!
+//! In a cluster the retry is not routed again, because blocked clients are checked whenever the
+//! topology changes. The exception is a deleted key, which may have been migrated.
 
 use super::{Deadline, Held};
 use crate::statistics::Statistics;
@@ -16,7 +16,7 @@ use store::command::Want;
 use store::events::{Classes, Event};
 use store::value::View;
 
-/// What a client gets that is sent away because we have become a replica.
+/// The error for blocked clients when this node becomes a replica.
 pub(super) const DEMOTED: &[u8] =
     b"-UNBLOCKED force unblock from blocking operation, instance state changed \
       (master -> replica?)\r\n";
@@ -24,32 +24,32 @@ pub(super) const DEMOTED: &[u8] =
 /// A key in a database.
 pub(crate) type Name = (Box<[u8]>, u32);
 
-/// The clients that wait for elements.
+/// The clients blocked on keys.
 #[derive(Default)]
 pub(crate) struct Blocking {
     waiters: BTreeMap<ConnId, Waiter>,
-    /// Who waits for each key, first come first.
+    /// The clients blocked on each key, oldest first.
     queues: BTreeMap<Name, VecDeque<ConnId>>,
     deadlines: BTreeSet<(Instant, ConnId)>,
-    /// For how many of those who wait for a key its removal is an answer.
+    /// For each key, the number of clients that its deletion unblocks.
     on_removal: BTreeMap<Name, usize>,
     /// Keys with waiters that have been written to.
     ready: VecDeque<Name>,
-    /// The same, to be found by name.
+    /// The same keys, for lookup.
     marked: BTreeSet<Name>,
     serving: bool,
-    /// Of the request that is run anew.
+    /// The key of the request being retried no longer exists.
     key_is_gone: bool,
-    /// While a request that has waited before is run anew: until when it may.
+    /// The original deadline of the request being retried.
     waited: Option<Deadline>,
 }
 
-/// One of them.
+/// A blocked client.
 pub(crate) struct Waiter {
     pub(crate) requests: Requests,
-    /// Its keys, and what it wants of each: several things if it names one several times.
+    /// Its keys and the conditions for each; several if it names a key more than once.
     pub(crate) keys: BTreeMap<Name, Vec<Want>>,
-    /// What it gets when its time is over.
+    /// The reply on timeout.
     pub(crate) nothing: Vec<u8>,
     pub(crate) deadline: Deadline,
 }
@@ -61,9 +61,9 @@ impl Waiter {
     }
 }
 
-/// Who waits.
+/// Registration.
 impl Blocking {
-    /// A client begins to wait.
+    /// Blocks a client.
     pub(crate) fn add(&mut self, conn: ConnId, waiter: Waiter) {
         for key in waiter.keys.keys() {
             self.queues.entry(key.clone()).or_default().push_back(conn);
@@ -81,7 +81,7 @@ impl Blocking {
         let waiter = self.waiters.remove(&conn)?;
         for key in waiter.keys.keys() {
             if let Some(queue) = self.queues.get_mut(key) {
-                // As a rule it is the first, also when thousands are served at once.
+                // It is usually the first, even when thousands are served at once.
                 if let Some(at) = queue.iter().position(|other| *other == conn) {
                     queue.remove(at);
                 }
@@ -102,40 +102,40 @@ impl Blocking {
         Some(waiter)
     }
 
-    /// A client is gone.
+    /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.remove(conn);
     }
 
-    /// How many clients wait, and how many of them for a time only.
+    /// Returns the number of blocked clients, and how many of them have a timeout.
     pub(crate) fn count(&self) -> (usize, usize) {
         (self.waiters.len(), self.deadlines.len())
     }
 
-    /// For how many keys clients wait.
+    /// Returns the number of keys with blocked clients.
     pub(crate) fn keys(&self) -> usize {
         self.queues.len()
     }
 
-    /// The keys whose removal is an answer for somebody.
+    /// Returns the keys whose deletion unblocks a client.
     pub(crate) fn on_removal(&self) -> &BTreeMap<Name, usize> {
         &self.on_removal
     }
 
-    /// When the next one's time is over.
+    /// Returns the earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// Those that wait, with their requests.
+    /// Iterates over the blocked clients and their requests.
     pub(crate) fn waiters(&self) -> impl Iterator<Item = (ConnId, &Requests)> {
         self.waiters.iter().map(|(conn, waiter)| (*conn, &waiter.requests))
     }
 }
 
-/// Whose turn it is.
+/// Serving ready keys.
 impl Blocking {
-    /// The events that may bring something for somebody.
+    /// Returns the classes of key events that can unblock a client.
     pub(crate) fn wanted(&self) -> Classes {
         match self.queues.is_empty() {
             true => Classes::NONE,
@@ -143,7 +143,7 @@ impl Blocking {
         }
     }
 
-    /// Something has happened to a key, or to all keys of a database.
+    /// Marks a key, or all keys of a database, as ready after a key event.
     pub(crate) fn happened(&mut self, event: Event, db: u32, key: &[u8]) {
         if event.class != Classes::WHOLE {
             let name = (Box::from(key), db);
@@ -156,7 +156,7 @@ impl Blocking {
         names.cloned().collect::<Vec<_>>().into_iter().for_each(|name| self.mark(name));
     }
 
-    /// Other data has taken the place of ours.
+    /// Marks all keys as ready after the dataset has been replaced.
     pub(crate) fn mark_all(&mut self) {
         self.queues
             .keys()
@@ -172,18 +172,18 @@ impl Blocking {
         }
     }
 
-    /// Whether there may be something for somebody, and nobody is being served.
+    /// Whether there are ready keys and they are not already being served.
     #[inline]
     pub(crate) fn is_ready(&self) -> bool {
         !self.ready.is_empty() && !self.serving
     }
 
-    /// Begins, or ends, to run requests anew.
+    /// Begins or ends serving ready keys.
     pub(crate) fn serve(&mut self, on: bool) {
         self.serving = on;
     }
 
-    /// The next key that was written to, with those that wait for it.
+    /// Takes the next ready key and the clients blocked on it.
     pub(crate) fn next_ready(&mut self) -> Option<(Name, VecDeque<ConnId>)> {
         let name = self.ready.pop_front()?;
         self.marked.remove(&name);
@@ -191,7 +191,7 @@ impl Blocking {
         Some((name, queue))
     }
 
-    /// Takes a client's request if it has an answer now that a key holds this.
+    /// Takes a client's request if the key's current value satisfies it.
     pub(crate) fn take_if_met(
         &mut self,
         conn: ConnId,
@@ -208,41 +208,39 @@ impl Blocking {
         Some(Held { conn, requests, waited: Some(deadline) })
     }
 
-    /// Gives up all requests: their clients wait for something else from now on.
+    /// Takes all requests, so that their clients can wait for something else.
     pub(crate) fn take_all(&mut self) -> Vec<Held> {
         let waiting: Vec<ConnId> = self.waiters.keys().copied().collect();
         waiting.into_iter().filter_map(|conn| self.take(conn)).collect()
     }
 
-    /// Whether a request is being run anew because there may be something for it. Where it is run
-    /// has been decided.
+    /// Whether a request is being retried for a ready key and needs no cluster routing.
     pub(crate) fn is_serving(&self) -> bool {
         self.serving && self.waited.is_some() && !self.key_is_gone
     }
 
-    /// Until when the request at hand may wait, if it has waited before.
+    /// Returns the original deadline of the current request, if it was blocked before.
     pub(crate) fn waited(&self) -> Option<Deadline> {
         self.waited
     }
 
-    /// The same; a request that is run anew waits no longer for that.
+    /// Takes that deadline, so that a retry does not extend the timeout.
     pub(crate) fn take_waited(&mut self) -> Option<Deadline> {
         self.waited.take()
     }
 
-    /// A request is run anew, or `None`: is over.
+    /// Sets the original deadline before a retry, or clears it with `None` afterwards.
     pub(crate) fn run_anew(&mut self, waited: Option<Deadline>) {
         self.waited = waited;
     }
 }
 
-/// The sessions, and where ended requests are counted.
+/// The sessions and statistics needed to reply to a blocked client.
 pub(crate) type Answering<'n> = (&'n mut Sessions, &'n mut Statistics);
 
-/// Whose time is over.
+/// Timeouts and forced unblocking.
 impl Blocking {
-    /// Ends a client's wait with this answer, or with that for the end of its time; whether it did
-    /// wait.
+    /// Unblocks a client with `answer`, or with its timeout reply. Returns whether it was blocked.
     pub(crate) fn end(
         &mut self,
         conn: ConnId,
@@ -252,7 +250,7 @@ impl Blocking {
     ) -> bool {
         let Some(waiter) = self.remove(conn) else { return false };
         let answer = answer.unwrap_or(&waiter.nothing);
-        // It was not counted when it began to wait.
+        // The command was not counted when it blocked.
         let (row, ..) = waiter.requests.get(0);
         statistics.processed += 1;
         statistics.ran(row.id, 0);
@@ -263,7 +261,7 @@ impl Blocking {
         true
     }
 
-    /// Answers those whose time is over.
+    /// Unblocks the clients that have timed out.
     pub(crate) fn end_due(
         &mut self,
         now: Instant,
@@ -277,7 +275,7 @@ impl Blocking {
         }
     }
 
-    /// We are no primary any more: what these clients wait to change is not ours to change.
+    /// Unblocks and disconnects all clients because this node is no longer a primary.
     pub(crate) fn end_all(&mut self, (sessions, statistics): Answering<'_>, out: &mut Out) {
         let waiting: Vec<ConnId> = self.waiters.keys().copied().collect();
         for conn in waiting {

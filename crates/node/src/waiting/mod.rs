@@ -1,6 +1,7 @@
-//! What clients wait for over several turns: the end of a pause, elements, replicas, disks.
+//! Blocked clients: CLIENT PAUSE, blocking commands, WAIT and WAITAOF.
 //!
-//! Each keeps its clients and says when one may go on; the node then runs or answers them.
+//! Each submodule tracks its clients and reports when one can resume. The node then executes or
+//! answers the request.
 
 mod blocking;
 mod pause;
@@ -13,13 +14,13 @@ pub(crate) use waits::{Goal, Holders, NO_FILE, Waits};
 use front::Requests;
 use machine::{ConnId, Instant};
 
-/// Until when a client waits; `None`: for ever.
+/// When a blocked client times out; `None` means never.
 pub(crate) type Deadline = Option<Instant>;
 
-/// A request that was held back on its way.
+/// A request whose execution was delayed.
 pub(crate) struct Held {
     pub(crate) conn: ConnId,
     pub(crate) requests: Requests,
-    /// It has waited for elements before: until when it may.
+    /// Its original deadline, if it was blocked on keys before.
     pub(crate) waited: Option<Deadline>,
 }

@@ -1,17 +1,18 @@
-//! CLIENT PAUSE: requests wait, and nothing else changes data or moves the stream meanwhile.
+//! CLIENT PAUSE and internal write pauses. Requests wait, and nothing else changes the data or the
+//! replication offset meanwhile.
 
 use super::Held;
 use machine::{ConnId, Instant, Span};
 
-/// Until when clients are held back, and which of their requests.
+/// The pause state and the requests that it delays.
 #[derive(Default)]
 pub(crate) struct Pause {
     until: Option<Instant>,
     /// All requests wait, not only those that may write.
     all: bool,
-    /// Why requests that write are held back beside that.
+    /// Internal reasons to pause writes, as [`hold`] bits.
     held: u8,
-    /// We have become a replica meanwhile, and those who write do not know it yet.
+    /// This node became a replica during the pause, and writing clients have not been told yet.
     demoted: bool,
     /// When [`hold::LEASE`] ends at the latest.
     lease_until: Option<Instant>,
@@ -19,64 +20,65 @@ pub(crate) struct Pause {
     postponed: Vec<Held>,
 }
 
-/// Reasons of our own to hold back requests that write.
+/// Internal reasons to pause writes.
 pub(crate) mod hold {
-    /// The role is being handed over.
+    /// FAILOVER is in progress.
     pub(crate) const FAILOVER: u8 = 1;
-    /// The process is about to end.
+    /// A shutdown is in progress.
     pub(crate) const SHUTDOWN: u8 = 2;
-    /// A replica of the cluster is taking over.
+    /// A manual cluster failover is in progress.
     pub(crate) const MANUAL: u8 = 4;
-    /// We have taken over and the lease is on its way.
+    /// This node was promoted and is waiting for its write lease.
     pub(crate) const LEASE: u8 = 8;
-    /// We have started again, and our replicas are on their way back.
+    /// This node has restarted and is waiting for its replicas to reconnect.
     pub(crate) const RECONNECT: u8 = 16;
-    /// A script has paused.
+    /// A running script has yielded to the event loop.
     pub(crate) const SCRIPT: u8 = 32;
 }
 
 impl Pause {
-    /// A client asks for one. A longer pause, or one of all requests, is not cut short by another.
+    /// Starts a CLIENT PAUSE. It never shortens or weakens a pause that is already active.
     pub(crate) fn begin(&mut self, span: Span, all: bool, now: Instant) {
         let until = now + span;
         self.until = Some(self.until.map_or(until, |before| before.max(until)));
         self.all |= all;
     }
 
-    /// Ends what a client asked for.
+    /// Ends the CLIENT PAUSE.
     pub(crate) fn end(&mut self) {
         self.until = None;
         self.all = false;
         self.demoted &= self.covers_handover();
     }
 
-    /// Whether there is one.
+    /// Whether any pause is active.
     pub(crate) fn is_on(&self) -> bool {
         self.until.is_some() || self.held != 0
     }
 
-    /// Whether what a primary says waits, too: a client has asked for it, or a script is half done.
+    /// Whether commands from the primary must wait too: during CLIENT PAUSE or an unfinished
+    /// script.
     pub(crate) fn is_asked(&self) -> bool {
         self.until.is_some() || self.held & hold::SCRIPT != 0
     }
 
-    /// Whether there is one only because a script has paused.
+    /// Whether a yielded script is the only reason for the pause.
     pub(crate) fn is_for_script(&self) -> bool {
         self.until.is_none() && self.held == hold::SCRIPT
     }
 
-    /// Whether the stream has to stay where it is: somebody may wait for a replica to reach its
-    /// end. A script asks for no such thing.
+    /// Whether the replication offset must not move, because a failover may be waiting for a
+    /// replica to catch up. A script does not require this.
     pub(crate) fn stops_stream(&self) -> bool {
         self.is_on() && !self.is_for_script()
     }
 
-    /// Whether requests have to wait for its end, those that may write or others.
+    /// Whether a request must wait. `writes` is whether it may write.
     pub(crate) fn delays(&self, writes: bool) -> bool {
         self.is_on() && (writes || self.all || self.held & hold::SCRIPT != 0)
     }
 
-    /// Begins or ends to hold back requests that write, for a reason.
+    /// Sets or clears an internal reason to pause writes.
     pub(crate) fn hold(&mut self, reason: u8, on: bool) {
         if on {
             self.held |= reason;
@@ -86,44 +88,44 @@ impl Pause {
         self.demoted &= self.covers_handover();
     }
 
-    /// Whether clients may be sent elsewhere before it ends: by who hands our role over.
+    /// Whether a failover may redirect clients before the pause ends.
     fn covers_handover(&self) -> bool {
         self.until.is_some() || self.held & hold::FAILOVER != 0
     }
 
-    /// We have become a replica.
+    /// Records that this node has become a replica.
     pub(crate) fn demote(&mut self) {
         self.demoted = self.covers_handover();
     }
 
-    /// Whether those who write hear only at its end that we are a replica.
+    /// Whether writing clients learn of the demotion only when the pause ends.
     pub(crate) fn hides_role(&self) -> bool {
         self.demoted
     }
 
-    /// Holds back requests that write until we have a lease, but no longer than this.
+    /// Pauses writes until the lease arrives, but no longer than `until`.
     pub(crate) fn await_lease(&mut self, until: Instant) {
         self.hold(hold::LEASE, true);
         self.lease_until = Some(until);
     }
 
-    /// Whether slots are being handed over, so that a lease may be missing for a moment.
+    /// Whether a cluster failover is in progress, so that the lease may be missing briefly.
     pub(crate) fn is_handover(&self) -> bool {
         self.held & (hold::LEASE | hold::MANUAL) != 0
     }
 
-    /// There is a lease, or nothing to wait for.
+    /// Ends the wait for a lease.
     pub(crate) fn lease_settled(&mut self) {
         self.hold(hold::LEASE, false);
         self.lease_until = None;
     }
 
-    /// When it ends.
+    /// Returns the next timer deadline.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.until.into_iter().chain(self.lease_until).min()
     }
 
-    /// What of it is due by time.
+    /// Ends the pauses that have timed out.
     pub(crate) fn tick(&mut self, now: Instant) {
         if self.until.is_some_and(|until| until <= now) {
             self.end();
@@ -133,7 +135,7 @@ impl Pause {
         }
     }
 
-    /// Keeps a request for the end.
+    /// Stores a request until the pause ends.
     pub(crate) fn postpone(&mut self, held: Held) {
         self.postponed.push(held);
     }
@@ -143,7 +145,7 @@ impl Pause {
         if self.is_on() { Vec::new() } else { std::mem::take(&mut self.postponed) }
     }
 
-    /// All requests, to be told something else than to wait.
+    /// Takes all delayed requests, even during a pause, to answer them otherwise.
     pub(crate) fn take_all(&mut self) -> Vec<Held> {
         std::mem::take(&mut self.postponed)
     }
@@ -153,7 +155,7 @@ impl Pause {
         self.postponed.len()
     }
 
-    /// A client is gone.
+    /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.postponed.retain(|held| held.conn != conn);
     }

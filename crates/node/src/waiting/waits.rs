@@ -1,4 +1,4 @@
-//! Clients of WAIT and WAITAOF, until enough others, or disks, have what they wrote.
+//! Clients blocked in WAIT or WAITAOF until their writes are replicated or fsynced.
 
 use crate::config::Config;
 use crate::files::Files;
@@ -10,11 +10,11 @@ use machine::{ConnId, Instant, Out};
 use replication::Replicas;
 use wire::command::CommandId;
 
-/// What a client says that needs a file of ours where there is none.
+/// The error for WAITAOF with `numlocal` when the AOF is disabled.
 pub(crate) const NO_FILE: &str =
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 
-/// See the module's documentation.
+/// The clients blocked in WAIT or WAITAOF.
 #[derive(Default)]
 pub(crate) struct Waits {
     waits: Vec<Wait>,
@@ -29,26 +29,26 @@ struct Wait {
 /// What a client waits for.
 #[derive(Clone, Copy)]
 pub(crate) struct Goal {
-    /// Position of its last write; none: it has written nothing.
+    /// The replication offset of its last write; `None` if it has not written.
     pub(crate) position: Option<u64>,
-    /// So many replicas have it.
+    /// `numreplicas`.
     pub(crate) replicas: usize,
-    /// WAITAOF: they have it on their disks, and so have we if that is wanted.
+    /// `Some` for WAITAOF, with whether a local fsync is required too.
     pub(crate) disk: Option<bool>,
 }
 
-/// Who may have what clients wrote.
+/// The replicas and local AOF that can acknowledge writes.
 #[derive(Clone, Copy)]
 pub(crate) struct Holders<'n> {
     replicas: &'n Replicas,
     /// `appendonly`.
     file: bool,
-    /// The position that this file has on the disk; none: it is not whole.
+    /// The offset fsynced to the local AOF; `None` if the AOF is incomplete.
     synced: Option<u64>,
 }
 
 impl<'n> Holders<'n> {
-    /// Everybody there is.
+    /// Collects the node's current replication and AOF state.
     pub(crate) fn new(serving: &'n Serving, files: &Files, config: &Config) -> Self {
         let (replicas, file) = (serving.replicas(), config.aof.on);
         Holders { replicas, file, synced: files.aof().synced() }
@@ -56,12 +56,12 @@ impl<'n> Holders<'n> {
 }
 
 impl Goal {
-    /// Whether our disk has it.
+    /// Whether the write is fsynced locally.
     fn is_here(&self, holders: Holders<'_>) -> bool {
         holders.file && self.position.is_none_or(|position| holders.synced >= Some(position))
     }
 
-    /// How many replicas have it.
+    /// Counts the replicas that have acknowledged the write.
     pub(crate) fn replicas(&self, holders: Holders<'_>) -> usize {
         match self.disk {
             Some(_) => holders.replicas.synced(self.position),
@@ -69,18 +69,18 @@ impl Goal {
         }
     }
 
-    /// Whether there is nothing to wait for, or nothing that could come.
+    /// Whether the target is reached or cannot be reached.
     pub(crate) fn is_settled(&self, holders: Holders<'_>) -> bool {
         let here = self.disk != Some(true) || self.is_here(holders);
         self.is_hopeless(holders) || here && self.replicas(holders) >= self.replicas
     }
 
-    /// Whether our disk is wanted, and there is no file.
+    /// Whether a local fsync is required but the AOF is disabled.
     pub(crate) fn is_hopeless(&self, holders: Holders<'_>) -> bool {
         self.disk == Some(true) && !holders.file
     }
 
-    /// What the client is told when its wait ends.
+    /// Returns the reply for the client.
     pub(crate) fn reply(&self, holders: Holders<'_>) -> String {
         let replicas = self.replicas(holders);
         match self.disk {
@@ -101,12 +101,12 @@ impl Goal {
 }
 
 impl Waits {
-    /// A client waits, at most up to a moment.
+    /// Blocks a client, until `deadline` at most.
     pub(crate) fn add(&mut self, conn: ConnId, goal: Goal, deadline: Option<Instant>) {
         self.waits.push(Wait { conn, goal, deadline });
     }
 
-    /// Answers those whose goal or time has come.
+    /// Replies to the clients that have reached their target or timed out.
     pub(crate) fn answer_done(
         &mut self,
         holders: Holders<'_>,
@@ -124,7 +124,8 @@ impl Waits {
         }
     }
 
-    /// Ends a client's wait before its time, with an error if so wanted; whether there was one.
+    /// Handles CLIENT UNBLOCK, with an error if `failing`. Returns whether the client was blocked
+    /// here.
     pub(crate) fn end(
         &mut self,
         conn: ConnId,
@@ -144,7 +145,7 @@ impl Waits {
         true
     }
 
-    /// We are no primary any more: nobody's writes will be acknowledged.
+    /// Unblocks and disconnects all clients because this node is no longer a primary.
     pub(crate) fn end_all(&mut self, statistics: &mut Statistics, out: &mut Out) {
         for wait in std::mem::take(&mut self.waits) {
             wait.goal.count(DEMOTED, statistics);
@@ -153,23 +154,23 @@ impl Waits {
         }
     }
 
-    /// A client has gone.
+    /// Removes a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.waits.retain(|wait| wait.conn != conn);
     }
 
-    /// When the next one runs out of time.
+    /// Returns the earliest timeout.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.waits.iter().filter_map(|wait| wait.deadline).min()
     }
 
-    /// How many wait, and for how many that ends by itself.
+    /// Returns the number of blocked clients, and how many of them have a timeout.
     pub(crate) fn count(&self) -> (usize, usize) {
         let bounded = self.waits.iter().filter(|wait| wait.deadline.is_some()).count();
         (self.waits.len(), bounded)
     }
 
-    /// Whether anybody waits.
+    /// Whether no client is blocked.
     pub(crate) fn is_empty(&self) -> bool {
         self.waits.is_empty()
     }
