@@ -51,10 +51,10 @@ fn advice(event: &str) -> &'static [&'static str] {
              use SCAN instead of KEYS.",
             "Use UNLINK instead of DEL for large values.",
         ],
-        "fast-command" => &[
-            "Normally fast commands were slow: check whether the host is swapping, is short of \
-             CPU, or has a noisy neighbour.",
-        ],
+        "fast-command" => {
+            &["Normally fast commands were slow: check whether the host is swapping, is short of \
+             CPU, or has a noisy neighbour."]
+        }
         "expire-cycle" => &["Many keys expire at the same moment: spread their times to live."],
         "eviction-cycle" | "eviction-del" => {
             &["Memory is at its limit: raise maxmemory, or write less at a time."]
