@@ -1,32 +1,31 @@
-//! The access bits of an entry: when it was last used or, for LFU, how often of late.
+//! Per-key access bits for LRU and LFU eviction.
 //!
-//! For LRU they are the seconds of the clock. For LFU they are, as in Redis, 16 bits of minutes and
-//! a counter of eight, which grows with the logarithm of the uses and shrinks as minutes go by. A
-//! bit above these 24 says which. So what was written under one kind of policy is still understood
-//! when the settings have changed to the other: it is converted as it is read.
+//! LRU stores a 24-bit clock in seconds. LFU stores, as in Redis, 16 bits of minutes and an 8-bit
+//! logarithmic counter that decays over time. A flag above the 24 bits identifies the format, so
+//! bits written under one policy are converted on read after `maxmemory-policy` changes.
 
 use crate::random::Random;
 use crate::table::EntryRef;
 
-/// Above the 24 bits: they are LFU's.
+/// Flag that marks the 24 bits as LFU data.
 const LFU: u32 = 1 << 31;
 const BITS: u32 = 0x00FF_FFFF;
-/// What the counter of a new key starts with, so that it is not the first to go.
+/// Initial LFU counter, so that a new key is not evicted first.
 const FIRST: u32 = 5;
-/// Bits from up to a day ahead are of a key that is used just now: a clock was set back, or a
-/// snapshot has taken the key after its start.
+/// An access time up to a day in the future counts as now: the clock was set back, or a snapshot
+/// captured the key after its start time.
 const AHEAD_SECS: u32 = 86_400;
 
-/// The access bits of a key that is made or used now, and which kind they are.
+/// The current time as access bits, in the format of the active policy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Stamp(
-    /// The bits, and above them the same moment as the other kind has it. One word: it is copied
-    /// right after it was written, and two halves would have to reach the cache first.
+    /// Low half: the active format. High half: the same time in the other format. A single word
+    /// avoids a store-forwarding stall when the value is copied right after it is written.
     u64,
 );
 
 impl Stamp {
-    /// At this time, in Unix milliseconds, under an LFU policy or any other.
+    /// Creates the clock for a Unix time in milliseconds.
     pub fn new(millis: u64, lfu: bool) -> Self {
         let lru = (millis / 1000) as u32 & BITS;
         let counted = LFU | ((millis / 60_000) as u32 & 0xFFFF) << 8 | FIRST;
@@ -34,7 +33,7 @@ impl Stamp {
         Stamp(u64::from(other) << 32 | u64::from(now))
     }
 
-    /// Whether entries count how often they are used.
+    /// Whether an LFU policy is active.
     #[inline]
     pub fn is_lfu(self) -> bool {
         self.bits() & LFU != 0
@@ -46,7 +45,7 @@ impl Stamp {
         self.0 as u32
     }
 
-    /// For how many seconds an entry with these bits has not been used.
+    /// Returns the idle time in seconds of an entry with these bits.
     pub fn idle(self, access: u32) -> u32 {
         let [lru, lfu] = self.both();
         if access & LFU != 0 {
@@ -56,8 +55,8 @@ impl Stamp {
         if idle > BITS - AHEAD_SECS { 0 } else { idle }
     }
 
-    /// The counter in these bits as of now, with `decay` minutes to a step down. A key of which
-    /// only the last use is known counts as one that was new then.
+    /// Returns the LFU counter, decremented once per `decay` minutes. A key with LRU bits counts as
+    /// created at its last access.
     pub fn frequency(self, access: u32, decay: u32) -> u8 {
         let [_, lfu] = self.both();
         let (counter, minutes) = match access & LFU {
@@ -74,12 +73,12 @@ impl Stamp {
         if self.is_lfu() { [other, now] } else { [now, other] }
     }
 
-    /// The bits of an entry whose idle seconds or frequency are known from elsewhere. What the
-    /// policy does not track is ignored.
+    /// Returns access bits for an idle time or frequency from RESTORE or an RDB file. The value
+    /// that the policy does not track is ignored.
     pub fn known(self, idle: Option<u64>, frequency: Option<u8>) -> u32 {
         match (self.is_lfu(), idle, frequency) {
             (true, _, Some(frequency)) => self.bits() & !0xFF | u32::from(frequency),
-            // Beyond the clock's reach: as long ago as it can tell from the future.
+            // Clamp to half the clock range so that the result is not read as a future time.
             (false, Some(idle), _) => {
                 self.bits().wrapping_sub(idle.min(u64::from(BITS / 2)) as u32) & BITS
             }
@@ -88,18 +87,18 @@ impl Stamp {
     }
 }
 
-/// The minutes from one use to another, as LFU's bits tell them.
+/// Returns the minutes between two LFU timestamps.
 fn minutes_between(earlier: u32, later: u32) -> u32 {
     let minutes = (later >> 8).wrapping_sub(earlier >> 8) & 0xFFFF;
     if minutes > 0xFFFF - AHEAD_SECS / 60 { 0 } else { minutes }
 }
 
-/// How entries count their uses under an LFU policy.
+/// LFU settings and the RNG for counter increments.
 #[derive(Clone, Debug)]
 pub struct Frequency {
-    /// `lfu-log-factor`: the larger, the more uses a step up takes.
+    /// `lfu-log-factor`: larger values need more accesses per increment.
     pub log_factor: u32,
-    /// `lfu-decay-time`: minutes to a step down; 0: never.
+    /// `lfu-decay-time`: minutes per decrement; 0 disables decay.
     pub decay: u32,
     random: Random,
 }
@@ -111,12 +110,12 @@ impl Default for Frequency {
 }
 
 impl Frequency {
-    /// Redis's settings, and chance from a seed.
+    /// Creates Redis's default settings with a seeded RNG.
     pub fn new(seed: u64) -> Self {
         Frequency { random: Random::new(seed), ..Frequency::default() }
     }
 
-    /// An entry is used.
+    /// Records an access to an entry.
     #[inline]
     pub(crate) fn touch(&mut self, stamp: Stamp, entry: EntryRef<'_>) {
         let access = entry.access();
@@ -132,7 +131,7 @@ impl Frequency {
         entry.set_access(stamp.bits() & !0xFF | counter);
     }
 
-    /// Whether a counter grows at this use: the higher it is, the more seldom.
+    /// Decides whether to increment the counter; higher counters are less likely to grow.
     fn steps_up(&mut self, counter: u32) -> bool {
         let uses = u64::from(counter.saturating_sub(FIRST)) * u64::from(self.log_factor) + 1;
         counter < 255 && self.random.below(uses) == 0

@@ -1,8 +1,8 @@
-//! DEBUG DIGEST: a number that two servers share exactly when their data is equal.
+//! DEBUG DIGEST: a checksum for comparing the data of two servers.
 //!
-//! The digest of a key is a chain of SHA-1 sums over its name, its type and its value; whether it
-//! expires counts, when does not. Those of all keys are joined by XOR, so that their order does
-//! not matter. The steps are Redis's, so that its digests can be compared with ours.
+//! A key's digest chains SHA-1 over its name, type and value. Having a TTL counts; its value does
+//! not. Key digests are combined with XOR, so order is irrelevant. The algorithm matches Redis's,
+//! so the digests are comparable.
 
 use crate::intset::Intset;
 use crate::keyspace::Keyspace;
@@ -17,17 +17,17 @@ use wire::number::parse_f64;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Digest([u8; 20]);
 
-/// What stands for an expiry.
+/// Marker mixed in for a key with a TTL.
 const EXPIRES: &[u8] = b"!!expire!!";
 
 impl Digest {
-    /// Adds `bytes` so that their place among others does not matter.
+    /// Mixes in `bytes`, independent of order.
     fn join(&mut self, bytes: &[u8]) {
         let sum = Sha1::digest(bytes);
         self.0.iter_mut().zip(sum).for_each(|(byte, other)| *byte ^= other);
     }
 
-    /// Adds `bytes` so that their place does matter.
+    /// Mixes in `bytes`, dependent on order.
     fn chain(&mut self, bytes: &[u8]) {
         self.join(bytes);
         self.0 = Sha1::digest(self.0).into();
@@ -84,7 +84,7 @@ impl Digest {
         }
     }
 
-    /// Adds two that belong together, whose place among other pairs does not matter.
+    /// Mixes in a pair, independent of the order of pairs.
     fn join_pair(&mut self, first: &[u8], second: &[u8]) {
         let mut pair = Digest::default();
         pair.chain(first);
@@ -96,14 +96,14 @@ impl Digest {
         self.join_pair(member, general(score).as_bytes());
     }
 
-    /// The digest of a value, its key left out.
+    /// Returns the digest of a value without its key.
     pub fn of_value(entry: EntryRef<'_>) -> Digest {
         let mut digest = Digest::default();
         digest.chain_value(entry);
         digest
     }
 
-    /// The digest of everything.
+    /// Returns the digest of all databases.
     pub fn of_all(keyspace: &Keyspace) -> Digest {
         let mut all = Digest::default();
         for db in 0..keyspace.databases() {

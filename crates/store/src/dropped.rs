@@ -1,42 +1,42 @@
-//! Large collections on their way out: freeing them takes long, and is left to another thread.
+//! Lazy freeing: large collections are slow to drop, so a background thread frees them.
 
 use crate::value::Large;
 
-/// What waits to be freed.
+/// Collections waiting to be freed.
 #[derive(Default, Debug)]
 pub struct Dropped {
-    /// Collections that no key has any more. A snapshot may still share them.
+    /// Collections removed from the keyspace. A snapshot may still share them.
     orphans: Vec<Large>,
-    /// Bytes of these.
+    /// Size of `orphans` in bytes.
     bytes: usize,
-    /// What a snapshot shared that was given up. Most of it lives on as some key's value.
+    /// Clones from an aborted snapshot. Most of their memory is still shared with live keys.
     clones: Vec<Large>,
 }
 
 impl Dropped {
-    /// Takes a collection that was a key's.
+    /// Queues a collection removed from the keyspace.
     pub(crate) fn push(&mut self, large: Large) {
         self.bytes += large.footprint();
         self.orphans.push(large);
     }
 
-    /// Takes what a snapshot shared.
+    /// Queues the clones of an aborted snapshot.
     pub(crate) fn give_up(&mut self, clones: impl IntoIterator<Item = Large>) {
         self.clones.extend(clones);
     }
 
-    /// Whether nothing waits.
+    /// Whether the queue is empty.
     pub fn is_empty(&self) -> bool {
         self.orphans.is_empty() && self.clones.is_empty()
     }
 
-    /// Bytes of what no key has any more.
+    /// Returns the bytes of queued collections that were removed from the keyspace.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Frees it all; how many of [`Dropped::bytes`] stay because somebody else shares them. Calls
-    /// `pause` all the while.
+    /// Frees everything, calling `pause` periodically. Returns how many of [`Dropped::bytes`] stay
+    /// allocated because they are shared.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         for clone in self.clones {
             clone.free(pause);

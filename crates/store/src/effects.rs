@@ -1,13 +1,12 @@
-//! What a command did to the data: in the form that replicas and the append-only file repeat, and
-//! as events of keys.
+//! The effects of a command: commands to propagate to replicas and the AOF, and key events.
 
 use crate::events::{Classes, Event, Happenings};
 use wire::request::encode;
 
-/// The effects of the command at hand.
+/// The effects of the current command.
 ///
-/// When nobody records (no replica, no append-only file), only the count of changes is kept. Events
-/// are kept when somebody listens.
+/// Without a replica or AOF, only the change count is kept. Only events of enabled classes are
+/// recorded.
 #[derive(Default, Debug)]
 pub struct Effects {
     recording: bool,
@@ -21,29 +20,29 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Whether effects are to be encoded.
+    /// Enables or disables encoding of commands for propagation.
     pub fn record(&mut self, recording: bool) {
         self.recording = recording;
     }
 
-    /// Whether they are: if not, nobody needs to put their words together.
+    /// Whether commands are encoded. If not, callers can skip building their arguments.
     #[inline]
     pub fn is_recording(&self) -> bool {
         self.recording
     }
 
-    /// Which events are to be kept; none at first.
+    /// Sets the event classes to record. The default is none.
     pub fn tell(&mut self, classes: Classes) {
         self.told = classes;
     }
 
-    /// Whether events of any of these classes are kept.
+    /// Whether any of these event classes is recorded.
     #[inline(always)]
     pub fn tells(&self, classes: Classes) -> bool {
         self.told.overlap(classes)
     }
 
-    /// Says what happened to a key, whoever caused it.
+    /// Records a key event if its class is enabled.
     #[inline(always)]
     pub fn happened(&mut self, event: Event, db: u32, key: &[u8]) {
         if self.tells(event.class) {
@@ -51,26 +50,27 @@ impl Effects {
         }
     }
 
-    /// Events since the last [`Effects::take_happenings`]. There may be some where nothing changed.
+    /// Returns the events since the last [`Effects::take_happenings`]. Some, such as a key miss,
+    /// are not changes.
     #[inline]
     pub fn happenings(&self) -> &Happenings {
         &self.happenings
     }
 
-    /// Puts the events into `happenings`, in place of what it holds, and starts anew.
+    /// Moves the recorded events into `happenings`, replacing its contents.
     pub fn take_happenings(&mut self, happenings: &mut Happenings) {
         happenings.clear();
         std::mem::swap(happenings, &mut self.happenings);
     }
 
-    /// The request as received repeats what it did.
+    /// Counts changes and propagates the request unchanged.
     #[inline]
     pub fn verbatim(&mut self, changes: u64) {
         self.changes += changes;
         self.verbatim = self.recording;
     }
 
-    /// This command repeats what was done.
+    /// Counts changes and propagates `args` as a command.
     pub fn command(&mut self, changes: u64, args: &[&[u8]]) {
         self.changes += changes;
         if !self.recording {
@@ -80,8 +80,8 @@ impl Effects {
         encode(args, &mut self.bytes);
     }
 
-    /// What the command does is removing keys that it met by chance: each removal stands for
-    /// itself, and no transaction holds them together.
+    /// Marks the effects as deletions of expired keys found in passing. They are propagated without
+    /// MULTI/EXEC.
     pub fn apart(&mut self) {
         self.apart = true;
     }
@@ -92,7 +92,7 @@ impl Effects {
         self.changes
     }
 
-    /// Ends the command: what it did, with `bytes` filled by encoded commands, and starts anew.
+    /// Ends the command: moves the encoded commands into `bytes`, resets and returns a summary.
     #[inline]
     pub fn take(&mut self, bytes: &mut Vec<u8>) -> Taken {
         let taken = Taken {
@@ -111,16 +111,16 @@ impl Effects {
     }
 }
 
-/// What a command did.
+/// Summary of a command's effects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Taken {
     /// Changes, as `rdb_changes_since_last_save` counts them.
     pub changes: u64,
-    /// Whether the request itself comes after the encoded commands. Not, if nobody records.
+    /// Whether to propagate the request itself after the encoded commands. False if not recording.
     pub verbatim: bool,
     /// How many commands were encoded.
     pub commands: u32,
-    /// Whether they stand each for itself.
+    /// Whether to propagate the commands without MULTI/EXEC.
     pub apart: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What happens to keys: events with the names and classes of Redis's keyspace notifications.
+//! Key events, with the names and classes of Redis's keyspace notifications.
 
 /// Classes of events. Each has a letter in `notify-keyspace-events`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -11,14 +11,14 @@ impl Classes {
     pub const CHANGES: Classes = Classes((1 << Self::CHANGING) - 1);
     /// Every class that has a letter.
     pub const ALL: Classes = Classes((1 << Self::LETTERS.len()) - 1);
-    /// What happens to all keys of a database at once. Redis notifies nobody of it.
+    /// Events that affect a whole database. Redis sends no notification for these.
     pub const WHOLE: Classes = Classes(1 << Self::LETTERS.len());
 
-    /// The first of them are the classes of changes.
+    /// The first `CHANGING` letters are the classes of changes.
     const LETTERS: [u8; 12] = *b"g$lshzxetdmn";
     const CHANGING: usize = 10;
 
-    /// The class of a letter, if it is one.
+    /// Returns the class for a `notify-keyspace-events` letter.
     pub const fn of(letter: u8) -> Option<Classes> {
         let mut index = 0;
         while index < Self::LETTERS.len() {
@@ -35,20 +35,20 @@ impl Classes {
         Self::LETTERS.get(self.0.trailing_zeros() as usize).copied().unwrap_or_default()
     }
 
-    /// These and others.
+    /// Returns the union of both sets.
     #[inline]
     pub const fn and(self, others: Classes) -> Classes {
         Classes(self.0 | others.0)
     }
 
-    /// Whether there are any of these others among them.
+    /// Whether the two sets intersect.
     #[inline]
     pub const fn overlap(self, others: Classes) -> bool {
         self.0 & others.0 != 0
     }
 }
 
-/// What can happen to a key.
+/// A type of keyspace notification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Event {
     /// Its only class.
@@ -130,20 +130,20 @@ impl Event {
 
     /// The database was emptied; there is no key to name.
     pub const FLUSHED: Event = Event { class: Classes::WHOLE, name: "flushed" };
-    /// The database got the keys of another one.
+    /// SWAPDB replaced the database's keys.
     pub const SWAPPED: Event = Event { class: Classes::WHOLE, name: "swapped" };
 
-    /// Its time had come.
+    /// The key expired.
     pub const EXPIRED: Event = event(b'x', "expired");
-    /// It had to make room.
+    /// The key was evicted.
     pub const EVICTED: Event = event(b'e', "evicted");
-    /// Somebody wanted to read it, and there was none.
+    /// A read found no such key.
     pub const KEYMISS: Event = event(b'm', "keymiss");
-    /// There was none before; what made it follows.
+    /// The key was created; the event of the creating command follows.
     pub const NEW: Event = event(b'n', "new");
 }
 
-/// Events in their order, with their keys.
+/// An ordered list of events with their keys.
 #[derive(Default, Debug)]
 pub struct Happenings {
     list: Vec<Happening>,
@@ -155,12 +155,12 @@ pub struct Happenings {
 struct Happening {
     event: Event,
     db: u32,
-    /// Where its key ends; it begins where the one before ends.
+    /// End offset of the key, which starts where the previous one ends.
     end: usize,
 }
 
 impl Happenings {
-    /// Adds one.
+    /// Appends an event.
     #[cold]
     #[inline(never)]
     pub(crate) fn push(&mut self, event: Event, db: u32, key: &[u8]) {
@@ -168,19 +168,19 @@ impl Happenings {
         self.list.push(Happening { event, db, end: self.keys.len() });
     }
 
-    /// Whether nothing happened.
+    /// Whether there are no events.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    /// Forgets all and keeps the room.
+    /// Removes all events and keeps the capacity.
     pub fn clear(&mut self) {
         self.list.clear();
         self.keys.clear();
     }
 
-    /// Events with their databases and keys, the first one first.
+    /// Iterates over (event, database, key), oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (Event, u32, &[u8])> {
         let mut start = 0;
         self.list.iter().map(move |one| {

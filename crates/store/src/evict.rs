@@ -1,8 +1,8 @@
-//! Making room: keys are removed by a policy before their time.
+//! `maxmemory` eviction.
 //!
-//! No list orders keys by their use. A few keys are drawn at random, and the best candidates of
-//! many draws are kept in a small pool, as Redis does it: the one that goes is nearly always among
-//! the few percent that a perfect order would take first.
+//! As in Redis, there is no LRU list: keys are sampled at random and the best candidates are kept
+//! in a small pool. The evicted key is nearly always among the few percent that an exact ordering
+//! would evict first.
 
 use crate::access::Stamp;
 use crate::keyspace::{Keyspace, Place};
@@ -10,19 +10,19 @@ use crate::table::{EntryRef, Hash};
 
 /// How many candidates are kept.
 const POOL: usize = 16;
-/// After how many draws the databases are weighed again.
+/// Sampling rounds before the database weights are recomputed.
 const DRAWS: u32 = 64;
-/// Draws that may find nothing before buckets are searched in order.
+/// Empty sampling rounds before falling back to a sequential scan.
 const TRIES: u32 = 4;
 /// Buckets searched in order at a time.
 const SWEEP: u32 = 256;
 
-/// Which keys go first.
+/// Which keys are evicted first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Order {
-    /// Those not used for the longest time.
+    /// Least recently used.
     Idle,
-    /// Those used least often.
+    /// Least frequently used.
     Seldom,
     /// Those that expire soonest.
     Soonest,
@@ -30,23 +30,23 @@ pub enum Order {
     Random,
 }
 
-/// An eviction policy, and what it needs to know.
+/// An eviction policy and its parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Which keys go first.
+    /// Which keys are evicted first.
     pub order: Order,
-    /// Only keys with an expiry may go.
+    /// Evict only keys with a TTL.
     pub volatile: bool,
-    /// How many keys are drawn for each that goes.
+    /// `maxmemory-samples`: keys sampled per eviction.
     pub samples: u32,
-    /// The time, and what access bits mean.
+    /// The current access clock.
     pub stamp: Stamp,
     /// `lfu-decay-time`.
     pub decay: u32,
 }
 
 impl Rule {
-    /// How much an entry deserves to go: the larger, the sooner.
+    /// Returns the eviction score; higher scores are evicted first.
     fn score(&self, entry: EntryRef<'_>) -> u64 {
         match self.order {
             Order::Idle => u64::from(self.stamp.idle(entry.access())),
@@ -64,28 +64,28 @@ pub struct Evicted {
     pub keys: u32,
     /// Bytes of their entries and values.
     pub bytes: usize,
-    /// There is nothing left that may go.
+    /// No evictable key remains.
     pub exhausted: bool,
 }
 
-/// Candidates from the draws so far, and how to draw.
+/// Eviction candidates and sampling state.
 #[derive(Default)]
 pub(crate) struct Pool {
     /// By score, the best last.
     candidates: Vec<Candidate>,
-    /// What the scores mean.
+    /// The order and volatile flag that the scores were computed for.
     kind: Option<(Order, bool)>,
-    /// Databases that hold keys that may go, with how many, and for how many draws that holds.
+    /// Evictable keys per database, valid for `draws` more rounds.
     weights: Vec<(u32, u64)>,
     total: u64,
     draws: u32,
-    /// Where the search in order goes on.
+    /// Cursor of the sequential scan.
     position: u64,
-    /// Room for keys, to be used again.
+    /// Reusable key buffers.
     spare: Vec<Vec<u8>>,
 }
 
-/// A key that may go.
+/// An eviction candidate.
 struct Candidate {
     score: u64,
     place: Place,
@@ -114,7 +114,7 @@ impl Pool {
     }
 
     fn recycle(&mut self, candidate: Candidate) {
-        /// A long key's room is not kept.
+        /// Larger key buffers are not reused.
         const LONGEST: usize = 1024;
         if self.spare.len() < POOL && candidate.key.capacity() <= LONGEST {
             self.spare.push(candidate.key);
@@ -123,11 +123,10 @@ impl Pool {
 }
 
 impl Keyspace {
-    /// Removes keys until `bytes` of entries and values are gone, or `most` keys; `gone` hears of
-    /// each before the next is chosen.
+    /// Evicts keys until `bytes` are freed or `most` keys are removed. Calls `gone` for each key
+    /// before choosing the next.
     ///
-    /// When the keys that may go are very thinly spread it may find none at once; it then goes on
-    /// searching where it was, with the next call.
+    /// If evictable keys are very sparse, a call may find none; the next call resumes the search.
     pub fn evict(
         &mut self,
         rule: &Rule,
@@ -162,7 +161,7 @@ impl Keyspace {
         done
     }
 
-    /// The next key to go.
+    /// Chooses the next key to evict.
     fn victim(&mut self, rule: &Rule, pool: &mut Pool) -> Option<Candidate> {
         for _ in 0..TRIES {
             self.draw(rule, pool);
@@ -182,13 +181,13 @@ impl Keyspace {
         pool.candidates.pop()
     }
 
-    /// Draws keys, and offers them to the pool.
+    /// Samples keys and offers them to the pool.
     fn draw(&mut self, rule: &Rule, pool: &mut Pool) {
         let Some(db) = self.draw_database(rule, pool) else { return };
         let hasher = self.hasher();
         let mut left = if rule.order == Order::Random { 1 } else { rule.samples };
         while left > 0 {
-            // Keys of one slot may belong together: not all are taken from one.
+            // Keys in one slot may be related, so spread the samples over slots.
             let run = if self.is_slotted() { left.min(3) } else { left };
             left -= run;
             let seed = self.random.number();
@@ -210,7 +209,7 @@ impl Keyspace {
         }
     }
 
-    /// A database, drawn by how many keys that may go it has.
+    /// Picks a random database, weighted by its evictable keys.
     fn draw_database(&mut self, rule: &Rule, pool: &mut Pool) -> Option<u32> {
         if pool.draws == 0 {
             self.weigh(rule, pool);
@@ -238,8 +237,7 @@ impl Keyspace {
         pool.total = pool.weights.iter().map(|(_, keys)| keys).sum();
     }
 
-    /// Where draws hit nothing, because a table has become nearly empty: looks at bucket after
-    /// bucket.
+    /// Scans buckets in order, for tables too sparse to sample.
     fn sweep(&mut self, rule: &Rule, pool: &mut Pool) {
         self.weigh(rule, pool);
         if rule.volatile {

@@ -1,4 +1,4 @@
-//! Finding expired keys that nobody asks for.
+//! Active expiry: finds and deletes expired keys that no client accesses.
 
 use crate::keyspace::{Keyspace, Place};
 use crate::table::Table;
@@ -16,7 +16,7 @@ pub struct Cycle {
     pub expired: u64,
     /// Keys looked at.
     pub sampled: u64,
-    /// Whether it stopped for lack of units while more than a tenth of the last sample were due.
+    /// Whether the work budget ran out while over 10% of the last sample had expired.
     pub more: bool,
 }
 
@@ -41,12 +41,11 @@ impl Keyspace {
         sum.checked_div(count).unwrap_or(0) as u64
     }
 
-    /// Samples keys with an expiry, table by table, and removes those whose time has come; `gone`
-    /// hears of each, to count it and to tell replicas. It stays with a table while more than a
-    /// tenth of a sample were due, and goes on next time where it stops, which is after `units`
-    /// samples or one round of all tables.
+    /// Samples keys with a TTL, table by table, and deletes expired ones. Calls `gone` for each,
+    /// for statistics and propagation. Stays on a table while over 10% of a sample had expired.
+    /// Stops after `units` samples or one pass over all tables; the next call resumes there.
     ///
-    /// Only for a primary: a replica waits for the primary's word.
+    /// Primary only: a replica waits for the primary's DEL.
     pub fn expire_cycle(
         &mut self,
         now: u64,
@@ -101,13 +100,13 @@ impl Keyspace {
     }
 }
 
-/// The least number that leads to an index. Where a sample takes in all keys, it takes each once,
-/// the last one first: removing one moves the last into its place.
+/// Returns the smallest random number that selects `index`. A sample of all keys visits them last
+/// to first, because a removal moves the last key into the gap.
 fn number_of(index: u64, table: &Table) -> u64 {
     (u128::from(index) << 64).div_ceil(table.volatile_len() as u128) as u64
 }
 
-/// Draws a key; whether it is due. If so, `key` holds it.
+/// Samples a key. If it has expired, copies it to `key` and returns true.
 fn sampled_due(table: &Table, number: u64, now: u64, key: &mut Vec<u8>) -> bool {
     let Some(entry) = table.random_volatile(number) else { return false };
     let due = entry.expires().is_some_and(|at| at < now);
@@ -118,7 +117,7 @@ fn sampled_due(table: &Table, number: u64, now: u64, key: &mut Vec<u8>) -> bool 
     due
 }
 
-/// The next table, around all databases.
+/// Returns the next table, wrapping around after the last database.
 pub(crate) fn next(place: Place, slots: u32, databases: u32) -> Place {
     let slot = u32::from(place.slot()) + 1;
     if slot < slots {

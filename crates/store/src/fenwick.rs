@@ -1,4 +1,4 @@
-//! Counts by place, with their running sums.
+//! Fenwick tree (prefix sums), used to pick a slot weighted by its key count.
 
 /// A Fenwick tree over a fixed number of counts: one change and one search in logarithmic time.
 #[derive(Clone, Debug)]

@@ -1,27 +1,27 @@
-//! Function libraries, as the texts that they came as. Who runs functions makes them ready; what
-//! cannot be run is kept all the same.
+//! Source code of function libraries. The scripting engine compiles it; libraries that cannot run
+//! are still stored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Libraries by name. A clone costs nothing until one of the two changes.
+/// Libraries by name. Clones are copy-on-write.
 #[derive(Clone, Debug, Default)]
 pub struct Functions {
     texts: Arc<BTreeMap<Vec<u8>, Arc<[u8]>>>,
 }
 
 impl Functions {
-    /// Keeps a library in the place of one of its name.
+    /// Stores a library, replacing any with the same name.
     pub fn put(&mut self, text: &[u8]) {
         Arc::make_mut(&mut self.texts).insert(name(text), text.into());
     }
 
-    /// The same, if the library's name is known already.
+    /// Stores a library whose name is already parsed.
     pub fn put_shared(&mut self, name: &[u8], text: Arc<[u8]>) {
         Arc::make_mut(&mut self.texts).insert(name.to_vec(), text);
     }
 
-    /// Does what a primary did: a FUNCTION of its stream. Whether it could be done.
+    /// Applies a FUNCTION command from the replication stream. Returns whether it succeeded.
     pub fn apply(&mut self, args: &[&[u8]]) -> bool {
         let Some((name, args)) = args.get(1..).and_then(<[_]>::split_first) else { return false };
         let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
@@ -41,12 +41,12 @@ impl Functions {
         true
     }
 
-    /// Lets go of a library; whether it was there.
+    /// Removes a library. Returns whether it existed.
     pub fn remove(&mut self, name: &[u8]) -> bool {
         self.has(name) && Arc::make_mut(&mut self.texts).remove(name).is_some()
     }
 
-    /// Lets go of all.
+    /// Removes all libraries.
     pub fn clear(&mut self) {
         self.texts = Arc::default();
     }
@@ -56,7 +56,7 @@ impl Functions {
         self.texts.contains_key(name)
     }
 
-    /// The text of one.
+    /// Returns a library's source.
     pub fn get(&self, name: &[u8]) -> Option<&Arc<[u8]>> {
         self.texts.get(name)
     }
@@ -76,12 +76,12 @@ impl Functions {
         self.texts.is_empty()
     }
 
-    /// Their texts.
+    /// Iterates over the sources.
     pub fn texts(&self) -> impl Iterator<Item = &[u8]> {
         self.texts.values().map(|text| &text[..])
     }
 
-    /// Their names and texts. A text is the same one for as long as it is not replaced.
+    /// Iterates over names and sources. A source keeps its `Arc` identity until replaced.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &Arc<[u8]>)> {
         self.texts.iter().map(|(name, text)| (&name[..], text))
     }

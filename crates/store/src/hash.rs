@@ -7,7 +7,7 @@ use crate::thresholds::Thresholds;
 use crate::value::{Kind, Large, New, PACKED_MAX, Packing, View};
 use std::sync::Arc;
 
-/// A hash as a reader sees it.
+/// A read-only view of a hash.
 #[derive(Clone, Copy, Debug)]
 pub enum HashRef<'a> {
     /// Fields, each followed by its value.
@@ -16,7 +16,7 @@ pub enum HashRef<'a> {
     Map(&'a Map),
 }
 
-/// A field's value as a reader sees it.
+/// A borrowed field value.
 #[derive(Clone, Copy, Debug)]
 pub struct Value<'a> {
     /// The value.
@@ -25,12 +25,12 @@ pub struct Value<'a> {
     pub shared: Option<&'a Arc<[u8]>>,
 }
 
-/// A value on its way in.
+/// A field value to store.
 #[derive(Clone, Copy, Debug)]
 pub struct NewValue<'a> {
     /// The bytes.
     pub bytes: &'a [u8],
-    /// The same as shared bytes, where they came so.
+    /// The same bytes as a shared allocation, if the request has one.
     pub shared: Option<&'a Arc<[u8]>>,
 }
 
@@ -41,7 +41,7 @@ impl<'a> From<&'a [u8]> for NewValue<'a> {
 }
 
 impl<'a> HashRef<'a> {
-    /// The hash that a value is, if it is one.
+    /// Returns the value as a hash, or `None` for another type.
     #[inline]
     pub fn of(view: View<'a>) -> Option<Self> {
         match view {
@@ -68,7 +68,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// Whether it has none, as no stored hash does.
+    /// Whether the hash is empty. A stored hash never is.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
@@ -110,8 +110,8 @@ pub fn is_hash_or_none(edit: &Edit<'_, '_>) -> bool {
     edit.entry().is_none_or(|entry| entry.view().kind() == Kind::Hash)
 }
 
-/// Stores a field's value; whether the field is new. A key that holds nothing gets a hash; one that
-/// holds something else is left alone.
+/// Sets a field and returns whether it is new. Creates a missing key; leaves a key of another type
+/// unchanged.
 pub fn set(
     edit: &mut Edit<'_, '_>,
     (hasher, thresholds): (Hasher, &Thresholds),
@@ -166,7 +166,7 @@ fn set_in_map(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8], value: NewV
     new.unwrap_or(false)
 }
 
-/// Removes a field; whether it was there. The key goes with its last field.
+/// Removes a field and returns whether it existed. Deletes the key with its last field.
 pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
     let left = match edit.entry().map(|entry| entry.view()) {
         Some(View::Packed(Packing::Hash, bytes)) => {
@@ -179,7 +179,7 @@ pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
             left
         }
         Some(View::Large(Large::Hash(map))) => {
-            // What is not there must not be copied on its account.
+            // Avoid copy-on-write for a missing field.
             if map.get(hasher.hash(field), field).is_none() {
                 return false;
             }
@@ -200,7 +200,7 @@ pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, field: &[u8]) -> bool {
     true
 }
 
-/// A packed hash's fields in a map.
+/// Converts a packed hash to a map.
 pub fn unpacked(pack: Pack<'_>, hasher: Hasher) -> Map {
     let mut map = Map::default();
     HashRef::Packed(pack).each(|field, value| {

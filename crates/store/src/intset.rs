@@ -1,12 +1,11 @@
-//! Sets of integers: the small form of a set of nothing but them.
+//! Intsets: the compact encoding of sets that contain only integers.
 //!
 //! ```text
 //! width u8 (2, 4 or 8), integer*, LE, ascending
 //! ```
 //!
-//! All integers have the width that the widest one needs when it comes; Redis never narrows them
-//! again, and neither do we, since what is saved must be the same. Reading never panics: of bytes
-//! that are no set, as much is read as makes sense.
+//! The width grows to fit the widest integer inserted. As in Redis it never shrinks, so the RDB
+//! bytes are identical. Reading never panics; malformed input is read as far as it is valid.
 
 use crate::pack::Buffer;
 
@@ -16,7 +15,7 @@ pub const EMPTY: [u8; 1] = [2];
 /// Bytes of the width.
 const HEADER: usize = 1;
 
-/// A set for reading.
+/// A read-only view of an intset.
 #[derive(Clone, Copy, Debug)]
 pub struct Intset<'a> {
     width: usize,
@@ -44,7 +43,7 @@ impl<'a> Intset<'a> {
         self.len() == 0
     }
 
-    /// The integer at an index, by size.
+    /// Returns the integer at an index in ascending order.
     #[inline]
     pub fn get(self, index: usize) -> Option<i64> {
         let at = index.checked_mul(self.width)?;
@@ -62,7 +61,7 @@ impl<'a> Intset<'a> {
         self.find(value).is_ok()
     }
 
-    /// All integers, by size.
+    /// Iterates in ascending order.
     #[inline]
     pub fn iter(self) -> impl DoubleEndedIterator<Item = i64> + ExactSizeIterator + 'a {
         (0..self.len()).map(move |index| self.get(index).unwrap_or_default())
@@ -95,8 +94,8 @@ impl<'a> Intset<'a> {
     }
 }
 
-/// The bytes of a set from its form in RDB files, if every detail of it is right. A width that is
-/// larger than needed is, as removing leaves it; so is an empty set.
+/// Validates and converts an RDB intset. An oversized width, as left by removals, and an empty set
+/// are valid.
 pub fn from_rdb(bytes: &[u8]) -> Option<Vec<u8>> {
     let (&[width @ (2 | 4 | 8), 0, 0, 0, a, b, c, d], ints) = bytes.split_first_chunk::<8>()?
     else {
@@ -120,8 +119,7 @@ fn width_of(value: i64) -> usize {
     }
 }
 
-/// Adds an integer to the set in `buffer`; whether it was not there. An empty buffer is an empty
-/// set.
+/// Inserts an integer and returns whether it is new. An empty buffer is an empty set.
 pub fn insert(buffer: &mut impl Buffer, value: i64) -> bool {
     let set = Intset::new(buffer.bytes());
     if width_of(value) > set.width || buffer.bytes().is_empty() {
@@ -152,7 +150,7 @@ fn widened(set: Intset<'_>, value: i64) -> Vec<u8> {
     bytes
 }
 
-/// Takes an integer out of the set in `buffer`; whether it was there.
+/// Removes an integer and returns whether it existed.
 pub fn remove(buffer: &mut impl Buffer, value: i64) -> bool {
     let set = Intset::new(buffer.bytes());
     let Ok(index) = set.find(value) else { return false };
@@ -161,7 +159,7 @@ pub fn remove(buffer: &mut impl Buffer, value: i64) -> bool {
     true
 }
 
-/// Takes out `count` integers from an index on, by size; as many as there are.
+/// Removes up to `count` integers starting at `index`.
 pub fn remove_at(buffer: &mut impl Buffer, index: usize, count: usize) {
     let set = Intset::new(buffer.bytes());
     let from = index.min(set.len());

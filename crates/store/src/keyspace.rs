@@ -1,4 +1,4 @@
-//! Databases, their tables, and the snapshot that walks over them.
+//! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
 use crate::dropped::Dropped;
 use crate::evict::Pool;
@@ -11,10 +11,10 @@ use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
 use crate::watch::Watched;
 use wire::slot::SLOTS;
 
-/// Where a key lives: its database and, in cluster mode, its slot (0 otherwise).
+/// A database number and, in cluster mode, a hash slot (0 otherwise).
 ///
-/// One word, so that copying it right after it was made is one store and one load of the same
-/// width; anything else waits for the writes of the command before.
+/// Packed into one word so that copying a fresh value is one store and one load of equal width. Any
+/// other layout stalls on the previous command's writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Place(u64);
 
@@ -41,7 +41,7 @@ impl Place {
 /// All data of a node.
 pub struct Keyspace {
     databases: Vec<Database>,
-    /// What belongs to no database.
+    /// Function libraries, which belong to no database.
     pub functions: Functions,
     hasher: Hasher,
     snapshot: Snapshot,
@@ -49,19 +49,19 @@ pub struct Keyspace {
     /// Position within the last item of `walk`.
     position: u64,
     expected: u64,
-    /// Bytes of the tables in `walk` that are no longer in their places.
+    /// Bytes of the tables in `walk` that were detached from the keyspace.
     handed_over: usize,
-    /// Tables that were emptied at one go and are to be freed elsewhere.
+    /// Flushed tables waiting to be freed.
     discarded: Vec<Table>,
-    /// For samples; the same secret gives the same ones.
+    /// RNG for sampling; deterministic for a given secret.
     pub(crate) random: Random,
-    /// Room for putting values together, kept between commands.
+    /// Scratch buffer for building values, reused between commands.
     pub(crate) scratch: Vec<u8>,
-    /// Where the search for expired keys goes on.
+    /// Cursor of active expiry.
     pub(crate) cycle: Place,
     /// Keys that may be the next to be evicted.
     pub(crate) pool: Pool,
-    /// Where the search for tables that can shrink goes on.
+    /// Cursor of table shrinking.
     shrinking: (Place, u64),
 }
 
@@ -71,19 +71,19 @@ enum Database {
     Slotted(Slotted),
 }
 
-/// One table a slot; an empty slot costs one pointer.
+/// One table per slot; an empty slot costs one pointer.
 struct Slotted {
     tables: Vec<Option<Box<Table>>>,
     counts: Counts,
 }
 
-/// How many keys each slot holds, as of the last time somebody asked.
+/// Key counts per slot, updated lazily.
 ///
-/// An edit only sets its slot's bit, whatever comes of it: one store, and nothing to do when the
-/// edit ends. Whoever asks brings the counts of those slots up to date first.
+/// An edit only sets its slot's stale bit, which costs one store. Readers recount the stale slots
+/// first.
 struct Counts {
     tree: Fenwick,
-    /// The same of keys with an expiry, from the first time on that somebody asks.
+    /// Counts of keys with a TTL, created on first use.
     volatile: Option<Fenwick>,
     stale: Box<[u64; SLOTS / 64]>,
     /// Slots that had a table when they were last counted.
@@ -157,16 +157,16 @@ impl Slotted {
     }
 }
 
-/// A table that the snapshot has still to walk over.
+/// A table that the snapshot has yet to traverse.
 enum Item {
-    /// One in its place.
+    /// Still in the keyspace.
     Live(Place),
-    /// One that was taken out of the keyspace whole.
+    /// Detached from the keyspace by a flush.
     Owned(Box<Table>),
 }
 
 impl Keyspace {
-    /// `databases` empty databases; with `slotted`, one table a slot.
+    /// Creates `databases` empty databases; with `slotted`, one table per slot.
     pub fn new(databases: u32, slotted: bool, secret: [u8; 16]) -> Self {
         Self::empty(databases, slotted, Hasher::new(secret), Random::from_secret(secret))
     }
@@ -197,7 +197,7 @@ impl Keyspace {
         self.hasher.hash(key)
     }
 
-    /// What hashes its keys, and the elements of its collections.
+    /// Returns the hasher for keys and collection elements.
     pub fn hasher(&self) -> Hasher {
         self.hasher
     }
@@ -207,7 +207,7 @@ impl Keyspace {
         self.databases.len() as u32
     }
 
-    /// The table of a place, if it holds anything.
+    /// Returns the table of a database and slot, if it exists.
     #[inline]
     pub fn table(&self, place: Place) -> Option<&Table> {
         match &self.databases[place.db() as usize] {
@@ -222,7 +222,7 @@ impl Keyspace {
         self.table(place)?.get(hash, key)
     }
 
-    /// A key for changing. See [`Table::edit`].
+    /// Looks up a key for modification. See [`Table::edit`].
     #[inline(always)]
     pub fn edit<'t, 'k>(&'t mut self, place: Place, hash: Hash, key: &'k [u8]) -> Edit<'t, 'k> {
         let table = match &mut self.databases[place.db() as usize] {
@@ -234,7 +234,7 @@ impl Keyspace {
         table.edit(hash, key, &mut self.snapshot)
     }
 
-    /// As [`Keyspace::edit`], for a key that will not be added: makes no table for it.
+    /// Like [`Keyspace::edit`], but does not create a missing slot table.
     #[inline(always)]
     pub fn edit_existing<'t, 'k>(
         &'t mut self,
@@ -249,7 +249,7 @@ impl Keyspace {
         Some(table.edit(hash, key, &mut self.snapshot))
     }
 
-    /// In a cluster, brings what leads to a slot's table towards the processor.
+    /// In cluster mode, prefetches the pointer to a slot's table.
     #[inline]
     pub fn prefetch_slot(&self, place: Place) {
         if let Database::Slotted(slots) = &self.databases[place.db() as usize] {
@@ -257,7 +257,7 @@ impl Keyspace {
         }
     }
 
-    /// In a cluster, brings a slot's table towards the processor: its buckets are found through it.
+    /// Prefetches a slot's table header, which locates its buckets.
     #[inline]
     pub fn prefetch_table(&self, place: Place) {
         if let Some(table) = self.table(place) {
@@ -265,7 +265,7 @@ impl Keyspace {
         }
     }
 
-    /// Brings a key's bucket towards the processor.
+    /// Prefetches a key's bucket.
     #[inline]
     pub fn prefetch_bucket(&self, place: Place, hash: Hash) {
         if let Some(table) = self.table(place) {
@@ -273,7 +273,7 @@ impl Keyspace {
         }
     }
 
-    /// Brings a key's entry towards the processor, as much of it as a value of `len` bytes takes.
+    /// Prefetches a key's entry, assuming a value of `len` bytes.
     #[inline]
     pub fn prefetch_entry(&self, place: Place, hash: Hash, len: usize) {
         if let Some(table) = self.table(place) {
@@ -281,7 +281,7 @@ impl Keyspace {
         }
     }
 
-    /// Brings what a look-up within a large collection needs towards the processor.
+    /// Prefetches for a member lookup in a large collection.
     #[inline]
     pub fn prefetch_member(&self, place: Place, hash: Hash, key: &[u8], member: &[u8]) {
         if let Some(table) = self.table(place) {
@@ -289,7 +289,7 @@ impl Keyspace {
         }
     }
 
-    /// The tables of a database that exist, with their places.
+    /// Iterates over the existing tables of a database.
     pub fn tables(&self, db: u32) -> impl Iterator<Item = (Place, &Table)> {
         let whole = match &self.databases[db as usize] {
             Database::Whole(table) => Some((Place::new(db, 0), &**table)),
@@ -310,8 +310,7 @@ impl Keyspace {
         self.tables(db).map(|(_, table)| table.len()).sum()
     }
 
-    /// As [`Keyspace::len`], without looking at every slot: only at those edited since the last
-    /// time.
+    /// Like [`Keyspace::len`], but recounts only the slots edited since the last call.
     pub fn count(&mut self, db: u32) -> u64 {
         match &mut self.databases[db as usize] {
             Database::Whole(table) => table.len() as u64,
@@ -319,7 +318,7 @@ impl Keyspace {
         }
     }
 
-    /// A random key of a database, each as likely as any other as far as [`Table::random`] goes.
+    /// Returns a random key of a database, as uniformly as [`Table::random`] allows.
     pub fn random(&mut self, db: u32) -> Option<(Place, EntryRef<'_>)> {
         let random = &mut self.random;
         let (slot, table) = match &mut self.databases[db as usize] {
@@ -341,7 +340,7 @@ impl Keyspace {
         }
     }
 
-    /// A table of a database, drawn by how many keys, or keys with an expiry, it has.
+    /// Picks a random table of a database, weighted by its keys or keys with a TTL.
     pub(crate) fn random_table(&mut self, db: u32, volatile: bool) -> Option<(Place, &Table)> {
         let random = &mut self.random;
         match &mut self.databases[db as usize] {
@@ -359,7 +358,7 @@ impl Keyspace {
         self.databases[from.db() as usize].vacant(from.slot())
     }
 
-    /// Whether there is one table a slot.
+    /// Whether there is one table per slot (cluster mode).
     pub fn is_slotted(&self) -> bool {
         matches!(self.databases.first(), Some(Database::Slotted(_)))
     }
@@ -382,7 +381,7 @@ impl Keyspace {
         self.tables(db).map(|(_, table)| table.volatile_len()).sum()
     }
 
-    /// Exchanges two databases, at this time (it matters to watchers of expired keys).
+    /// Swaps two databases. `now` decides which watched keys have expired.
     pub fn swap(&mut self, a: u32, b: u32, now: u64) {
         self.touch_swapped(a, b, now);
         self.databases.swap(a as usize, b as usize);
@@ -420,23 +419,22 @@ impl Keyspace {
         }
     }
 
-    /// Makes room for so many keys in an empty database, so that it need not grow by and by. That
-    /// takes a while where they are many. Those of a slot are few.
+    /// Presizes an empty database for `keys` keys, which is slow for large counts. Does nothing in
+    /// cluster mode, where tables are small.
     pub fn reserve(&mut self, db: u32, keys: usize) {
         if let Database::Whole(table) = &mut self.databases[db as usize] {
             table.reserve(keys);
         }
     }
 
-    /// A keyspace of the same shape without keys, for data that is to take this one's place.
+    /// Creates an empty keyspace with the same layout, to load replacement data into.
     pub fn sibling(&mut self) -> Self {
         let random = Random::new(self.random.number());
         let sibling = Self::empty(self.databases(), self.is_slotted(), self.hasher, random);
         Keyspace { functions: self.functions.clone(), ..sibling }
     }
 
-    /// Takes the data of a sibling in the place of its own, which goes where [`Keyspace::clear`]
-    /// lets it go.
+    /// Replaces the data with a sibling's. The old data is discarded as by [`Keyspace::clear`].
     pub fn adopt(&mut self, sibling: Keyspace) {
         self.functions = sibling.functions;
         for (db, database) in sibling.databases.into_iter().enumerate() {
@@ -467,11 +465,11 @@ impl Keyspace {
         }
     }
 
-    /// Looks for tables that have become too large for what they hold, and gives buckets back, in
-    /// at most `units` steps; how many bytes. Goes on next time where it stops. Who is in no hurry
-    /// passes over few slots in a step: looking at a table drives others out of the caches.
+    /// Shrinks sparse tables for at most `units` steps and returns the bytes freed. The next call
+    /// resumes there. Without `hurry` a step checks fewer slots, since each check evicts other data
+    /// from the CPU caches.
     pub fn shrink(&mut self, units: u32, hurry: bool) -> usize {
-        /// A step passes over so many slots without a table.
+        /// Slots without a table that one step skips.
         const SKIPS: u32 = 64;
         let look = if hurry { 1 } else { 8 };
         let mut steps = units.saturating_mul(SKIPS);
@@ -513,7 +511,7 @@ impl Keyspace {
         bytes
     }
 
-    /// Lets go of a slot's table; how many bytes that saves.
+    /// Drops a slot's table and returns the bytes freed.
     fn drop_slot_table(&mut self, place: Place) -> usize {
         match &mut self.databases[place.db() as usize] {
             Database::Whole(_) => 0,
@@ -528,7 +526,7 @@ impl Keyspace {
         std::mem::take(&mut self.discarded)
     }
 
-    /// Frees all of it, which takes long when there is much: calls `pause` all the while.
+    /// Frees all data, calling `pause` periodically.
     pub fn free(mut self, pause: &mut dyn FnMut()) {
         (0..self.databases()).for_each(|db| self.clear(db));
         for table in self.take_discarded() {
@@ -536,17 +534,17 @@ impl Keyspace {
         }
     }
 
-    /// Large collections that have been let go of, to be freed on another thread.
+    /// Takes the removed large collections, to be freed on another thread.
     pub fn take_dropped(&mut self) -> Dropped {
         std::mem::take(self.snapshot.dropped())
     }
 
-    /// Bytes of those that were a key's.
+    /// Returns the bytes of removed collections waiting to be freed.
     pub fn dropped_bytes(&self) -> usize {
         self.snapshot.dropped_bytes()
     }
 
-    /// The snapshot's state and what it has taken.
+    /// Returns the snapshot state and its captured records.
     pub fn snapshot(&mut self) -> &mut Snapshot {
         &mut self.snapshot
     }
@@ -555,10 +553,10 @@ impl Keyspace {
         self.snapshot.watched()
     }
 
-    /// Starts a snapshot of everything as it is now.
+    /// Starts a point-in-time snapshot.
     ///
     /// # Panics
-    /// When one is running: the caller holds them apart.
+    /// If a snapshot is already running.
     pub fn start_snapshot(&mut self) {
         assert!(!self.snapshot.is_running(), "one snapshot at a time");
         self.snapshot.start();
@@ -589,11 +587,11 @@ impl Keyspace {
         self.walk.reverse();
     }
 
-    /// Walks on, for at most `units` buckets. When it reaches the end the snapshot stops running;
-    /// its last portions wait in [`Keyspace::snapshot`].
+    /// Advances the snapshot by at most `units` buckets. At the end the snapshot stops; its last
+    /// batches wait in [`Keyspace::snapshot`].
     ///
     /// # Errors
-    /// [`Incomplete`] when it has not taken as many entries as there were at the start.
+    /// [`Incomplete`] if the number of captured entries differs from the count at the start.
     pub fn walk_snapshot(&mut self, mut units: u32) -> Result<(), Incomplete> {
         while units > 0 && self.snapshot.is_running() {
             let Some(item) = self.walk.last_mut() else {
@@ -626,7 +624,7 @@ impl Keyspace {
         Ok(())
     }
 
-    /// Gives the snapshot up; the data is untouched.
+    /// Aborts the snapshot without changing the data.
     pub fn abort_snapshot(&mut self) {
         self.snapshot.stop(false);
         self.handed_over = 0;
@@ -637,31 +635,31 @@ impl Keyspace {
         }
     }
 
-    /// Bytes that live only for the snapshot at hand: what it has taken and not handed on, what it
-    /// alone keeps of large collections, and whole tables that the keyspace has let go of.
+    /// Returns the bytes kept alive only by the snapshot: queued records, old versions of large
+    /// collections, and flushed tables.
     pub fn held_for_snapshot(&self) -> usize {
         let snapshot = &self.snapshot;
         snapshot.held() + snapshot.copied() + snapshot.orphaned() + self.handed_over
     }
 
-    /// Bytes of buffers that the snapshot at hand keeps for its next records.
+    /// Returns the bytes of the snapshot's spare buffers.
     pub fn spare_for_snapshot(&self) -> usize {
         self.snapshot.spare()
     }
 
-    /// How much of the running snapshot is done, in entries: taken, and all.
+    /// Returns the captured and total entries of the running snapshot.
     pub fn snapshot_progress(&self) -> (u64, u64) {
         (self.snapshot.taken(), self.expected)
     }
 }
 
-/// A snapshot that does not hold what was there at its start: a fault of the program, and never
-/// to be taken for a saved state.
+/// A snapshot that does not match the data at its start. This is a bug; the snapshot must be
+/// discarded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Incomplete {
     /// Entries at the start.
     pub expected: u64,
-    /// Entries taken.
+    /// Entries captured.
     pub taken: u64,
 }
 

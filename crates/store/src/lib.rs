@@ -1,7 +1,7 @@
-//! The data, the commands on data, and its saved form.
+//! The storage engine: data types, data commands, and the RDB and AOF formats.
 //!
-//! [`table`] is the keyspace's hash table and the only place here with `unsafe`; [`keyspace`]
-//! arranges tables into databases and slots; [`command`] holds the handlers.
+//! [`table`] is the keyspace's hash table and the only module with `unsafe`. [`keyspace`] arranges
+//! tables into databases and slots. [`command`] holds the command handlers.
 #![deny(unsafe_code)]
 
 pub mod access;

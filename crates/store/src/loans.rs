@@ -1,28 +1,27 @@
-//! What a snapshot alone keeps of large collections.
+//! Copy-on-write accounting: memory of large collections that only a snapshot keeps alive.
 //!
-//! A snapshot takes a collection by its root, and shares all of it with the key. What it alone
-//! keeps grows when the key's value changes, since that copies what is shared, and when the key is
-//! gone. It ends when the collection has been written, which may be long after the walk. What COPY
-//! made another key share as well is not told apart: it counts as if the snapshot alone kept it.
+//! A snapshot shares a collection by cloning its root. Its exclusive share grows when a write
+//! copies shared nodes or the key is deleted, and is released once the collection is encoded, which
+//! may be long after the traversal. Memory also shared through COPY is counted as the snapshot's.
 
-/// Counts it.
+/// Byte counters for the running snapshot.
 #[derive(Default, Debug)]
 pub(crate) struct Loans {
-    /// Collections taken and not let go of yet.
+    /// Collections captured and not yet released.
     open: usize,
     /// Bytes of which the keyspace has made copies.
     copied: usize,
-    /// Bytes of collections that no key has any more.
+    /// Bytes of collections removed from the keyspace.
     orphaned: usize,
 }
 
 impl Loans {
-    /// A collection has been taken.
+    /// Records that a collection was captured.
     pub(crate) fn open(&mut self) {
         self.open += 1;
     }
 
-    /// A change has copied so much of what was shared.
+    /// Records that a write copied `bytes` of shared nodes.
     #[inline]
     pub(crate) fn note_copied(&mut self, bytes: usize) {
         if self.open > 0 {
@@ -30,19 +29,18 @@ impl Loans {
         }
     }
 
-    /// So much is left of a collection that no key has any more.
+    /// Records that `bytes` of a deleted collection remain allocated.
     pub(crate) fn note_orphaned(&mut self, bytes: usize) {
         if self.open > 0 {
             self.orphaned += bytes;
         }
     }
 
-    /// Collections have been let go of, which has freed so many bytes.
+    /// Records that `count` collections were released, freeing `freed` bytes.
     pub(crate) fn close(&mut self, count: usize, freed: usize) {
         self.open = self.open.saturating_sub(count);
         if self.open == 0 {
-            // Between counting and freeing the other side may have let go, too: what that missed
-            // ends here.
+            // The keyspace may have released nodes between counting and freeing; reset the drift.
             *self = Loans::default();
             return;
         }
@@ -51,12 +49,12 @@ impl Loans {
         self.orphaned = self.orphaned.saturating_sub(freed - copied);
     }
 
-    /// Bytes that are kept because the data changes.
+    /// Returns the bytes retained because of writes.
     pub(crate) fn copied(&self) -> usize {
         self.copied
     }
 
-    /// Bytes that are kept because keys are gone.
+    /// Returns the bytes retained for deleted keys.
     pub(crate) fn orphaned(&self) -> usize {
         self.orphaned
     }

@@ -1,8 +1,8 @@
-//! A small generator of numbers that only have to look random.
+//! A small non-cryptographic RNG for sampling.
 
 use machine::Chance;
 
-/// The same seed gives the same numbers, so that a run can be repeated.
+/// A deterministic RNG: the same seed reproduces a run.
 #[derive(Clone, Debug)]
 pub struct Random(Chance);
 
@@ -12,7 +12,7 @@ impl Random {
         Random(Chance::new(seed))
     }
 
-    /// From both halves of the keyspace's secret, mixed once so that no number shows a half.
+    /// Seeds from the keyspace's hash secret, mixed so that no output reveals either half.
     pub(crate) fn from_secret(secret: [u8; 16]) -> Self {
         let secret = u128::from_le_bytes(secret);
         let low = Random::new(secret as u64).number();
@@ -25,7 +25,7 @@ impl Random {
         self.0.draw()
     }
 
-    /// A number below `end`, or 0 when there is none.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     #[inline]
     pub fn below(&mut self, end: u64) -> u64 {
         ((u128::from(self.number()) * u128::from(end)) >> 64) as u64

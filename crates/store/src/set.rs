@@ -1,4 +1,4 @@
-//! Sets: integers in order, packed members, or a map without values.
+//! Sets, encoded as an intset, a pack or a map without values.
 
 use crate::intset::{self, Intset};
 use crate::map::Map;
@@ -8,19 +8,19 @@ use crate::thresholds::Thresholds;
 use crate::value::{Kind, Large, New, PACKED_MAX, Packing, View};
 use wire::number;
 
-/// A set as a reader sees it.
+/// A read-only view of a set.
 #[derive(Clone, Copy, Debug)]
 pub enum SetRef<'a> {
     /// Integers, in order.
     Integers(Intset<'a>),
-    /// Members, in the order in which they came.
+    /// Members in insertion order.
     Packed(Pack<'a>),
     /// A map without values.
     Map(&'a Map),
 }
 
 impl<'a> SetRef<'a> {
-    /// The set that a value is, if it is one.
+    /// Returns the value as a set, or `None` for another type.
     #[inline]
     pub fn of(view: View<'a>) -> Option<Self> {
         match view {
@@ -50,7 +50,7 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Whether it has none, as no stored set does.
+    /// Whether the set is empty. A stored set never is.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
@@ -81,7 +81,7 @@ impl<'a> SetRef<'a> {
         members
     }
 
-    /// A random member; `random` is asked for as many numbers as it takes.
+    /// Returns a random member. May call `random` several times.
     pub fn random(self, mut random: impl FnMut() -> u64) -> Option<Element<'a>> {
         let len = self.len() as u64;
         let mut index = || ((u128::from(random()) * u128::from(len)) >> 64) as usize;
@@ -98,8 +98,8 @@ pub fn is_set_or_none(edit: &Edit<'_, '_>) -> bool {
     edit.entry().is_none_or(|entry| entry.view().kind() == Kind::Set)
 }
 
-/// Adds a member; whether it is new. A key that holds nothing gets a set, in a form that suits
-/// `expected` members; one that holds something else is left alone.
+/// Adds a member and returns whether it is new. Creates a missing key with an encoding for
+/// `expected` members; leaves a key of another type unchanged.
 pub fn add(
     edit: &mut Edit<'_, '_>,
     (hasher, thresholds): (Hasher, &Thresholds),
@@ -150,7 +150,7 @@ pub fn add(
             PackMut::new(edit).push_back(member);
             true
         }
-        // What changes nothing must not look like a change.
+        // A no-op must not trigger WATCH or copy-on-write.
         Some(View::Large(Large::Set(map))) if map.get(hasher.hash(member), member).is_some() => {
             false
         }
@@ -196,7 +196,7 @@ fn unpack(edit: &mut Edit<'_, '_>, hasher: Hasher) {
     edit.put_keeping_expiry(New::Large(Large::Set(map)));
 }
 
-/// A set's members in a map.
+/// Converts a set to a map.
 pub fn unpacked(set: SetRef<'_>, hasher: Hasher) -> Map {
     let mut map = Map::default();
     set.each(|member| {
@@ -205,12 +205,12 @@ pub fn unpacked(set: SetRef<'_>, hasher: Hasher) -> Map {
     map
 }
 
-/// Removes a member; whether it was there. The key goes with its last member.
+/// Removes a member and returns whether it existed. Deletes the key with its last member.
 pub fn remove(edit: &mut Edit<'_, '_>, hasher: Hasher, member: &[u8]) -> bool {
     let Some(set) = edit.entry().and_then(|entry| SetRef::of(entry.view())) else { return false };
     let left = set.len() - 1;
     match set {
-        // What is not there must not be copied on its account.
+        // Avoid copy-on-write for a missing member.
         _ if !set.contains(hasher, member) => return false,
         _ if left == 0 => {
             edit.remove();

@@ -1,8 +1,8 @@
-//! What a running snapshot has taken and not yet given away.
+//! Fork-free snapshots: the records captured and not yet encoded.
 //!
-//! A snapshot sees every key as it was at the start. The walk takes bucket by bucket; a change
-//! takes its bucket first. Taking copies the raw record; making RDB of it is left to a job on
-//! another thread. Big values are shared, not copied: they change by copying what is shared.
+//! A snapshot sees every key as it was at the start. The traversal captures bucket by bucket, and a
+//! write captures its bucket first. Capturing copies the raw record; a background job encodes it as
+//! RDB. Large values are shared copy-on-write.
 
 use crate::dropped::Dropped;
 use crate::loans::Loans;
@@ -11,13 +11,13 @@ use crate::value::{Big, Large, Packing, View};
 use crate::watch::Watched;
 use std::collections::VecDeque;
 
-/// Raw records are handed on in portions of about this many bytes.
+/// Approximate size of a batch of raw records, in bytes.
 const PORTION: usize = 256 * 1024;
 
-/// The taking side of a snapshot, and what it has taken so far.
+/// The capture side of a snapshot and its queued records.
 #[derive(Default)]
 pub struct Snapshot {
-    /// Identity: nothing that a snapshot left behind means anything to the next.
+    /// Generation number; capture marks from earlier snapshots are ignored.
     number: u32,
     running: bool,
     open: Records,
@@ -30,11 +30,11 @@ pub struct Snapshot {
     dropped: Dropped,
     /// Keys whose changes are counted.
     watched: Watched,
-    /// A change must be shown here: a snapshot is running, or keys are watched.
+    /// Whether writes must be reported: a snapshot is running or keys are watched.
     attentive: bool,
 }
 
-/// A portion of raw records, to be encoded.
+/// A batch of raw records to encode.
 #[derive(Default, Debug)]
 pub struct Records {
     bytes: Vec<u8>,
@@ -44,12 +44,12 @@ pub struct Records {
     shared: usize,
 }
 
-/// What a portion let go of.
+/// What emptying a batch released.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Emptied {
     /// Large collections.
     larges: usize,
-    /// Bytes of these that nobody else had any more.
+    /// Bytes freed because the batch held the last reference.
     freed: usize,
 }
 
@@ -75,13 +75,13 @@ impl Snapshot {
         self.number
     }
 
-    /// Whether changes have to be shown to the snapshot first.
+    /// Whether writes must capture their bucket first.
     #[inline]
     pub fn is_running(&self) -> bool {
         self.running
     }
 
-    /// Whether anything here wants to know of a change.
+    /// Whether a snapshot or WATCH needs to observe writes.
     #[inline]
     pub(crate) fn is_attentive(&self) -> bool {
         self.attentive
@@ -92,19 +92,19 @@ impl Snapshot {
         &self.watched
     }
 
-    /// The watched keys, for changing who watches what, or for counting a change.
+    /// Runs `change` on the watched keys.
     pub(crate) fn watch<T>(&mut self, change: impl FnOnce(&mut Watched) -> T) -> T {
         let result = change(&mut self.watched);
         self.attentive = self.running || !self.watched.is_empty();
         result
     }
 
-    /// How many entries it has taken.
+    /// Returns the number of captured entries.
     pub fn taken(&self) -> u64 {
         self.taken
     }
 
-    /// Bytes of records that it has taken and not handed on.
+    /// Returns the bytes of captured records still queued.
     pub fn held(&self) -> usize {
         self.held
     }
@@ -114,46 +114,46 @@ impl Snapshot {
         self.spare.iter().map(|records| records.bytes.capacity()).sum()
     }
 
-    /// Bytes of large collections that only it keeps, because they have changed since.
+    /// Returns the bytes of large collections retained because of later writes.
     pub fn copied(&self) -> usize {
         self.loans.copied()
     }
 
-    /// Bytes of large collections that only it keeps, because no key has them any more.
+    /// Returns the bytes of large collections retained for deleted keys.
     pub fn orphaned(&self) -> usize {
         self.loans.orphaned()
     }
 
-    /// A collection has changed that shared so much.
+    /// Records that a write copied `bytes` of shared nodes.
     #[inline]
     pub(crate) fn note_copied(&mut self, bytes: usize) {
         self.loans.note_copied(bytes);
     }
 
-    /// So much of freed collections has stayed: see [`Dropped::free`].
+    /// Records bytes that lazy freeing could not release; see [`Dropped::free`].
     pub fn note_orphaned(&mut self, bytes: usize) {
         self.loans.note_orphaned(bytes);
     }
 
-    /// Where collections go that are too large to be freed in passing.
+    /// Returns the lazy-free queue.
     pub(crate) fn dropped(&mut self) -> &mut Dropped {
         &mut self.dropped
     }
 
-    /// Bytes of those that were a key's.
+    /// Returns the bytes of removed collections waiting to be freed.
     pub(crate) fn dropped_bytes(&self) -> usize {
         self.dropped.bytes()
     }
 
     pub(crate) fn start(&mut self) {
-        // 0 is what a new table has seen.
+        // Skip 0, the generation of a new table.
         self.number = self.number.checked_add(1).unwrap_or(1);
         self.running = true;
         self.attentive = true;
         self.taken = 0;
     }
 
-    /// Ends it; what it has taken and not handed on is dropped when `keep` is false.
+    /// Stops the snapshot. Queued records are discarded unless `keep` is set.
     pub(crate) fn stop(&mut self, keep: bool) {
         self.running = false;
         self.attentive = !self.watched.is_empty();
@@ -168,8 +168,7 @@ impl Snapshot {
         }
     }
 
-    /// Takes back a portion that will not be encoded to its end. Its collections may be nobody
-    /// else's by now.
+    /// Discards a batch. Its collections are freed lazily, since it may hold the last reference.
     pub fn give_up(&mut self, portion: Records) {
         self.dropped.give_up(portion.larges);
     }
@@ -188,7 +187,7 @@ impl Snapshot {
         }
     }
 
-    /// Takes back a portion that has been encoded, and what came of emptying it.
+    /// Takes back an encoded batch for reuse and accounts for what it released.
     pub fn recycle(&mut self, portion: Records, emptied: Emptied) {
         const KEEP: usize = 12;
         if emptied.larges > 0 {
@@ -199,7 +198,7 @@ impl Snapshot {
         }
     }
 
-    /// The next portion: a full one, or at the end whatever is left.
+    /// Returns the next full batch or, once stopped, the remainder.
     pub fn next_portion(&mut self) -> Option<Records> {
         let portion = self.ready.pop_front().or_else(|| {
             (!self.running && !self.open.is_empty()).then(|| std::mem::take(&mut self.open))
@@ -209,7 +208,7 @@ impl Snapshot {
     }
 }
 
-/// How a record's value is given.
+/// Value type tags of raw records.
 mod form {
     pub(super) const BYTES: u8 = 0;
     pub(super) const INT: u8 = 1;
@@ -223,7 +222,7 @@ const HEADER: usize = 1 + 4 + 8 + 4 + 4 + 4;
 
 impl Records {
     fn with_room() -> Self {
-        /// The record that fills a portion is nearly always shorter.
+        /// The record that fills a batch is nearly always shorter than this.
         const SLACK: usize = 8 * 1024;
         Records { bytes: Vec::with_capacity(PORTION + SLACK), ..Records::default() }
     }
@@ -270,8 +269,8 @@ impl Records {
         self.bytes.len() + self.shared
     }
 
-    /// Lets go of everything, and keeps room for more. A collection that nobody else holds any more
-    /// takes long, so that this belongs where the portion was encoded; `pause` is called meanwhile.
+    /// Drops all records and keeps the capacity. Freeing an unshared collection is slow, so call
+    /// this on the encoding thread. Calls `pause` periodically.
     pub fn empty(&mut self, pause: &mut dyn FnMut()) -> Emptied {
         self.bytes.clear();
         self.bigs.clear();
@@ -280,18 +279,18 @@ impl Records {
         Emptied { larges, freed: self.larges.drain(..).map(|large| large.free(pause)).sum() }
     }
 
-    /// The records in the order they were taken.
+    /// Iterates over the records in capture order.
     pub fn iter(&self) -> Iter<'_> {
         self.iter_from(Place::default())
     }
 
-    /// The records from a place on.
+    /// Iterates over the records from a position.
     pub fn iter_from(&self, place: Place) -> Iter<'_> {
         Iter { records: self, place }
     }
 }
 
-/// A place between two records of a portion.
+/// A position between two records of a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Place {
     byte: usize,
@@ -300,7 +299,7 @@ pub struct Place {
     larges: usize,
 }
 
-/// Goes over the records of a portion.
+/// Iterator over the records of a batch.
 #[derive(Clone, Debug)]
 pub struct Iter<'a> {
     records: &'a Records,
@@ -308,7 +307,7 @@ pub struct Iter<'a> {
 }
 
 impl Iter<'_> {
-    /// Where it stands.
+    /// Returns the current position.
     pub fn place(&self) -> Place {
         self.place
     }

@@ -1,13 +1,12 @@
-//! Up to what size collections stay packed inside their entries: settings with Redis's names and
-//! defaults. What has grown beyond never becomes small again, except lists.
+//! Size limits of the compact encodings, with Redis's names and defaults. Only lists convert back
+//! to the compact encoding after shrinking.
 
-/// The settings. Counts are of elements, fields or members; values are in bytes.
+/// Encoding limits. Entry limits count elements, fields or members; value limits are in bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Thresholds {
-    /// `list-max-listpack-size`: elements of a list's node, or with a minus sign its size: -1 to -5
-    /// for 4, 8, 16, 32 and 64 KiB.
+    /// `list-max-listpack-size`: elements per node, or -1 to -5 for 4, 8, 16, 32 and 64 KiB.
     pub list_size: i64,
-    /// Elements of lists from this length on stand alone; 0: only those too long for any node.
+    /// List elements of at least this length get a plain node; 0: only those too long for any node.
     pub list_plain: u64,
     /// `set-max-intset-entries`.
     pub intset_entries: u64,
@@ -27,7 +26,7 @@ pub struct Thresholds {
     pub stream_bytes: u64,
     /// `stream-node-max-entries`.
     pub stream_entries: u64,
-    /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: values are taken without their checksums being right.
+    /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: accept payloads with a wrong checksum.
     pub skip_checksums: bool,
 }
 

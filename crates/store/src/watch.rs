@@ -1,15 +1,15 @@
-//! Keys that somebody watches, and how often each was touched.
+//! WATCH: a modification counter for each watched key.
 //!
-//! A watcher remembers the number it saw, and compares it when it wants to know: whoever changes a
-//! key need not know who watches it.
+//! A client remembers the counter at WATCH and compares it later, so writers need not know which
+//! clients watch a key.
 
 use crate::keyspace::{Keyspace, Place};
 use crate::table::{EntryRef, Hash};
 use std::collections::BTreeMap;
 use wire::slot::slot;
 
-/// Watched keys by database and hash: the hash is keyed and has 64 bits, so that two keys of one
-/// hash are not met, and if they were, a change of either would count for both.
+/// Watched keys by database and hash. Collisions of the keyed 64-bit hash are negligible, and would
+/// only make a write to either key count for both.
 #[derive(Default)]
 pub(crate) struct Watched {
     keys: BTreeMap<(u32, u64), Count>,
@@ -22,12 +22,12 @@ struct Count {
 }
 
 impl Watched {
-    /// Whether nobody watches anything.
+    /// Whether no key is watched.
     pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// One more watcher; how often the key was touched so far.
+    /// Adds a watcher and returns the key's modification count.
     pub(crate) fn add(&mut self, db: u32, hash: Hash, key: &[u8]) -> u64 {
         let new = || Count { key: key.into(), watchers: 0, touched: 0 };
         let count = self.keys.entry((db, hash.0)).or_insert_with(new);
@@ -35,7 +35,7 @@ impl Watched {
         count.touched
     }
 
-    /// One watcher less.
+    /// Removes a watcher.
     pub(crate) fn remove(&mut self, db: u32, hash: Hash) {
         if let Some(count) = self.keys.get_mut(&(db, hash.0)) {
             count.watchers -= 1;
@@ -65,13 +65,13 @@ impl Watched {
 }
 
 impl Keyspace {
-    /// Watches a key: how often it was touched so far. Each call wants an [`Keyspace::unwatch`].
+    /// Watches a key and returns its modification count. Pair each call with [`Keyspace::unwatch`].
     pub fn watch(&mut self, db: u32, key: &[u8]) -> u64 {
         let hash = self.hash(key);
         self.snapshot().watch(|watched| watched.add(db, hash, key))
     }
 
-    /// Ends what [`Keyspace::watch`] began.
+    /// Undoes one [`Keyspace::watch`].
     pub fn unwatch(&mut self, db: u32, key: &[u8]) {
         let hash = self.hash(key);
         self.snapshot().watch(|watched| watched.remove(db, hash));
@@ -82,7 +82,7 @@ impl Keyspace {
         self.watched().touched(db, self.hash(key))
     }
 
-    /// What a key holds, expired or not; the slot is found from the key.
+    /// Looks up a key, expired or not, computing its slot.
     pub fn find(&self, db: u32, key: &[u8]) -> Option<EntryRef<'_>> {
         self.find_hashed(db, self.hash(key), key)
     }
@@ -101,8 +101,7 @@ impl Keyspace {
         self.touch_these(db, hit);
     }
 
-    /// Two databases are about to change places: what was absent or expired and will be again has
-    /// not changed for a watcher.
+    /// Touches watched keys before SWAPDB, except those absent or expired in both databases.
     pub(crate) fn touch_swapped(&mut self, a: u32, b: u32, now: u64) {
         for (from, to) in [(a, b), (b, a)] {
             let hit = self.watched_where(from, |keyspace, hash, key| {

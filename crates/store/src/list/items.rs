@@ -1,4 +1,4 @@
-//! Going over the elements of a list, whatever its form.
+//! Read access and iteration for both list encodings.
 
 use super::part::Part;
 use super::{List, Side};
@@ -7,17 +7,17 @@ use crate::tree::Walk;
 use crate::value::{Large, Packing, View};
 use std::sync::Arc;
 
-/// An element where it lies.
+/// A borrowed list element.
 #[derive(Clone, Copy, Debug)]
 pub enum Item<'a> {
     /// In a packed sequence.
     Packed(Element<'a>),
-    /// Alone; others may keep it by sharing it.
+    /// In a shared allocation of its own.
     Plain(&'a Arc<[u8]>),
 }
 
 impl<'a> Item<'a> {
-    /// What it says.
+    /// Returns the element's value.
     #[inline]
     pub fn element(self) -> Element<'a> {
         match self {
@@ -27,12 +27,12 @@ impl<'a> Item<'a> {
     }
 }
 
-/// A list for reading.
+/// A read-only view of a list.
 #[derive(Clone, Copy, Debug)]
 pub enum ListRef<'a> {
     /// Packed inside its entry.
     Packed(Pack<'a>),
-    /// Outside.
+    /// A tree of chunks.
     Large(&'a List),
 }
 
@@ -178,7 +178,7 @@ enum Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Some of a chunk: `of_pack` says what of a packed one.
+    /// Starts reading a chunk; `of_pack` selects the range of a packed one.
     fn of(part: &'a Part, of_pack: impl Fn(Pack<'a>) -> Option<pack::Iter<'a>>) -> Self {
         match part {
             Part::Plain(text) => Run::Plain(Some(text)),

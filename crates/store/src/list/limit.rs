@@ -3,7 +3,7 @@
 use crate::pack::Pack;
 use crate::value::PACKED_MAX;
 
-/// What Redis counts beside the entries of a chunk.
+/// Per-chunk overhead that Redis counts, in bytes.
 const AROUND: usize = 7;
 
 /// The most that an entry takes besides its text.
@@ -17,7 +17,7 @@ const SAFE: usize = 8192;
 pub struct Limit {
     bytes: usize,
     count: usize,
-    /// An element of this length stands alone.
+    /// Elements of at least this length get a plain chunk.
     plain: usize,
 }
 
@@ -28,7 +28,7 @@ impl Default for Limit {
 }
 
 impl Limit {
-    /// By the setting: so many elements, or if negative 4 KiB for -1, twice that for each step on.
+    /// Parses the setting: an element count or, if negative, 4 KiB for -1, doubling with each step.
     pub fn new(setting: i64) -> Self {
         let (bytes, count) = match setting {
             ..=-1 => (2048 << setting.unsigned_abs().min(5), usize::MAX),
@@ -37,7 +37,7 @@ impl Limit {
         Limit { bytes, count, plain: bytes + 1 }
     }
 
-    /// With elements of this length standing alone, even though they would fit; 0 for none of them.
+    /// Forces elements of at least `len` bytes into plain chunks; 0 disables this.
     pub fn with_plain(self, len: u64) -> Self {
         let len = usize::try_from(len).ok().filter(|len| *len > 0).unwrap_or(usize::MAX);
         Limit { plain: len.min(self.plain), ..self }
@@ -47,7 +47,7 @@ impl Limit {
         bytes <= self.bytes && count <= self.count
     }
 
-    /// Whether an element is so long that it stands alone.
+    /// Whether an element needs a plain chunk of its own.
     #[inline]
     pub(super) fn is_plain(self, text: &[u8]) -> bool {
         text.len() >= self.plain
@@ -75,8 +75,8 @@ impl Limit {
             && !texts.iter().any(|text| self.is_plain(text))
     }
 
-    /// Whether a list that has become smaller is to be one packed sequence again: at half the
-    /// limit, so that it does not change its form to and fro.
+    /// Whether a shrunken list converts back to a pack. The threshold is half the limit, for
+    /// hysteresis.
     pub(super) fn packs_again(self, pack: Pack<'_>) -> bool {
         let bytes = if self.count == usize::MAX { self.bytes / 2 } else { PACKED_MAX };
         pack.entries().len() + AROUND <= bytes && pack.len() <= self.count / 2

@@ -1,8 +1,8 @@
-//! Lists that have grown out of their entry: a tree of packed chunks.
+//! Large lists: a tree of packed chunks, like Redis's quicklist.
 //!
-//! A small list is one packed sequence inside its entry, up to a [`Limit`]. A larger one is a
-//! [`List`]: chunks of up to the same limit in a tree that clones share, each copied when one of
-//! them changes it. What is too long for any chunk stands alone. [`ListRef`] reads both forms.
+//! A list within its [`Limit`] is one pack stored inline. A larger one is a [`List`], a
+//! copy-on-write tree of chunks with the same limit. An oversized element gets a plain chunk.
+//! [`ListRef`] reads both encodings.
 
 mod items;
 mod limit;
@@ -28,10 +28,10 @@ pub enum Side {
     Right,
 }
 
-/// An element to come.
+/// An element to insert.
 #[derive(Clone, Copy, Debug)]
 pub struct Text<'a> {
-    /// What it says.
+    /// The element's bytes.
     pub bytes: &'a [u8],
     /// The same in an allocation of its own, if it is in one.
     pub shared: Option<&'a Arc<[u8]>>,
@@ -48,7 +48,7 @@ impl<'a> Text<'a> {
     }
 }
 
-/// A large list. Cloning takes a moment, however long it is.
+/// A large list. Cloning is O(1).
 #[derive(Clone, Default)]
 pub struct List {
     tree: Tree<Part>,
@@ -64,7 +64,7 @@ impl std::fmt::Debug for List {
 }
 
 impl List {
-    /// A list that was packed.
+    /// Converts a packed list.
     pub fn of(pack: Pack<'_>) -> Self {
         let mut list = List::default();
         list.push_part(Part::Pack(pack.bytes().to_vec().into()));
@@ -87,13 +87,13 @@ impl List {
         self.tree.footprint()
     }
 
-    /// Lets go of it; how many bytes that has freed: none of what a clone shares. Calls `pause` all
-    /// the while.
+    /// Drops the list, calling `pause` periodically. Returns the bytes freed, excluding shared
+    /// nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         self.tree.free(pause)
     }
 
-    /// Bytes that were copied because a clone shared them, since the last time somebody asked.
+    /// Returns and resets the bytes copied on write.
     pub fn take_copied(&mut self) -> usize {
         self.tree.take_copied()
     }
@@ -103,7 +103,7 @@ impl List {
         self.tree.chunks()
     }
 
-    /// The chunks from the one with the element of a rank on.
+    /// Iterates over the chunks, starting with the one that holds index `rank`.
     pub fn parts_from(&self, rank: usize) -> Walk<'_, Part> {
         self.tree.walk(rank).0
     }
@@ -113,7 +113,7 @@ impl List {
         self.tree.push_back(part);
     }
 
-    /// Its bytes as one packed sequence, if it has become so small that it is to be one.
+    /// Returns the list's pack if it is small enough to convert back.
     pub fn packs_again(&self, limit: Limit) -> Option<&[u8]> {
         if !self.tree.is_one_chunk() {
             return None;
@@ -145,7 +145,7 @@ impl List {
         };
     }
 
-    /// Adds an element before that of a rank; at the end if there is none.
+    /// Inserts an element before index `rank`, or appends it if out of range.
     pub fn insert(&mut self, rank: usize, text: Text<'_>, limit: Limit) {
         if rank >= self.len() {
             return self.push(Side::Right, text, limit);
@@ -153,11 +153,11 @@ impl List {
         self.tree.edit_at(rank, |part, index| ((), part.insert(index, text, limit)));
     }
 
-    /// Puts another element in place of that of a rank; whether there is one.
+    /// Replaces the element at index `rank`. Returns whether it exists.
     pub fn set(&mut self, rank: usize, text: Text<'_>, limit: Limit) -> bool {
         match self.tree.find_rank(rank) {
             None => return false,
-            // What need not stand alone goes to its neighbours.
+            // The new element is short enough to join a neighbouring chunk.
             Some((Part::Plain(_), _)) if !limit.is_plain(text.bytes) => {
                 self.tree.remove(rank..rank + 1);
                 self.insert(rank, text, limit);
@@ -169,7 +169,7 @@ impl List {
         true
     }
 
-    /// Removes elements by rank; what lies beyond the end is none.
+    /// Removes a range of indexes, clamped to the length.
     pub fn remove(&mut self, range: Range<usize>) {
         self.tree.remove(range);
     }
@@ -187,8 +187,8 @@ impl List {
         }
     }
 
-    /// Removes elements with this text, at most so many, of which the first from this end on is at
-    /// `rank`; how many there were.
+    /// Removes up to `most` elements equal to `text`, starting from `side` at the first match
+    /// `rank`. Returns the number removed.
     pub fn remove_matches(&mut self, text: &[u8], most: usize, side: Side, rank: usize) -> usize {
         let needle = Needle::new(text);
         match side {

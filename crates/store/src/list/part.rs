@@ -8,13 +8,13 @@ use crate::tree::{Change, Chunk};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Neighbours of at most so many bytes together become one chunk.
+/// Adjacent chunks with at most this many bytes in total are merged.
 const JOINED: usize = 2048;
 
 /// A chunk.
 #[derive(Clone, Debug)]
 pub enum Part {
-    /// Elements in a row, as [`crate::pack`] has it.
+    /// Packed elements; see [`crate::pack`].
     Pack(Strip),
     /// An element of its own allocation.
     Plain(Arc<[u8]>),
@@ -32,7 +32,7 @@ impl Part {
         Part::Pack(bytes.into())
     }
 
-    /// Adds an element at an end, or as a neighbour there.
+    /// Adds an element at one end, splitting off a new chunk if it does not fit.
     #[inline]
     pub(super) fn push(&mut self, side: Side, text: Text<'_>, limit: Limit) -> Change<Self> {
         if let Part::Pack(bytes) = self
@@ -98,8 +98,8 @@ impl Part {
         self.halve(limit)
     }
 
-    /// Removes elements that match, at most so many of those from an index on, or of those before
-    /// it going backwards; how many there were.
+    /// Removes up to `most` matching elements from index `from` on, or before it if `backwards`.
+    /// Returns the number removed.
     pub(super) fn remove_matches(
         &mut self,
         needle: &Needle<'_>,

@@ -1,18 +1,18 @@
-//! Bytes that can grow and shrink at both ends.
+//! A byte buffer that grows and shrinks cheaply at both ends.
 //!
-//! A vector moves everything when its first bytes go, or when others come before them. Here the
-//! first ones may lie behind a gap, so that a queue's chunk stays where it is.
+//! A leading gap avoids moving the data on a push or pop at the front, so the chunks of a queue
+//! stay in place.
 
 use crate::pack::Buffer;
 use std::ops::{Deref, Range};
 
-/// What a chunk has room for by default.
+/// Default chunk capacity in bytes.
 const USUAL: usize = 8192;
 
-/// With more than this share of its room unused it is made smaller.
+/// The buffer shrinks when less than 1/`IDLE` of it is used.
 const IDLE: usize = 4;
 
-/// A run of bytes with room at either end.
+/// A byte buffer with spare capacity at both ends.
 #[derive(Debug, Default)]
 pub struct Strip {
     /// The gap, then the bytes.
@@ -22,12 +22,12 @@ pub struct Strip {
 }
 
 impl Strip {
-    /// How many bytes it has room for, with those it has.
+    /// Returns the total capacity in bytes.
     pub(super) fn capacity(&self) -> usize {
         self.room.capacity()
     }
 
-    /// Lets go of room when most of it is unused.
+    /// Releases capacity if most of it is unused.
     #[inline]
     pub(super) fn give_back(&mut self) {
         if self.len() < self.capacity() / IDLE {
@@ -35,7 +35,7 @@ impl Strip {
         }
     }
 
-    /// Sees to it that so many bytes can be added at the beginning, or at the end.
+    /// Reserves `more` bytes at the front or back.
     #[inline]
     fn make_room(&mut self, more: usize, front: bool) {
         let room = if front { self.gap } else { self.capacity() - self.room.len() };
@@ -44,9 +44,8 @@ impl Strip {
         }
     }
 
-    /// Grows in doubling steps up to what is usual, and no further than needed beyond: a chunk that
-    /// was copied or is full will hardly need as much again. Room that it has is moved to where it
-    /// is needed, except for a quarter, since elements may come at both ends.
+    /// Doubles up to the default capacity and grows exactly beyond it, since a copied or full chunk
+    /// rarely grows much. Moves spare capacity to the growing end, keeping a quarter for the other.
     fn gain_room(&mut self, more: usize, front: bool) {
         let need = self.len() + more;
         let capacity = match self.capacity() {
@@ -90,7 +89,7 @@ impl Deref for Strip {
 }
 
 impl Clone for Strip {
-    /// Without any room.
+    /// Clones without spare capacity.
     fn clone(&self) -> Self {
         Strip::from(self.to_vec())
     }

@@ -1,20 +1,19 @@
-//! Looking up many elements at once, by their hashes.
+//! Batched map lookups with prefetching.
 
 use super::Map;
 use super::leaf::{Lanes, Leaf};
 use crate::table::{Hasher, prefetch};
 
-/// So many look-ups at once.
+/// Maximum lookups per batch.
 pub(crate) const BATCH: usize = 16;
 
 impl Map {
-    /// Brings what look-ups of these hashes need towards the processor, at most [`BATCH`] of them.
+    /// Prefetches for lookups of at most [`BATCH`] hashes.
     pub(crate) fn prefetch_all(&self, hashes: &[u64]) {
         self.candidates(hashes);
     }
 
-    /// The leaves of these hashes, with the lanes that may be meant. All that the look-ups need is
-    /// asked for before any of it is waited for.
+    /// Returns the leaf and candidate lanes of each hash, issuing all prefetches before any read.
     fn candidates(&self, hashes: &[u64]) -> [Option<(&Leaf, Lanes)>; BATCH] {
         let mut found = [None; BATCH];
         for (found, hash) in found.iter_mut().zip(hashes) {
@@ -29,10 +28,9 @@ impl Map {
         found
     }
 
-    /// The keys with these hashes, at most [`BATCH`] of them, each of which is there: nothing is
-    /// compared that need not be.
+    /// Returns the keys for at most [`BATCH`] hashes, which must all be present.
     ///
-    /// Nearly all the time of a look-up in a large map is spent waiting for memory.
+    /// Batching matters because lookups in a large map are dominated by cache misses.
     pub(crate) fn keys_of<'m>(&'m self, hashes: &[u64], hasher: &Hasher) -> [&'m [u8]; BATCH] {
         let mut keys = [&[][..]; BATCH];
         let found = self.candidates(hashes).into_iter().flatten();
@@ -45,7 +43,7 @@ impl Map {
 }
 
 impl Leaf {
-    /// Brings tags and offsets towards the processor.
+    /// Prefetches the tags and offsets.
     pub(super) fn prefetch_tags(&self) {
         self.address().into_iter().for_each(prefetch);
     }

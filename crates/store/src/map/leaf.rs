@@ -20,17 +20,16 @@ pub(super) const LANES: usize = 64;
 const DATA: usize = LANES + LANES * 2;
 /// A key and a value of more bytes than this together have allocations of their own.
 const LONG_FROM: usize = 512;
-/// A leaf of a large map that is not nearly empty has one of two sizes, if the larger one is no
-/// more than this: see [`room`].
+/// Up to this size, a well-filled leaf of a large map uses one of two capacities; see [`room`].
 const COARSE: usize = 6144;
 /// With fewer elements it is nearly empty.
 const FEW: usize = LANES * 3 / 8;
-/// What stands in place of a key's length.
+/// Marker in place of the key length for an element stored out of line.
 const LONG: u8 = 0xFF;
 /// An allocation's counts and the header.
 const FIXED: usize = 2 * size_of::<usize>() + size_of::<Header>();
 
-/// An element as a reader sees it.
+/// A borrowed map element.
 #[derive(Clone, Copy, Debug)]
 pub struct Item<'a> {
     /// Key.
@@ -41,7 +40,7 @@ pub struct Item<'a> {
     pub shared: Option<&'a Arc<[u8]>>,
 }
 
-/// An element on its way in.
+/// An element to insert.
 #[derive(Clone, Copy)]
 pub(super) struct Element<'a> {
     pub(super) hash: u64,
@@ -73,7 +72,7 @@ pub(super) struct Leaf(ThinArc<Header, u8>);
 /// A leaf's header and bytes, for changing.
 type Whole = HeaderSliceWithLengthProtected<Header, u8>;
 
-/// What a put made of it.
+/// The result of an insertion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Put {
     /// The key is new.
@@ -110,7 +109,7 @@ impl Default for Leaf {
 }
 
 impl Leaf {
-    /// One with room for elements of so many bytes, and up to the next size that the allocator has.
+    /// Allocates a leaf for `bytes` of elements, rounded up to an allocator size class.
     fn with_room(header: Header, bytes: usize) -> Leaf {
         let room = size_class(FIXED + DATA + bytes) - FIXED;
         Leaf(ThinArc::from_header_and_iter(header, std::iter::repeat_n(0, room)))
@@ -131,7 +130,7 @@ impl Leaf {
         FIXED + self.0.slice.len() + long + self.header().long.capacity() * 32
     }
 
-    /// Lets go of it; how many bytes that has freed.
+    /// Drops the leaf and returns the bytes freed.
     pub(super) fn free(self) -> usize {
         if ThinArc::strong_count(&self.0) > 1 { 0 } else { self.footprint() }
     }
@@ -201,8 +200,7 @@ impl Leaf {
         self.matches(hash).each().find(|lane| of(self.item(*lane).key) == hash)
     }
 
-    /// The same, where there is known to be one among these lanes: a lone candidate need not be
-    /// looked at.
+    /// Like `find_hash` when a match is known to exist: a single candidate needs no check.
     #[inline]
     pub(super) fn find_known_hash(
         &self,
@@ -249,14 +247,13 @@ impl Leaf {
         if found.is_some() { Put::Replaced } else { Put::Added }
     }
 
-    /// Gives up the bytes of a lane's element.
+    /// Marks the bytes of a lane's element as dead.
     fn abandon(&mut self, lane: usize, copied: &mut usize) {
         let size = self.size(lane);
         self.change(copied, |whole| abandon(whole, lane, size));
     }
 
-    /// Sees to it that `size` bytes more fit. The elements may move together, of which the lane
-    /// `without` has none.
+    /// Ensures capacity for `size` more bytes. May compact the elements, skipping lane `without`.
     fn make_room(&mut self, size: usize, without: Option<usize>, copied: &mut usize) {
         let header = self.header();
         if DATA + usize::from(header.end) + size <= self.0.slice.len() {
@@ -270,7 +267,7 @@ impl Leaf {
         let room = if header.of_many { room(live, count) } else { live };
         *self = self.rebuilt((0..self.len()).filter(|lane| Some(*lane) != without), room);
         if let Some(lane) = without {
-            // The others moved up by one: make its place again.
+            // Compaction closed the lane's gap; reopen it.
             self.change(copied, |whole| {
                 let count = usize::from(whole.header().count);
                 let bytes = whole.slice_mut();
@@ -314,7 +311,7 @@ impl Leaf {
         });
     }
 
-    /// Two leaves of its elements: those that `second` does not want, and the others.
+    /// Splits the leaf by the predicate `second`.
     pub(super) fn split(&self, second: impl Fn(&[u8]) -> bool) -> [Leaf; 2] {
         let mut wanted = 0u64;
         let mut sizes = [0; 2];
@@ -352,7 +349,7 @@ impl Leaf {
         });
         let header = self.header();
         let live = usize::from(header.end - header.dead);
-        // Half the room would do, or a third of what may have been made for more to come.
+        // Shrink when under half full, or under a third if the leaf was over-allocated.
         let idle = if header.of_many { 3 } else { 2 };
         if (DATA + live) * idle + FIXED < self.0.slice.len() {
             *self = self.rebuilt(0..self.len(), live);
@@ -371,12 +368,11 @@ impl Leaf {
     }
 }
 
-/// For how many bytes of elements a leaf of a large map has room when it has so many elements of
-/// so many bytes: for seven eighths of the most, or for all.
+/// Returns the element capacity in bytes for a leaf of a large map: enough for 7/8 of the lanes, or
+/// for all.
 ///
-/// Hashes are spread evenly, so that all leaves grow at the same time. If each of them went through
-/// all sizes that the allocator has, nearly all of the memory for one size would be left behind, in
-/// pages where a few have stayed, while the next one is filled: half as much again as is in use.
+/// Hashes are uniform, so all leaves grow together. If each went through every allocator size
+/// class, the outgrown classes would leave sparsely used pages behind, about 50% overhead.
 fn room(live: usize, count: usize) -> usize {
     if count < FEW {
         return live;
@@ -389,7 +385,7 @@ fn room(live: usize, count: usize) -> usize {
     }
 }
 
-/// Gives up the bytes of a lane's element, which takes so many.
+/// Marks the `size` bytes of a lane's element as dead.
 fn abandon(whole: &mut Whole, lane: usize, size: usize) {
     let at = start(whole.slice(), lane);
     let (first, index) = (whole.slice()[at], whole.slice()[at + 1]);

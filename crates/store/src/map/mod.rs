@@ -1,12 +1,11 @@
-//! A map from bytes to bytes that a snapshot shares: sets, hashes, and the members of sorted sets.
+//! A copy-on-write hash map of byte strings, used for sets, hashes and sorted-set members.
 //!
-//! A trie over the bits of a keyed hash, six a level, with packed leaves of up to 64 elements.
-//! Within a level a leaf takes as many places as it needs bits less, as in extendible hashing, so
-//! that a full leaf splits in two and growing never stalls. Nodes are shared, and copied when they
-//! change: a clone is a moment's work, and a change afterwards copies one small node a level.
+//! It is a trie over a keyed hash, six bits per level, with packed leaves of up to 64 elements. As
+//! in extendible hashing, a leaf may span several slots of a level, so a full leaf splits in two
+//! and growth never stalls. Cloning is O(1); a later write copies one small node per level.
 //!
-//! Where an element lies is a prefix of its hash, which splitting makes longer and joining shorter:
-//! a cursor that is such a prefix misses no element that stays, as in the keyspace's table.
+//! An element's position is a prefix of its hash, so a prefix cursor misses no element that stays,
+//! as in the keyspace's table.
 
 mod batch;
 mod leaf;
@@ -21,14 +20,14 @@ use triomphe::{Arc, UniqueArc};
 
 /// Hash bits that a level takes.
 const BITS: u32 = 6;
-/// Places of a level.
+/// Slots per level.
 const PLACES: usize = 1 << BITS;
 /// Leaves with so few elements are joined with their neighbours, up to [`JOINED`].
 const SPARSE: usize = 12;
 /// Most elements of a leaf that was joined: it should not have to split again soon.
 const JOINED: usize = LANES / 2;
 
-/// See the module's documentation.
+/// A hash trie from byte strings to byte strings with O(1) clones.
 #[derive(Clone, Debug, Default)]
 pub struct Map {
     root: Node,
@@ -49,14 +48,14 @@ impl Default for Node {
     }
 }
 
-/// A level: which child each place leads to. The places of one child follow each other.
+/// A trie level that maps slots to children. The slots of one child are contiguous.
 #[derive(Clone, Debug)]
 struct Inner {
     index: [u8; PLACES],
     children: Vec<Node>,
 }
 
-/// What a change leads to elsewhere.
+/// The hasher and memory accounting of one modification.
 struct Work {
     hasher: Hasher,
     /// Bytes that were copied because they were shared.
@@ -65,7 +64,7 @@ struct Work {
     grown: isize,
 }
 
-/// The place of a hash on a level.
+/// Returns the slot of a hash on a level.
 #[inline]
 fn place(hash: u64, level: u32) -> usize {
     // Eleven levels use all bits up; more would take 65 keys with the same 64 bits of a keyed hash.
@@ -90,14 +89,14 @@ impl Map {
         if self.footprint == 0 { self.root.footprint() } else { self.footprint }
     }
 
-    /// What [`Map::footprint`] must be, counted anew: for tests.
+    /// Recomputes [`Map::footprint`] from scratch, for tests.
     #[doc(hidden)]
     pub fn recounted(&self) -> usize {
         self.root.recounted()
     }
 
-    /// Lets go of it; how many bytes that has freed: none of what a clone shares. Calls `pause` all
-    /// the while.
+    /// Drops the map, calling `pause` periodically. Returns the bytes freed, excluding shared
+    /// nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         self.root.free(pause)
     }
@@ -150,7 +149,7 @@ impl Map {
         }
     }
 
-    /// Brings what a look-up of a hash needs towards the processor.
+    /// Prefetches for a lookup of a hash.
     #[inline]
     pub fn prefetch(&self, hash: Hash) {
         self.leaf_of(hash.0).prefetch_tags();
@@ -163,7 +162,7 @@ impl Map {
         Some(leaf.item(lane))
     }
 
-    /// The same, of a key that is there: otherwise it may give another one's element.
+    /// Like `by_hash`, but the key must exist; otherwise another element may be returned.
     #[inline]
     pub fn by_known_hash(&self, hash: Hash, hasher: &Hasher) -> Option<Item<'_>> {
         let leaf = self.leaf_of(hash.0);
@@ -172,8 +171,8 @@ impl Map {
         Some(leaf.item(lane))
     }
 
-    /// Stores a value in place of any old one; whether the key is new. `shared` is the value once
-    /// more, where it has an allocation of its own. The hash must be the hasher's.
+    /// Inserts or replaces a value and returns whether the key is new. `shared` is the same value
+    /// as a shared allocation, if available. `hash` must come from `hasher`.
     pub fn put(
         &mut self,
         hasher: Hasher,
@@ -194,12 +193,12 @@ impl Map {
         put == Put::Added
     }
 
-    /// Removes a key; whether it was there.
+    /// Removes a key and returns whether it existed.
     pub fn remove(&mut self, hasher: Hasher, hash: Hash, key: &[u8]) -> bool {
         self.take(hasher, hash, |leaf| leaf.find(hash.0, key))
     }
 
-    /// Removes the element whose key has this hash, and is there, after showing the key.
+    /// Removes the existing element with this hash, passing its key to `show` first.
     pub(crate) fn take_known_hash(
         &mut self,
         hasher: Hasher,
@@ -262,16 +261,15 @@ impl Map {
         }
     }
 
-    /// A random element, each as likely as any other; `random` is asked for as many numbers as it
-    /// takes.
+    /// Returns a uniformly random element. May call `random` several times.
     pub fn random(&self, mut random: impl FnMut() -> u64) -> Option<Item<'_>> {
-        /// With so many misses, chance has nothing to do with it.
+        /// Rejected samples before falling back to a scan.
         const PATIENCE: u32 = 1000;
         if self.len == 0 {
             return None;
         }
-        // A leaf is met as often as its share of all hashes says: the more bits its elements have
-        // in common, the less. So those with few are passed over in proportion.
+        // Shallow leaves cover more of the hash space and are hit more often, so reject them
+        // proportionally.
         let typical = (self.len / JOINED + 1).ilog2() + 1;
         for _ in 0..PATIENCE {
             let number = random();
@@ -336,7 +334,7 @@ impl Inner {
         size_of::<Inner>() + size_of::<usize>() + self.children.capacity() * size_of::<Node>()
     }
 
-    /// How many places a child has; a power of two.
+    /// Returns the number of slots of a child, a power of two.
     fn span(&self, child: u8) -> usize {
         self.index.iter().filter(|other| **other == child).count()
     }
@@ -363,8 +361,7 @@ impl Inner {
         work.grown += after as isize - before as isize;
     }
 
-    /// Joins a leaf that has become sparse with its neighbour, if that is a leaf of as many places
-    /// and has few elements too.
+    /// Merges a sparse leaf with its sibling if that is a small leaf of the same span.
     fn join(&mut self, child: u8, work: &mut Work) {
         let (start, span) = (self.start(child), self.span(child));
         if span == PLACES {
@@ -389,7 +386,7 @@ impl Inner {
     }
 }
 
-/// The level for changing, in a copy of its own if it is shared.
+/// Returns the level for writing, copying it first if shared.
 fn own<'n>(inner: &'n mut Arc<Inner>, work: &mut Work) -> &'n mut Inner {
     if !inner.is_unique() {
         work.copied += inner.footprint();
@@ -464,7 +461,7 @@ fn remove(
                 return false;
             }
             collapse(child, work);
-            // Not each time: whether there is a neighbour to join takes a while to find out.
+            // Finding a sibling to merge with is slow, so try only occasionally.
             if let Node::Leaf(leaf) = child
                 && leaf.len() < SPARSE
                 && leaf.len().is_multiple_of(4)

@@ -1,4 +1,4 @@
-//! Changing a packed sequence where it lies.
+//! In-place modification of a pack.
 
 use super::entry::{Encoded, Entry, Needle, end_of};
 use super::{At, EMPTY, HEADER, Pack};
@@ -9,7 +9,7 @@ pub trait Buffer {
     /// The bytes.
     fn bytes(&self) -> &[u8];
 
-    /// Puts `with` in place of `range`, which lies inside.
+    /// Replaces `range`, which must be in bounds, with `with`.
     fn splice(&mut self, range: Range<usize>, with: &[u8]);
 }
 
@@ -36,8 +36,7 @@ impl Buffer for Vec<u8> {
     }
 }
 
-/// A sequence for changing. It keeps the count right, up to 65,535 entries; that there are no more
-/// is for the caller to see to, as is the length that the buffer has room for.
+/// A mutable pack. The caller must keep it within 65,535 entries and the buffer's size limit.
 pub struct PackMut<'b, B: Buffer> {
     buffer: &'b mut B,
 }
@@ -117,7 +116,7 @@ impl<'b, B: Buffer> PackMut<'b, B> {
         self.splice(at.0..end, encoded.bytes());
     }
 
-    /// Removes so many elements from `at` on; how many there were.
+    /// Removes up to `count` elements starting at `at`. Returns the number removed.
     pub fn remove(&mut self, at: At, count: usize) -> usize {
         let bytes = self.buffer.bytes();
         let mut end = at.0;
@@ -135,8 +134,8 @@ impl<'b, B: Buffer> PackMut<'b, B> {
         removed
     }
 
-    /// Removes elements that match, at most so many of those from the one at index `from` on, or of
-    /// those before it going backwards; how many there were.
+    /// Removes up to `most` matching elements from index `from` on, or before it if `backwards`.
+    /// Returns the number removed.
     pub fn remove_matches(
         &mut self,
         needle: &Needle<'_>,
@@ -214,7 +213,7 @@ impl<'b, B: Buffer> PackMut<'b, B> {
         self.set_len(len);
     }
 
-    /// A place that another pack gave may lie beyond this one.
+    /// Clamps the range, since an offset from another pack may be out of bounds.
     #[inline]
     fn splice(&mut self, range: Range<usize>, with: &[u8]) {
         let len = self.buffer.bytes().len();

@@ -1,4 +1,4 @@
-//! One entry: a byte that says what follows, the data, and the length of both for coming back.
+//! Listpack entries: an encoding byte, the data, and a back-length for reverse traversal.
 //!
 //! ```text
 //! 0nnnnnnn               integer 0 to 127
@@ -9,8 +9,8 @@
 //! F1 n16, F2 n24, F3 n32, F4 n64
 //! ```
 //!
-//! The length for coming back takes one to five bytes of seven bits, most significant first; all
-//! but the first have their high bit set, so that the last one is where reading begins.
+//! The back-length takes one to five bytes of seven bits, most significant first. All but the first
+//! have their high bit set, so it can be read from its last byte.
 
 use wire::number::parse_i64;
 use wire::reply::Reply;
@@ -24,7 +24,7 @@ const INT_24: u8 = 0xF2;
 const INT_32: u8 = 0xF3;
 const INT_64: u8 = 0xF4;
 
-/// The most bytes an entry has around a string's own.
+/// Maximum overhead of a string entry, in bytes.
 const AROUND: usize = 10;
 
 /// An element of a sequence. Canonical 64-bit integers are kept as such.
@@ -77,7 +77,7 @@ impl<'a> Element<'a> {
         self.with(<[u8]>::to_vec)
     }
 
-    /// Gives its text to `read`.
+    /// Calls `read` with the element's text.
     #[inline]
     pub fn with<R>(self, read: impl FnOnce(&[u8]) -> R) -> R {
         match self {
@@ -106,7 +106,7 @@ impl PartialEq<[u8]> for Element<'_> {
     }
 }
 
-/// A text to compare many elements with: what it is as an integer is found out once.
+/// A search string, parsed as an integer once for many comparisons.
 #[derive(Clone, Copy, Debug)]
 pub struct Needle<'a> {
     text: &'a [u8],
@@ -161,8 +161,8 @@ fn string_head(len: usize) -> usize {
     }
 }
 
-/// Bytes that the length for coming back takes. The largest number of each width takes a byte
-/// more than it needs; Redis counts so, and its readers must find what they expect.
+/// Returns the size of the back-length. The largest value of each width takes one extra byte, for
+/// compatibility with Redis.
 #[inline]
 fn back_size(size: usize) -> usize {
     match size {
@@ -174,7 +174,7 @@ fn back_size(size: usize) -> usize {
     }
 }
 
-/// The length for coming back in the last bytes of the array, and how many of them it takes.
+/// Encodes the back-length at the end of the array and returns its size.
 fn back(size: usize) -> ([u8; 5], usize) {
     let width = back_size(size);
     let mut bytes = [0; 5];
@@ -185,7 +185,7 @@ fn back(size: usize) -> ([u8; 5], usize) {
     (bytes, width)
 }
 
-/// An entry of a text, put together for adding it.
+/// An encoded entry, ready to insert.
 pub struct Entry(Encoded);
 
 impl Entry {
@@ -204,7 +204,7 @@ impl Entry {
     }
 }
 
-/// Entries that are put together, on the stack as long as they are short.
+/// A buffer of encoded entries, on the stack while short.
 pub(super) struct Encoded {
     short: [u8; SHORT],
     len: usize,
@@ -396,7 +396,7 @@ pub(super) fn decode(bytes: &[u8], at: usize) -> Option<(Element<'_>, usize)> {
     Some((Element::Int(n), at + usize::from(SPANS[usize::from(rest[0])])))
 }
 
-/// The first entry from `at` on that holds `needle`, with `skip` passed over between two.
+/// Finds `needle` from `at` on, skipping `skip` entries between comparisons.
 pub(super) fn find(bytes: &[u8], mut at: usize, needle: &Needle<'_>, skip: usize) -> Option<usize> {
     if needle.int.is_some() {
         loop {
@@ -429,7 +429,7 @@ pub(super) fn find(bytes: &[u8], mut at: usize, needle: &Needle<'_>, skip: usize
     }
 }
 
-/// Where the entry at `at` ends, if it is one in every respect.
+/// Validates the entry at `at` and returns its end offset.
 pub(super) fn check(bytes: &[u8], at: usize) -> Option<usize> {
     let to = match SPANS[usize::from(*bytes.get(at)?)] {
         0 => string_at(bytes, at)?.1,

@@ -12,14 +12,14 @@ const HEADER: usize = 6;
 /// What stands behind the last entry.
 const END: u8 = 0xFF;
 
-/// Bytes of a listpack beside its entries.
+/// Bytes of a listpack's header and terminator.
 pub const LISTPACK_AROUND: usize = HEADER + 1;
 
-/// The count that says nothing.
+/// Count value that means "too many to store".
 const UNKNOWN: u16 = u16::MAX;
 
-/// How many entries a run of bytes consists of, if it does, each right in every respect: what
-/// comes from outside is read with care once, and trusted afterwards.
+/// Validates a sequence of entries and returns their count. External input is validated once and
+/// trusted afterwards.
 pub fn check(entries: &[u8]) -> Option<usize> {
     let (mut at, mut count) = (0, 0);
     while at < entries.len() {
@@ -57,7 +57,7 @@ pub struct Listpack<'o> {
 }
 
 impl<'o> Listpack<'o> {
-    /// Without entries so far.
+    /// Starts an empty listpack.
     pub fn begin(out: &'o mut Vec<u8>) -> Self {
         let start = out.len();
         out.extend_from_slice(&[0; HEADER]);
@@ -79,7 +79,7 @@ impl<'o> Listpack<'o> {
         }
     }
 
-    /// Makes it whole.
+    /// Writes the terminator and fills in the header.
     pub fn end(self) {
         self.out.push(END);
         let whole = &mut self.out[self.start..];

@@ -1,16 +1,15 @@
-//! Packed sequences: the small form of every collection, and the chunks of large lists.
+//! Packs: the compact encoding of small collections and of the chunks of large lists.
 //!
 //! ```text
 //! count u16 LE, entry*
 //! ```
 //!
-//! An entry is a listpack entry of Redis (see [`entry`](self)), so that a saved listpack is a
-//! copy with another header. Entries are read where they lie, and from either end. A pack within an
-//! entry of the keyspace is at most 65,535 bytes long; a chunk of a list may be longer, so places
-//! in a pack are plain offsets.
+//! Entries use Redis's listpack format (see [`entry`](self)), so saving a pack only changes the
+//! header. They are read in place, from either end. An inline pack is at most 65,535 bytes; a list
+//! chunk may be longer, so positions are plain offsets.
 //!
-//! Reading never panics, whatever the bytes: what is no entry ends the sequence. [`check`] tells
-//! beforehand whether there is such a thing.
+//! Reading never panics: an invalid entry ends the sequence. [`check`] validates entries in
+//! advance.
 
 mod edit;
 mod entry;
@@ -32,7 +31,7 @@ const HEADER: usize = 2;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct At(usize);
 
-/// A sequence for reading.
+/// A read-only view of a pack.
 #[derive(Clone, Copy, Debug)]
 pub struct Pack<'a>(&'a [u8]);
 
@@ -129,7 +128,7 @@ impl<'a> Pack<'a> {
         Iter { bytes: self.0, from: HEADER, to: end_of(self.0, at.0).unwrap_or(at.0) }
     }
 
-    /// The first entry that holds `needle`; between two that are looked at, `skip` are passed over.
+    /// Finds `needle`, skipping `skip` entries between comparisons.
     #[inline]
     pub fn find(self, needle: &[u8], skip: usize) -> Option<At> {
         self.find_from(self.front()?, &Needle::new(needle), skip)
@@ -151,7 +150,7 @@ pub fn iter_entries(entries: &[u8]) -> Iter<'_> {
     Iter { bytes: entries, from: 0, to: entries.len() }
 }
 
-/// Goes over elements, from either end.
+/// A double-ended iterator over a pack's elements.
 #[derive(Clone, Debug)]
 pub struct Iter<'a> {
     bytes: &'a [u8],

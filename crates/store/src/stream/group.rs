@@ -1,18 +1,18 @@
-//! Consumer groups: how far they have read, and what was delivered and not acknowledged.
+//! Consumer groups and their pending entries lists (PELs).
 
 use super::ordered::{Held, Ordered};
 use super::{Id, Log};
 use std::sync::Arc;
 
-/// Of a group or a consumer.
+/// A group or consumer name.
 pub type Name = Arc<[u8]>;
 
-/// See the module's documentation. Each pending entry is known to the group and to its consumer.
+/// A consumer group. Each pending entry is in both the group's and its consumer's PEL.
 #[derive(Clone, Default)]
 pub struct Group {
-    /// Entries after this one are new to it.
+    /// The last delivered ID.
     pub last_id: Id,
-    /// How many of all entries ever are not, if that is known.
+    /// `entries-read`, if known.
     pub read: Option<u64>,
     pending: Ordered<Id, Pending>,
     consumers: Ordered<Name, Consumer>,
@@ -21,11 +21,11 @@ pub struct Group {
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone)]
 pub struct Pending {
-    /// To whom, the last time.
+    /// The current owner.
     pub consumer: Name,
-    /// When, in Unix milliseconds.
+    /// Last delivery time in Unix milliseconds.
     pub delivered: u64,
-    /// How often.
+    /// Delivery count.
     pub count: u64,
 }
 
@@ -46,7 +46,7 @@ impl Pending {
         now.saturating_sub(self.delivered)
     }
 
-    /// Gives `say` the XCLAIM that makes it so elsewhere, and brings the group up to `last_id`.
+    /// Passes `say` the XCLAIM that recreates this entry and advances the group to `last_id`.
     pub(crate) fn as_claim(
         &self,
         [key, group]: [&[u8]; 2],
@@ -83,7 +83,7 @@ impl Group {
         Group { last_id, read, ..Group::default() }
     }
 
-    /// [`Group::read`] as commands and files have it.
+    /// Returns [`Group::read`], or -1 if unknown.
     pub(crate) fn read_or_unknown(&self) -> i64 {
         self.read.and_then(|read| read.try_into().ok()).unwrap_or(-1)
     }
@@ -104,7 +104,8 @@ impl Group {
         own.filter_map(|(id, ())| Some((*id, self.pending.get(id)?)))
     }
 
-    /// A consumer shows up: its name for [`Pending`], and whether it is new.
+    /// Updates a consumer's seen time, creating it if needed. Returns its name and whether it is
+    /// new.
     pub fn meet(&mut self, name: &[u8], now: u64) -> (Name, bool) {
         let known = self.consumers.edit(name, |name, consumer| {
             consumer.seen = now;
@@ -120,15 +121,15 @@ impl Group {
         name
     }
 
-    /// Removes a consumer with its pending entries; how many these were.
+    /// Removes a consumer and its pending entries. Returns their count.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let consumer = self.consumers.remove(name)?;
         consumer.pending.iter().for_each(|(id, ())| drop(self.pending.remove(id)));
         Some(consumer.pending.len())
     }
 
-    /// Makes an entry pending for a consumer that is there, whoever had it. `active` is the time,
-    /// if that counts as the consumer's getting something.
+    /// Assigns a pending entry to an existing consumer, taking it from any previous owner.
+    /// `active`, if set, becomes the consumer's active time.
     pub fn assign(&mut self, id: Id, pending: Pending, active: Option<u64>) {
         let gained = self.consumers.edit(&*pending.consumer, |_, consumer| {
             consumer.active = active.or(consumer.active);
@@ -139,14 +140,14 @@ impl Group {
         }
     }
 
-    /// An entry is pending no longer; what it was.
+    /// Removes an entry from the PEL and returns it.
     pub fn acknowledge(&mut self, id: Id) -> Option<Pending> {
         let old = self.pending.remove(&id)?;
         self.consumers.edit(&*old.consumer, |_, consumer| consumer.pending.remove(&id));
         Some(old)
     }
 
-    /// It has read the next entry.
+    /// Records delivery of the next entry.
     pub fn advance(&mut self, id: Id, log: &Log) {
         let missed_none = self.last_id >= log.first_id() && !log.has_gaps_from(self.last_id);
         let counted = self.read.filter(|_| missed_none).map(|read| read.wrapping_add(1));

@@ -1,13 +1,13 @@
-//! What names an entry.
+//! Stream entry IDs.
 
 use wire::number::parse_u64;
 
-/// Milliseconds as a rule, and a number that tells entries of one millisecond apart.
+/// A stream entry ID: usually a time in milliseconds, and a sequence number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub struct Id {
-    /// The first part.
+    /// The milliseconds part.
     pub ms: u64,
-    /// The second.
+    /// The sequence number.
     pub seq: u64,
 }
 
@@ -21,9 +21,9 @@ pub struct Text {
 const LONGEST: usize = 127;
 
 impl Id {
-    /// Before all entries: none has it.
+    /// `0-0`, which no entry has.
     pub const MIN: Id = Id { ms: 0, seq: 0 };
-    /// The last there can be.
+    /// The greatest possible ID.
     pub const MAX: Id = Id { ms: u64::MAX, seq: u64::MAX };
 
     /// Reads `ms-seq`, or `ms` alone, which gets this `seq`.
@@ -33,17 +33,17 @@ impl Id {
         Some(Id { ms, seq: parts.next().map_or(Some(seq), part)? })
     }
 
-    /// The one right after it.
+    /// Returns the next ID.
     pub fn next(self) -> Option<Id> {
         self.number().checked_add(1).map(Id::numbered)
     }
 
-    /// The one right before it.
+    /// Returns the previous ID.
     pub fn previous(self) -> Option<Id> {
         self.number().checked_sub(1).map(Id::numbered)
     }
 
-    /// As files have it.
+    /// Encodes the ID as in RDB files.
     pub fn to_bytes(self) -> [u8; 16] {
         self.number().to_be_bytes()
     }

@@ -1,11 +1,11 @@
-//! A stream's entries, and what is remembered of those that are gone.
+//! A stream's entries and its metadata about deleted ones.
 
 use super::{Entry, Id, Node};
 use crate::pack::Element;
 use crate::thresholds::Thresholds;
 use crate::tree::{Change, Chunk, Tree};
 
-/// See the module's documentation.
+/// The entries of a stream in ID order.
 #[derive(Clone, Default)]
 pub struct Log {
     pub(super) nodes: Tree<Node>,
@@ -26,7 +26,7 @@ pub struct NodeLimits {
 }
 
 impl NodeLimits {
-    /// Whatever the settings say: a node is searched from its beginning, and copied as a whole.
+    /// Hard limit, since a node is searched linearly and copied as a whole.
     const WIDEST: NodeLimits = NodeLimits { bytes: 1 << 20, entries: u64::MAX };
 
     /// Those of the settings, where 0 is no limit.
@@ -39,12 +39,12 @@ impl NodeLimits {
     }
 }
 
-/// What trimming leaves.
+/// A trimming strategy.
 #[derive(Clone, Copy)]
 pub enum Keep {
-    /// So many of the newest entries.
+    /// MAXLEN: keep this many of the newest entries.
     Newest(usize),
-    /// Those from this ID on.
+    /// MINID: keep entries from this ID on.
     From(Id),
 }
 
@@ -118,7 +118,7 @@ impl Log {
         !self.is_empty() && self.max_deleted != Id::MIN && id <= self.max_deleted
     }
 
-    /// How many entries there ever were up to an ID, in the cases in which Redis tells that.
+    /// Returns the number of entries ever added up to an ID, where Redis can compute it.
     pub fn added_through(&self, id: Id) -> Option<u64> {
         if self.added == 0 || self.is_empty() && id <= self.last_id {
             return Some(self.added);
@@ -142,7 +142,7 @@ impl Log {
         }
     }
 
-    /// The same in whole nodes, and no more than `most`.
+    /// Like `excess`, in whole nodes and at most `most`.
     pub fn excess_in_nodes(&self, keep: Keep, most: usize) -> usize {
         let mut excess = 0;
         for node in self.nodes.chunks() {
@@ -197,7 +197,7 @@ impl Log {
         true
     }
 
-    /// Removes so many of the oldest entries.
+    /// Removes the `count` oldest entries.
     pub fn trim(&mut self, count: usize) {
         let whole = |left: &mut usize, node: &Node| left.checked_sub(node.len()).map(|n| *left = n);
         self.node_count -= self.nodes.chunks().scan(count, whole).count();

@@ -1,7 +1,7 @@
-//! Streams: a [`Log`] of entries in the order of their IDs, and [`Group`]s that read it.
+//! Streams: a [`Log`] of entries in ID order, and the consumer [`Group`]s that read it.
 //!
-//! Entries, groups, consumers and what is pending all stand in persistent trees. A snapshot shares
-//! them, and a change meanwhile copies one path: a few KiB, however long the stream is.
+//! Entries, groups, consumers and PELs are persistent trees. A snapshot shares them, and a write
+//! copies one path: a few KiB regardless of the stream's length.
 
 mod group;
 mod id;
@@ -20,7 +20,7 @@ pub(crate) use parts::Part;
 
 use crate::value::{Large, View};
 
-/// See the module's documentation. Unlike other collections it may be empty.
+/// A stream value. Unlike other collections it may be empty.
 #[derive(Clone, Default)]
 pub struct Stream {
     /// The entries.
@@ -30,7 +30,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// The stream that a value is.
+    /// Returns the value as a stream, or `None` for another type.
     #[inline]
     pub fn of(view: View<'_>) -> Option<&Stream> {
         if let View::Large(Large::Stream(stream)) = view { Some(stream) } else { None }
@@ -46,7 +46,7 @@ impl Stream {
         self.log.nodes.take_copied() + self.groups.take_copied()
     }
 
-    /// Lets go of it; how many bytes that has freed. Calls `pause` all the while.
+    /// Drops the stream, calling `pause` periodically. Returns the bytes freed.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         size_of::<Stream>() + self.log.nodes.free(pause) + self.groups.free(pause)
     }

@@ -17,7 +17,7 @@ use crate::tree::Chunk;
 use smallvec::SmallVec;
 use std::ops::Range;
 
-/// See the module's documentation.
+/// A block of consecutive stream entries that share a list of master fields.
 #[derive(Clone)]
 pub struct Node {
     bytes: Vec<u8>,
@@ -65,7 +65,7 @@ impl<'a> Entry<'a> {
 }
 
 impl Node {
-    /// One for entries from `base` on, which have these fields as a rule.
+    /// Creates a node for entries from `base` on, with these master fields.
     pub fn new<'a>(base: Id, fields: impl ExactSizeIterator<Item = Element<'a>> + Clone) -> Self {
         let mut bytes = Vec::new();
         fields.clone().for_each(|field| varint::put_element(field, &mut bytes));
@@ -74,13 +74,13 @@ impl Node {
         Node { start: bytes.len(), bytes, base, newest: base, len: 0, added: 0, weight }
     }
 
-    /// Whether an entry whose words have so many bytes belongs into another node.
+    /// Whether an entry of `bytes` bytes must start a new node.
     #[inline]
     pub(super) fn is_full(&self, bytes: usize, limits: NodeLimits) -> bool {
         (self.weight + bytes) as u64 >= limits.bytes || u64::from(self.added) >= limits.entries
     }
 
-    /// Adds an entry after all that it has; `words` are fields and values in turn.
+    /// Appends an entry; `words` alternates fields and values.
     pub(super) fn push(&mut self, id: Id, words: &[&[u8]]) {
         let usual = self.has_fields_of(words);
         let body = words[usize::from(usual)..].iter().step_by(1 + usize::from(usual));
@@ -88,7 +88,7 @@ impl Node {
         self.push_body(id, &body, usual);
     }
 
-    /// The same for an entry of which it is known whether it has the `usual` fields.
+    /// Appends an entry. With `usual`, it has the master fields and `body` holds only values.
     pub fn push_body(&mut self, id: Id, body: &[Element<'_>], usual: bool) {
         let body = body.iter().copied();
         let len: usize = body.clone().map(varint::size_of_element).sum();
@@ -114,7 +114,7 @@ impl Node {
         words.iter().step_by(2).all(same) && fields.next().is_none()
     }
 
-    /// How far each part of an ID is from the base's, as files tell it.
+    /// Returns an ID's delta from the base ID, as stored in RDB files.
     pub fn offset(&self, id: Id) -> (u64, u64) {
         (id.ms - self.base.ms, id.seq.wrapping_sub(self.base.seq))
     }
@@ -124,12 +124,12 @@ impl Node {
         self.bytes.capacity() - self.bytes.len()
     }
 
-    /// No more entries are expected.
+    /// Releases spare capacity.
     pub(super) fn seal(&mut self) {
         self.bytes.shrink_to_fit();
     }
 
-    /// The fields that its entries have as a rule.
+    /// Returns the master fields.
     pub fn fields(&self) -> impl Iterator<Item = Element<'_>> {
         self.entries().fields
     }
@@ -192,7 +192,7 @@ impl Chunk for Node {
         }
     }
 
-    /// Never: where nodes end is seen by clients.
+    /// Never merges, because clients can observe node boundaries.
     fn can_absorb(&self, _: &Self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! A persistent map in the order of its keys, whose values may hold such maps themselves.
+//! A persistent ordered map whose values may contain nested maps.
 
 use crate::tree::{Change, Chunk, Tree};
 use std::borrow::Borrow;
@@ -7,9 +7,9 @@ use std::ops::Range;
 /// The most pairs in a chunk.
 const PAIRS: usize = 32;
 
-/// A key or value, which may hold memory beside itself.
+/// Memory accounting for keys and values that own heap memory.
 pub trait Held: Clone {
-    /// How much, shared or not.
+    /// Returns the heap bytes, shared or not.
     fn footprint(&self) -> usize {
         0
     }
@@ -19,13 +19,13 @@ pub trait Held: Clone {
         0
     }
 
-    /// Lets go of it; how much that has freed.
+    /// Drops the value and returns the bytes freed.
     fn free(self, _pause: &mut dyn FnMut()) -> usize {
         0
     }
 }
 
-/// See the module's documentation.
+/// A copy-on-write ordered map with memory accounting.
 #[derive(Clone)]
 pub struct Ordered<K: Clone, V: Clone> {
     tree: Tree<Pairs<K, V>>,
@@ -73,13 +73,13 @@ impl<K: Held + Ord, V: Held> Ordered<K, V> {
         self.skipping(0)
     }
 
-    /// The same without so many of the first.
+    /// Iterates in order, skipping the first `count` pairs.
     pub fn skipping(&self, count: usize) -> impl Iterator<Item = &(K, V)> {
         let (chunks, within) = self.tree.walk(count);
         chunks.flat_map(|pairs| &pairs.0).skip(within)
     }
 
-    /// The same from a key on.
+    /// Iterates in order from `key`.
     pub fn from(&self, key: K) -> impl Iterator<Item = &(K, V)> {
         let chunks = self.tree.walk_where(|mark| *mark <= key);
         chunks.flat_map(|pairs| &pairs.0).skip_while(move |(other, _)| *other < key)
@@ -106,7 +106,7 @@ impl<K: Held + Ord, V: Held> Ordered<K, V> {
         self.tree.edit_where(|mark| mark.borrow() <= key, edit)?
     }
 
-    /// Gives a key a value; the one that it had.
+    /// Inserts a pair and returns the old value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.held += key.footprint() + value.footprint();
         if self.tree.is_empty() {
@@ -119,7 +119,7 @@ impl<K: Held + Ord, V: Held> Ordered<K, V> {
         Some(old)
     }
 
-    /// Removes a key; the value that it had.
+    /// Removes a key and returns its value.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -141,7 +141,7 @@ impl<K: Held + Ord, V: Held> Ordered<K, V> {
     }
 
     pub(super) fn free(self, pause: &mut dyn FnMut()) -> usize {
-        // Kept past the tree, these are the last to hold what no clone shares.
+        // These clones outlive the tree, so they hold the last reference to unshared memory.
         let holders: Vec<_> =
             if self.held > 0 { self.iter().cloned().collect() } else { Vec::new() };
         let own = self.tree.free(pause);

@@ -1,9 +1,9 @@
-//! A whole stream as a row of small parts, in the order of a file: for who writes it in pieces.
+//! Resumable traversal of a stream in RDB order, for incremental encoding.
 
 use super::{Consumer, Group, Id, Node, Pending, Stream};
 use crate::tree::Chunk;
 
-/// See the module's documentation. Names are the group's, then the consumer's.
+/// One serializable part of a stream. Names are the group's, then the consumer's.
 #[derive(Clone, Copy)]
 pub(crate) enum Part<'s> {
     Node(&'s Node),
@@ -11,14 +11,14 @@ pub(crate) enum Part<'s> {
     Summary,
     Group(&'s [u8], &'s Group),
     Pending(&'s [u8], Id, &'s Pending),
-    /// All that is pending in a group has come; so many consumers follow.
+    /// Ends a group's pending entries; this many consumers follow.
     Consumers(usize),
     Consumer([&'s [u8]; 2], &'s Consumer),
     /// An entry is pending for the consumer before.
     Owned(Id),
 }
 
-/// Counts places: a node takes one for each entry, any other part one.
+/// Traversal state. A node takes one position per entry; any other part takes one.
 struct Tour<F> {
     from: usize,
     at: usize,
@@ -27,13 +27,13 @@ struct Tour<F> {
     visit: F,
 }
 
-/// Groups and consumers are passed over one by one. So that a crowd of them does not take quadratic
-/// time, a tour visits at least one part for so many of these steps.
+/// Resuming skips groups and consumers one by one. To avoid quadratic time, each call visits at
+/// least one part per this many skips.
 const STEPS: usize = 16;
 
 impl Stream {
-    /// Visits the parts from a place on, as long as `visit` wants more; the place at which to go
-    /// on, unless the end was seen.
+    /// Visits parts from position `from` while `visit` returns true. Returns the position to resume
+    /// at, or `None` at the end.
     pub(crate) fn tour(&self, from: u64, visit: impl FnMut(Part<'_>) -> bool) -> Option<u64> {
         let mut tour = Tour { from: from as usize, at: 0, debt: 0, visit };
         tour.stream(self).is_none().then_some(tour.at as u64)
@@ -73,7 +73,7 @@ impl<F: FnMut(Part<'_>) -> bool> Tour<F> {
         Some(())
     }
 
-    /// Passes over those of so many places that were visited before; how many they are.
+    /// Skips those of the next `places` positions that were already visited; returns their count.
     fn skip(&mut self, places: usize) -> usize {
         let skipped = self.from.saturating_sub(self.at).min(places);
         self.at += skipped;

@@ -1,7 +1,7 @@
-//! Numbers of seven bits a byte, and the elements of a node that are made of them.
+//! Varints and the element encoding of stream nodes.
 //!
-//! An element is a number whose lowest bit says what the others are: 0, the length of a text that
-//! follows; 1, an integer with its sign in the lowest place. Only what was written here is read.
+//! An element is a varint whose low bit is a tag: 0 for the length of a string that follows, 1 for
+//! a zigzag integer. Only data written by this module is decoded.
 
 use crate::pack::Element;
 

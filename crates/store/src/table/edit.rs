@@ -1,4 +1,4 @@
-//! Changing a key.
+//! Modification of a single key, including snapshot capture and WATCH.
 
 use super::entry::Entry;
 use super::segment::{REACH, Segment, home};
@@ -8,7 +8,7 @@ use crate::snapshot::Snapshot;
 use crate::value::{Big, Large, New};
 use std::ops::Range;
 
-/// A key being changed. Dropping it without a change changes nothing.
+/// A handle for modifying one key. Dropping it unused has no effect.
 pub struct Edit<'t, 'k> {
     table: &'t mut Table,
     snapshot: &'t mut Snapshot,
@@ -21,7 +21,7 @@ pub struct Edit<'t, 'k> {
 }
 
 impl<'t, 'k> Edit<'t, 'k> {
-    /// The key's place must be what the table has found.
+    /// `place` must be the result of looking up the key in `table`.
     #[inline(always)]
     pub(super) fn new(
         table: &'t mut Table,
@@ -32,13 +32,13 @@ impl<'t, 'k> Edit<'t, 'k> {
         Edit { table, snapshot, hash, key, place, access: 0, added: false }
     }
 
-    /// Ends the edit and gives what the key holds for reading.
+    /// Ends the edit and returns the entry.
     #[inline]
     pub fn into_entry(self) -> Option<EntryRef<'t>> {
         self.place.map(|place| EntryRef::new(place.entry()))
     }
 
-    /// Which access bits an entry starts with if this edit adds it.
+    /// Sets the access bits for an entry that this edit adds.
     #[inline]
     pub fn start_with_access(&mut self, access: u32) {
         self.access = access;
@@ -50,7 +50,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.added
     }
 
-    /// What the key holds now.
+    /// Returns the current entry.
     #[inline]
     pub fn entry(&self) -> Option<EntryRef<'_>> {
         self.place.map(|place| EntryRef::new(place.entry()))
@@ -89,7 +89,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.settle(place, new, before, was_volatile);
     }
 
-    /// Puts a possibly moved entry in its place and sets the counts right.
+    /// Stores a possibly reallocated entry in its bucket and updates the accounting.
     #[inline]
     fn settle(&mut self, place: Place, new: Entry, before: usize, was_volatile: Option<u32>) {
         // SAFETY: the place is valid, and `&mut self` excludes references into the bucket.
@@ -131,7 +131,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    /// Lets the snapshot take every bucket that a new entry might go into.
+    /// Captures every bucket that a new entry might go into.
     #[cold]
     fn capture_reach(&mut self, segment: Segment) {
         let bits = self.table.bits;
@@ -142,7 +142,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    /// The entry is about to change: whoever must see it as it was, or know of it, does.
+    /// Notifies WATCH and the snapshot before the entry changes.
     #[inline]
     fn capture(&mut self, place: Place) {
         if self.snapshot.is_attentive() {
@@ -165,14 +165,14 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.snapshot.watch(|watched| watched.touch(db, hash));
     }
 
-    /// Tells whoever watches the key that it has changed, where Redis says so of what has not.
+    /// Marks the key as modified for WATCH, for no-ops that Redis treats as writes.
     pub fn touch(&mut self) {
         if self.snapshot.is_attentive() {
             self.tell_watchers();
         }
     }
 
-    /// Removes the key; whether it was there.
+    /// Removes the key and returns whether it existed.
     pub fn remove(&mut self) -> bool {
         let Some(place) = self.place else { return false };
         self.capture(place);
@@ -189,14 +189,14 @@ impl<'t, 'k> Edit<'t, 'k> {
         true
     }
 
-    /// Removes the key, whose value has been put elsewhere.
+    /// Removes a key whose value was cloned to another key.
     pub fn move_away(&mut self) -> bool {
-        // A collection is shared by now: letting go of it takes a moment, and frees nothing.
+        // The collection is shared, so dropping this reference is cheap and frees nothing.
         self.change_large(std::mem::take);
         self.remove()
     }
 
-    /// Gives the key an expiry or takes it away; whether the key is there.
+    /// Sets or clears the expiry. Returns whether the key exists.
     pub fn set_expires(&mut self, expires: Option<u64>) -> bool {
         let Some(place) = self.place else { return false };
         self.capture(place);
@@ -208,7 +208,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         true
     }
 
-    /// Overwrites an integer; whether the key holds one in that form.
+    /// Overwrites an integer-encoded value. Returns false for any other value.
     #[inline]
     pub fn set_int(&mut self, n: i64) -> bool {
         let Some(place) = self.place else { return false };
@@ -216,11 +216,10 @@ impl<'t, 'k> Edit<'t, 'k> {
         place.entry().set_int(n)
     }
 
-    /// Puts `with` in place of some of a packed collection's bytes. Nothing happens when the key
-    /// holds none.
+    /// Replaces a byte range of a packed collection. Does nothing for other values.
     ///
     /// # Panics
-    /// When the range lies outside, or the value gets longer than
+    /// If the range is out of bounds or the result exceeds
     /// [`PACKED_MAX`](crate::value::PACKED_MAX).
     #[inline]
     pub fn splice(&mut self, range: Range<usize>, with: &[u8]) {
@@ -254,7 +253,7 @@ impl<'t, 'k> Edit<'t, 'k> {
         self.change_large_unwatched(change)
     }
 
-    /// The same where Redis does not tell whoever watches the key.
+    /// Like `change_large`, but does not trigger WATCH.
     #[inline]
     pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
         let place = self.place?;

@@ -39,7 +39,7 @@ const RAW: u8 = 3;
 const INTEGERS: u8 = 4;
 /// Where the type stands in the meta byte; the encoding stands above it.
 const KIND: u8 = 0x0F;
-/// What of the first four bytes is about the use of the key.
+/// Mask of the access bits in the first four bytes.
 const ACCESS: u32 = 0x80FF_FFFF;
 
 /// The meta byte of a new value, and how many bytes it takes.
@@ -64,7 +64,7 @@ pub(super) struct Entry(NonNull<u8>);
 impl Entry {
     /// Makes an entry. `expires` is in Unix milliseconds; its index is set by the table.
     pub(super) fn new(key: &[u8], value: New<'_>, expires: Option<u64>) -> Entry {
-        // Longer ones are refused where they come in; here a wrong length would corrupt memory.
+        // Longer keys are rejected on input; here a wrong length would corrupt memory.
         assert!(u32::try_from(key.len()).is_ok(), "a key is shorter than 4 GiB");
         let mut flags = 0;
         let mut prefix = HEADER;
@@ -231,11 +231,11 @@ impl Entry {
         (!self.is_string() && self.encoding() != BIG).then(|| self.inline())
     }
 
-    /// Puts `with` in place of some of a packed collection's bytes; possibly at a new address, the
-    /// old one being freed.
+    /// Replaces a byte range of a packed collection. May reallocate, freeing the old entry.
     ///
     /// # Panics
-    /// When the value is none, the range lies outside, or it gets longer than [`PACKED_MAX`].
+    /// If the value is not packed, the range is out of bounds, or the result exceeds
+    /// [`PACKED_MAX`].
     pub(super) fn splice(self, range: Range<usize>, with: &[u8]) -> Entry {
         let old = self.packed().expect("only packed collections change by bytes");
         assert!(range.start <= range.end && range.end <= old.len(), "within the value");
@@ -308,7 +308,7 @@ impl Entry {
         true
     }
 
-    /// Puts a value in place of the old one; possibly at a new address, the old one being freed.
+    /// Replaces the value. May reallocate, freeing the old entry.
     pub(super) fn replace(self, value: New<'_>, dropped: &mut Dropped) -> Entry {
         if let New::Bytes(bytes) | New::Raw(bytes) = &value
             && describe(&value).0 == self.meta()
@@ -337,7 +337,7 @@ impl Entry {
         new
     }
 
-    /// Gives the entry an expiry or takes it away; possibly at a new address.
+    /// Sets or clears the expiry. May reallocate.
     pub(super) fn set_expires(self, expires: Option<u64>) -> Entry {
         if let (Some(at), true) = (expires, self.has_ttl()) {
             // SAFETY: TTL says that the field exists.
@@ -347,7 +347,7 @@ impl Entry {
         if expires.is_none() && !self.has_ttl() {
             return self;
         }
-        // What is outside changes hands as the eight bytes of its pointer; anything else is copied.
+        // A boxed value moves as the eight bytes of its pointer; an inline value is copied.
         let value = match self.view() {
             View::Bytes(bytes) => New::Bytes(bytes),
             View::Int(n) => New::Int(n),
@@ -402,8 +402,8 @@ impl Entry {
         unsafe { self.0.as_ptr().add(HEADER + 8).cast::<u32>().write_unaligned(index) };
     }
 
-    /// When or how often it was used, as [`Stamp`](crate::access::Stamp) has it: 24 bits of LRU
-    /// clock or LFU counter, and in the highest bit which.
+    /// Returns the access bits; see [`Stamp`](crate::access::Stamp). The top bit selects LRU or
+    /// LFU.
     #[inline]
     pub(super) fn access(self) -> u32 {
         self.first_word() & ACCESS
@@ -426,7 +426,7 @@ impl Entry {
         u32::from_le_bytes(unsafe { self.0.as_ptr().cast::<[u8; 4]>().read() })
     }
 
-    /// Bytes of memory it accounts for, with what is outside.
+    /// Returns the memory usage in bytes, including a boxed value.
     pub(super) fn footprint(self) -> usize {
         let big = match self.view() {
             View::Big(big) => big.footprint() + size_of::<Big>(),
@@ -441,9 +441,9 @@ impl Entry {
         layout(start + len + self.value_len())
     }
 
-    /// As [`Entry::free`], but leaves a collection that takes long to be dropped elsewhere.
+    /// Like [`Entry::free`], but queues a large collection for lazy freeing.
     pub(super) fn free_later(self, dropped: &mut Dropped) {
-        /// Bytes that are freed in some microseconds.
+        /// Collections up to this size are freed within microseconds.
         const SOON: usize = 64 * 1024;
         // SAFETY: the caller owns the entry and forgets it, and with it the collection.
         if let Some(large) = unsafe { self.large_mut() }
@@ -454,7 +454,7 @@ impl Entry {
         self.free();
     }
 
-    /// Ends the entry and its value.
+    /// Frees the entry and its value.
     pub(super) fn free(self) {
         let size = self.layout();
         // SAFETY: the caller owns the entry and forgets it; what is outside is a leaked box.

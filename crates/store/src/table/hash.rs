@@ -7,7 +7,7 @@ use siphasher::sip::SipHasher13;
 pub struct Hash(pub(crate) u64);
 
 impl Hash {
-    /// One of so many places, for who keeps something by the keys' hashes.
+    /// Maps the hash to an index below `places`, for side tables keyed by hash.
     #[inline]
     pub fn place(self, places: usize) -> usize {
         (self.0 >> 8) as usize % places

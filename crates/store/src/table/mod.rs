@@ -1,13 +1,13 @@
-//! The keyspace's hash table.
+//! The keyspace's hash table (extendible hashing).
 //!
-//! A directory of segments, indexed by the leading bits of the hash. A segment has 64 buckets of
-//! one cache line, seven entries each; it splits alone when it is full, so growing never stalls.
-//! The position of an entry is a *prefix of its hash*, which a split only makes finer: a cursor
-//! that is such a prefix neither misses nor repeats an entry that stays. A small table starts with
-//! one bucket and doubles up to a whole segment.
+//! A directory of segments is indexed by the leading bits of the hash. A segment has 64 cache-line
+//! buckets of seven entries and splits on its own when full, so growth never stalls. An entry's
+//! position is a *prefix of its hash*, which a split only refines: a prefix cursor neither misses
+//! nor repeats an entry that stays. A small table starts with one bucket and doubles up to a full
+//! segment.
 //!
-//! A running snapshot must see the table as it was at its start. Every change goes through
-//! [`Table::edit`], which lets the snapshot take the bucket's entries first.
+//! A running snapshot must see the table as it was at its start. Every write goes through
+//! [`Table::edit`], which captures the bucket first.
 
 #![allow(unsafe_code)]
 
@@ -30,39 +30,39 @@ use segment::{Bucket, LANES, MAX_BITS, REACH, Segment, home, tag};
 use std::marker::PhantomData;
 use std::num::NonZeroUsize;
 
-/// What a snapshot remembers of a segment. Kept beside the directory, at the first of the places
-/// that lead to the segment, because only a running snapshot reads it.
+/// Snapshot capture state of a segment, indexed by its first directory slot. Stored outside the
+/// directory because only a running snapshot reads it.
 #[derive(Clone, Copy, Default)]
 struct Head {
-    /// The snapshot that `written` belongs to; any other number means that nothing is written.
+    /// The snapshot generation that `written` is valid for.
     seen: u32,
-    /// The buckets that snapshot has taken.
+    /// Bitmap of captured buckets.
     written: u64,
 }
 
-/// A hash table of entries. See the module's documentation.
+/// A hash table of the keys of one database or slot.
 ///
-/// What finding a key and changing its value needs comes first and lies on one cache line: in a
-/// cluster each slot has a table, and hardly any of them is in the cache.
+/// The fields needed for lookups and updates share the first cache line: in cluster mode there is
+/// one table per slot, and most are not cached.
 #[repr(C, align(64))]
 pub struct Table {
     /// Leading hash bits that index the directory.
     depth: u32,
     /// Buckets in a segment, as a power of two; below [`MAX_BITS`] only while there is one segment.
     bits: u32,
-    /// The segment, while there is only one: a look-up is spared the way through the directory.
+    /// The only segment of a small table; saves the directory lookup.
     only: Segment,
     directory: Vec<Segment>,
     len: usize,
     /// Bytes of all entries and their values.
     footprint: usize,
     heads: Vec<Head>,
-    /// Entries with an expiry; each knows its place here.
+    /// Entries with an expiry; each stores its index in this list.
     volatile: Vec<Entry>,
     /// How many segments there are.
     segments: usize,
     hasher: Hasher,
-    /// The database a running snapshot knows this table by.
+    /// The table's database when the running snapshot started.
     pub(crate) label: u32,
     /// The database it is in now.
     pub(crate) database: u32,
@@ -76,10 +76,10 @@ const GIANT: usize = 1 << 20;
 // SAFETY: a table owns its segments and entries, and nothing else refers to them.
 unsafe impl Send for Table {}
 
-/// Where an entry is: the address of its bucket, and its lane in the six low bits. One word, so
-/// that handing it on costs a register (see [`crate::keyspace::Place`]).
+/// An entry's position: the bucket address, with the lane in the six low bits. One word, so that it
+/// fits in a register (see [`crate::keyspace::Place`]).
 ///
-/// Invariant: valid from the look-up that made it until the table changes otherwise.
+/// Invariant: valid from the lookup that produced it until the table is otherwise modified.
 #[derive(Clone, Copy)]
 struct Place(NonZeroUsize);
 
@@ -109,7 +109,7 @@ impl Place {
     }
 }
 
-/// An entry as a reader sees it.
+/// A read-only view of an entry.
 #[derive(Clone, Copy)]
 pub struct EntryRef<'a> {
     entry: Entry,
@@ -205,7 +205,7 @@ impl Table {
             + self.volatile_overhead()
     }
 
-    /// Of these, the bytes of the list of entries with an expiry.
+    /// Returns the part of the overhead used by the expiry index.
     pub fn volatile_overhead(&self) -> usize {
         self.volatile.capacity() * size_of::<Entry>()
     }
@@ -226,7 +226,7 @@ impl Table {
         unsafe { segment.bucket(index) }
     }
 
-    /// The number of a place's bucket within the segment of its hash.
+    /// Returns the index of an entry's bucket within its segment.
     fn bucket_index(&self, hash: u64, place: Place) -> usize {
         let first = std::ptr::from_ref(self.bucket(self.segment(hash), 0)) as usize;
         (place.bucket() as usize - first) / size_of::<Bucket>()
@@ -261,25 +261,24 @@ impl Table {
         self.find(hash, key).map(|place| EntryRef::new(place.entry()))
     }
 
-    /// Brings what a look-up needs of the table itself towards the processor.
+    /// Prefetches the table header.
     #[inline]
     pub fn prefetch(&self) {
         prefetch(self);
     }
 
-    /// Brings the bucket of a hash towards the processor.
+    /// Prefetches the bucket of a hash.
     #[inline]
     pub fn prefetch_bucket(&self, hash: Hash) {
         let segment = self.segment(hash.0);
         prefetch(self.bucket(segment, home(hash.0, segment.depth(), self.bits)));
     }
 
-    /// Brings the entry that a hash most likely belongs to towards the processor, as many bytes
-    /// of it as a value of `len` bytes may take. Worth it after [`Table::prefetch_bucket`] has had
-    /// time to work.
+    /// Prefetches the likely entry of a hash, assuming a value of `len` bytes. Call it some time
+    /// after [`Table::prefetch_bucket`].
     #[inline]
     pub fn prefetch_entry(&self, hash: Hash, len: usize) {
-        /// Beyond this the processor's own prefetching has caught on.
+        /// Beyond this the hardware prefetcher takes over.
         const MOST: usize = 512;
         let segment = self.segment(hash.0);
         let bucket = self.bucket(segment, home(hash.0, segment.depth(), self.bits));
@@ -292,8 +291,8 @@ impl Table {
         }
     }
 
-    /// The one way to change the table: looks a key up and lets the snapshot take what is about to
-    /// change.
+    /// Looks up a key for modification. All writes use this, so that the snapshot can capture the
+    /// old value first.
     #[inline(always)]
     pub fn edit<'t, 'k>(
         &'t mut self,
@@ -305,8 +304,7 @@ impl Table {
         Edit::new(self, snapshot, (hash, key), place)
     }
 
-    /// Brings what a look-up of a member or field needs towards the processor, if the key holds a
-    /// collection that is not in its caches anyway.
+    /// Prefetches for a member or field lookup if the collection is too large to be cached.
     #[inline]
     pub fn prefetch_member(&self, hash: Hash, key: &[u8], member: &[u8]) {
         if self.giants
@@ -339,7 +337,7 @@ impl Table {
         if below == 64 { 0 } else { ((position >> below) + 1) << below }
     }
 
-    /// A random entry; `random` is asked for as many numbers as it takes.
+    /// Returns a random entry. May call `random` several times.
     pub fn random(&self, mut random: impl FnMut() -> u64) -> Option<EntryRef<'_>> {
         if self.len == 0 {
             return None;
@@ -363,13 +361,12 @@ impl Table {
         }
     }
 
-    /// Up to `most` neighbours from a random place on: where an entry lies depends on its key's
-    /// hash alone, so that neighbours have nothing else in common. It looks at no more than a few
-    /// buckets, and finds none where these are empty.
+    /// Visits up to `most` adjacent entries from a random position; they are independent because
+    /// position depends only on the hash. Probes only a few buckets, so it may find none.
     pub fn sample(&self, random: u64, most: usize, mut each: impl FnMut(EntryRef<'_>)) {
-        /// Places looked at for each entry wanted; a table is seldom emptier than a quarter.
+        /// Lanes probed per requested entry; a table is rarely under a quarter full.
         const STEPS: usize = 8;
-        /// Entries asked of memory at once.
+        /// Entries prefetched at once.
         const AHEAD: usize = 16;
         let (segment, places) = (self.segment(random), LANES << self.bits);
         // The low half of the number, since the segment comes of its leading bits.
@@ -403,8 +400,8 @@ impl Table {
         self.volatile.get(index).map(|entry| EntryRef::new(*entry))
     }
 
-    /// Lets a snapshot take the buckets from `position` on, at most `units` of them. Returns the
-    /// next position, 0 at the end, and the units left.
+    /// Captures up to `units` buckets from `position`. Returns the next position (0 at the end) and
+    /// the remaining units.
     pub(crate) fn walk(
         &mut self,
         position: u64,
@@ -429,7 +426,7 @@ impl Table {
         (((position >> (64 - depth)) + 1) << (64 - depth), units)
     }
 
-    /// Lets the snapshot take a bucket unless it has.
+    /// Captures a bucket unless it is already captured.
     fn capture(&mut self, hash: u64, index: usize, snapshot: &mut Snapshot) {
         let segment = self.segment(hash);
         let head = self.head_index(hash, segment);
@@ -453,7 +450,7 @@ impl Table {
         }
     }
 
-    /// The first directory place that leads to the segment of `hash`.
+    /// Returns the first directory slot of the segment of `hash`.
     fn head_index(&self, hash: u64, segment: Segment) -> usize {
         let depth = segment.depth();
         if depth == 0 {
@@ -471,7 +468,7 @@ impl Table {
         self.enlarge(hash);
     }
 
-    /// Makes room for so many entries in an empty table.
+    /// Presizes an empty table for `entries` entries.
     pub fn reserve(&mut self, entries: usize) {
         /// A segment with more is about to split.
         const MOST: usize = 330;
@@ -489,7 +486,7 @@ impl Table {
 
     fn enlarge(&mut self, hash: u64) {
         let homeless = if self.bits < MAX_BITS { self.double_segment() } else { self.split(hash) };
-        // Entries crowded in one place by chance; each further split thins them out.
+        // Entries that overflowed their probe range; further splits spread them out.
         for (hash, entry) in homeless {
             // SAFETY: the segment is in the directory, and `&mut self` excludes references.
             while unsafe { self.segment(hash).insert(self.bits, hash, entry) }.is_none() {
@@ -498,19 +495,18 @@ impl Table {
         }
     }
 
-    /// Doubles the only segment of a small table. Returns what found no room, nearly always
-    /// nothing.
+    /// Doubles the only segment of a small table. Returns entries that did not fit (rare).
     fn double_segment(&mut self) -> Vec<(u64, Entry)> {
         let old = self.directory[0];
         let bits = self.bits + 1;
         let homeless = self.redistribute(old, [Segment::new(0, bits); 2], bits);
-        // Every bucket had been taken before; so have the two it became.
+        // Every old bucket was captured, so the new ones count as captured.
         self.heads[0].written = u64::MAX;
         homeless
     }
 
-    /// Splits the segment of `hash` in two, each with one more bit of prefix. Returns what found
-    /// no room, nearly always nothing.
+    /// Splits the segment of `hash` on the next prefix bit. Returns entries that did not fit
+    /// (rare).
     fn split(&mut self, hash: u64) -> Vec<(u64, Entry)> {
         let old = self.segment(hash);
         let depth = old.depth();
@@ -539,8 +535,7 @@ impl Table {
         // SAFETY: `old` is live with `self.bits` buckets and is freed once; the others are fresh,
         // have `bits`, and nothing refers into them.
         unsafe {
-            // The keys are hashed again, so each entry has to be read: their memory is asked for
-            // some entries ahead.
+            // Rehashing reads every entry, so prefetch a few ahead.
             let mut ahead = old.entries(self.bits).skip(AHEAD);
             for entry in old.entries(self.bits) {
                 if let Some(entry) = ahead.next() {
@@ -582,15 +577,15 @@ impl Table {
 }
 
 impl Table {
-    /// Frees it; how many bytes of its large collections stay because a snapshot shares them. Calls
-    /// `pause` all the while.
+    /// Frees the table, calling `pause` periodically. Returns the bytes still shared with a
+    /// snapshot.
     pub fn free(mut self, pause: &mut dyn FnMut()) -> usize {
         let mut dropped = Dropped::default();
         self.clear(|entry| entry.free_later(&mut dropped), pause);
         dropped.free(pause)
     }
 
-    /// Ends all entries and segments. There is no key to be found afterwards, or to be added.
+    /// Frees all entries and segments. The table is unusable afterwards.
     fn clear(&mut self, mut free: impl FnMut(Entry), pause: &mut dyn FnMut()) {
         let directory = std::mem::take(&mut self.directory);
         let mut hash_prefix = 0;

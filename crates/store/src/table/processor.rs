@@ -1,6 +1,6 @@
-//! What processors can do and the language has no word for.
+//! CPU intrinsics: prefetching and SIMD byte comparison.
 
-/// Brings a line towards the processor.
+/// Prefetches the cache line at `at`.
 #[inline]
 pub(crate) fn prefetch<T>(at: *const T) {
     #[cfg(target_arch = "x86_64")]
@@ -13,7 +13,7 @@ pub(crate) fn prefetch<T>(at: *const T) {
     let _ = at;
 }
 
-/// Which of the bytes are this one: a bit each, the lowest for the first.
+/// Returns a bitmask of the bytes equal to `byte`; bit 0 is the first byte.
 #[cfg(target_arch = "x86_64")]
 #[inline]
 pub(crate) fn equal_bytes(bytes: &[u8; 64], byte: u8) -> u64 {
@@ -31,14 +31,14 @@ pub(crate) fn equal_bytes(bytes: &[u8; 64], byte: u8) -> u64 {
     found
 }
 
-/// Which of the bytes are this one: a bit each, the lowest for the first.
+/// Returns a bitmask of the bytes equal to `byte`; bit 0 is the first byte.
 #[cfg(not(target_arch = "x86_64"))]
 #[inline]
 pub(crate) fn equal_bytes(bytes: &[u8; 64], byte: u8) -> u64 {
     in_words(bytes, byte)
 }
 
-/// The same, eight bytes at a time.
+/// Portable version that compares eight bytes at a time.
 #[cfg(any(test, not(target_arch = "x86_64")))]
 fn in_words(bytes: &[u8; 64], byte: u8) -> u64 {
     const LOW: u64 = 0x7F7F_7F7F_7F7F_7F7F;

@@ -11,10 +11,10 @@ use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 pub(super) const LANES: usize = 7;
 /// The most buckets in a segment, as a power of two.
 pub(super) const MAX_BITS: u32 = 6;
-/// How many buckets, from its own on, an entry may lie in.
+/// Maximum buckets probed for an entry, starting at its home bucket.
 pub(super) const REACH: usize = 4;
 
-/// One cache line: a tag for each entry, and whether entries of this bucket lie further on.
+/// One cache line: a tag and pointer per entry, and an overflow flag.
 #[repr(C, align(64))]
 pub(super) struct Bucket {
     tags: [u8; LANES],
@@ -38,7 +38,7 @@ impl Bucket {
         u64::from_le_bytes([a, b, c, d, e, f, g, 0])
     }
 
-    /// Lanes whose tag is `tag`, as bits 7, 15, 23 …; a few others may be among them.
+    /// Returns the lanes whose tag is `tag`, as bits 7, 15, 23 …; may include false positives.
     #[inline]
     pub(super) fn matches(&self, tag: u8) -> Lanes {
         let x = self.word() ^ (tag as u64).wrapping_mul(LOW);

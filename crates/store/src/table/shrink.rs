@@ -1,7 +1,7 @@
-//! Giving buckets back: two neighbours that were one segment before become one again.
+//! Table shrinking: merges sibling segments.
 //!
-//! A position is a prefix of a hash, and joining only makes it coarser: a cursor in the middle of
-//! what has been joined leads to all of it. So a scan misses nothing; it may see entries twice.
+//! A cursor is a hash prefix, and merging only makes prefixes coarser: a cursor inside a merged
+//! segment covers all of it. A scan therefore misses nothing but may return duplicates.
 
 use super::segment::{LANES, MAX_BITS, Segment};
 use super::{Head, Table};
@@ -16,9 +16,8 @@ impl Table {
         self.segments > 1 && self.len < self.segments * JOINED / 2
     }
 
-    /// Joins the segment at `position`, a hash prefix, with the one it was split from, if all of
-    /// their entries have room in one. Returns the position of the next segment, 0 at the end, and
-    /// whether one was saved.
+    /// Merges the segment at hash prefix `position` with its sibling if their entries fit in one.
+    /// Returns the next position (0 at the end) and whether they were merged.
     pub(crate) fn shrink(&mut self, position: u64, snapshot: &mut Snapshot) -> (u64, bool) {
         let segment = self.segment(position);
         let depth = segment.depth();
@@ -43,15 +42,15 @@ impl Table {
         if snapshot.is_running() {
             pair.into_iter().for_each(|position| self.capture_segment(position, snapshot));
         }
-        // Where it ended up, there may be more to join.
+        // The merged segment may merge again.
         match self.join(halves, pair[0], snapshot.number()) {
             true => (pair[0], true),
             false => (next, false),
         }
     }
 
-    /// Puts the entries of two segments into one, with one bit of prefix less; not if one finds no
-    /// room by chance. All buckets have been taken by a snapshot that runs, the one of this number.
+    /// Merges two segments; fails if an entry finds no free lane. A running snapshot (generation
+    /// `seen`) must have captured all their buckets.
     fn join(&mut self, halves: [Segment; 2], position: u64, seen: u32) -> bool {
         let depth = halves[0].depth() - 1;
         let joined = Segment::new(depth, self.bits);

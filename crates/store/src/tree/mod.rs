@@ -1,14 +1,12 @@
-//! A counted, persistent B+ tree: a sequence of chunks, each of which holds a few elements.
+//! A counted, persistent B+ tree of small chunks of elements.
 //!
-//! Elements are addressed by rank, or by the marks of chunks where these are in order. Inner nodes
-//! know how many elements lie below them, so that both ways take as many steps as the tree is high.
-//! Nodes are shared: cloning a tree copies one pointer, and a change afterwards copies the nodes on
-//! its path that somebody else can see. What nobody else sees is changed in place.
+//! Elements are addressed by rank or, if chunks are ordered, by their marks; both take time
+//! proportional to the height. Cloning copies one pointer. A write copies the shared nodes on its
+//! path and modifies unshared ones in place.
 //!
-//! Nodes that are too full are split; small neighbours are joined when a change made one of them
-//! smaller. A node comes of a split of one with [`FAN`] children, so that a tree of height `h` has
-//! seen more than `(FAN / 4)^h` insertions, whatever was removed in between: recursion over the
-//! height is bounded by [`MAX_HEIGHT`].
+//! Overfull nodes split, and small siblings merge after a removal. Only a node with [`FAN`]
+//! children splits, so a tree of height `h` has had more than `(FAN / 4)^h` insertions, which
+//! bounds recursion by [`MAX_HEIGHT`].
 
 mod node;
 #[cfg(test)]
@@ -29,9 +27,9 @@ const FAN: usize = if cfg!(test) { 8 } else { 62 };
 /// More levels than any tree has.
 const MAX_HEIGHT: usize = 16;
 
-/// A few elements in a row, as many as one change may copy.
+/// A short run of elements; the unit of copy-on-write.
 pub trait Chunk: Clone {
-    /// What tells where in the order a chunk belongs: something of its first element.
+    /// The chunk's sort key, derived from its first element.
     type Mark: Clone;
 
     /// How many elements it has.
@@ -51,24 +49,24 @@ pub trait Chunk: Clone {
     /// Removes elements; the range lies inside, and is neither empty nor everything.
     fn remove(&mut self, range: Range<usize>);
 
-    /// Whether [`Chunk::absorb`] would do: both together are a chunk that has room left.
+    /// Whether both chunks fit in one with capacity to spare; see [`Chunk::absorb`].
     fn can_absorb(&self, right: &Self) -> bool;
 
     /// Appends the elements of its right neighbour.
     fn absorb(&mut self, right: &Self);
 }
 
-/// What became of a chunk.
+/// The result of editing a chunk.
 pub enum Change<C> {
-    /// It is still one, or empty.
+    /// The chunk did not split. It may be empty.
     Kept,
     /// It was too full: this is its new right neighbour.
     Split(C),
-    /// These two are, in this order.
+    /// The chunk split; these are its two new right neighbours, in order.
     Split2(C, C),
 }
 
-/// A sequence of chunks. See the module's documentation.
+/// A copy-on-write sequence of chunks, indexed by rank or mark.
 #[derive(Clone)]
 pub struct Tree<C: Chunk> {
     root: Option<Child<C>>,
@@ -109,13 +107,13 @@ impl<C: Chunk> Tree<C> {
         self.bytes
     }
 
-    /// How many bytes were copied because they were shared, since the last time somebody asked.
+    /// Returns and resets the bytes copied on write.
     pub fn take_copied(&mut self) -> usize {
         std::mem::take(&mut self.copied)
     }
 
-    /// Lets go of it; how many bytes that has freed: none of what a clone shares. Calls `pause` all
-    /// the while.
+    /// Drops the tree, calling `pause` periodically. Returns the bytes freed, excluding shared
+    /// nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         self.root.map_or(0, |root| root.free(pause))
     }
@@ -135,7 +133,7 @@ impl<C: Chunk> Tree<C> {
         self.root.as_ref().map(|root| root.descend(|children| children.len() - 1))
     }
 
-    /// The chunk with the element of a rank, and the element's place in it.
+    /// Returns the chunk that holds `rank` and the index within it.
     pub fn find_rank(&self, rank: usize) -> Option<(&C, usize)> {
         let root = self.root.as_ref().filter(|root| rank < root.count)?;
         let mut left = rank;
@@ -155,7 +153,7 @@ impl<C: Chunk> Tree<C> {
         Some((ahead, chunk))
     }
 
-    /// The chunk that [`Tree::descend`] finds, for who does not count.
+    /// Like [`Tree::descend`], without computing the rank.
     pub fn find(&self, mut before: impl FnMut(&C::Mark) -> bool) -> Option<&C> {
         Some(self.root.as_ref()?.descend(|children| node::child_of_mark(children, &mut before)))
     }
@@ -170,8 +168,8 @@ impl<C: Chunk> Tree<C> {
         self.edit(|children| children.len() - 1, change)
     }
 
-    /// Changes the chunk with the element of a rank, whose place in it is the second argument. The
-    /// rank after the last element is in the last chunk, too. `None` when the rank is beyond.
+    /// Edits the chunk that holds `rank`; `change` gets the index within it. `len()` selects the
+    /// last chunk, and larger ranks return `None`.
     pub fn edit_at<R>(
         &mut self,
         rank: usize,
@@ -213,7 +211,7 @@ impl<C: Chunk> Tree<C> {
         }
     }
 
-    /// Removes the elements of a range of ranks; what lies beyond the end is none.
+    /// Removes a range of ranks, clamped to the length.
     pub fn remove(&mut self, range: Range<usize>) {
         let range = range.start..range.end.min(self.len());
         let Some(mut root) = self.root.take_if(|_| !range.is_empty()) else { return };
@@ -226,8 +224,7 @@ impl<C: Chunk> Tree<C> {
         self.put_root(root, ledger);
     }
 
-    /// A walk over the chunks that begins at the one with the element of a rank, or at the end; and
-    /// the element's place in its chunk.
+    /// Returns a cursor at the chunk that holds `rank` (or at the end) and the index within it.
     pub fn walk(&self, rank: usize) -> (Walk<'_, C>, usize) {
         Walk::new(self.root.as_ref(), rank)
     }
@@ -268,7 +265,7 @@ impl<C: Chunk> Tree<C> {
         self.put_root(root, ledger);
     }
 
-    /// Ends a change: the root is what is left of it, without levels that lead to one child.
+    /// Installs the root after an edit, collapsing single-child levels.
     fn put_root(&mut self, mut root: Child<C>, mut ledger: Ledger) {
         while let Node::Inner(children) = &*root.node
             && let [only] = &children[..]

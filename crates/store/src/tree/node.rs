@@ -1,11 +1,11 @@
-//! Nodes, and what is done to them level by level.
+//! B+ tree nodes and the recursive edit, split and merge operations.
 
 use super::{Change, Chunk, FAN};
 use std::ops::Range;
 use triomphe::{Arc, UniqueArc};
 
-/// Neighbours that have this many children together become one node: it has room for more, so that
-/// it is not split again by the next few changes.
+/// Siblings with at most this many children in total are merged, leaving slack so that the result
+/// does not split again soon.
 const JOINED: usize = FAN * 3 / 4;
 
 /// A node.
@@ -25,7 +25,7 @@ pub(super) struct Child<C: Chunk> {
     mark: C::Mark,
 }
 
-/// What a change did to the memory.
+/// Memory accounting of one modification.
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) bytes: isize,
@@ -73,7 +73,7 @@ impl<C: Chunk> Child<C> {
         Some(Child { node: Arc::new(node), count, mark })
     }
 
-    /// Lets go of it; how many bytes that has freed.
+    /// Drops the subtree and returns the bytes freed.
     pub(super) fn free(self, pause: &mut dyn FnMut()) -> usize {
         let Some(node) = Arc::into_unique(self.node) else { return 0 };
         let own = node.own_bytes() as usize;
@@ -93,7 +93,7 @@ impl<C: Chunk> Child<C> {
         self.mark.clone()
     }
 
-    /// The chunk that a way down leads to.
+    /// Descends to a chunk, using `choose` at each level.
     pub(super) fn descend(&self, mut choose: impl FnMut(&[Child<C>]) -> usize) -> &C {
         let mut node = &*self.node;
         loop {
@@ -125,8 +125,8 @@ pub(super) fn child_of_mark<C: Chunk>(
     children.partition_point(|child| before(&child.mark)).saturating_sub(1)
 }
 
-/// A node for changing; copied first when anybody else can see it. What it takes is no longer on
-/// the ledger: [`settle`] puts it back.
+/// Returns the node for writing, copying it first if shared. Subtracts its size from the
+/// accounting; [`settle`] adds it back.
 fn own<'n, C: Chunk>(node: &'n mut Arc<Node<C>>, ledger: &mut Ledger) -> &'n mut Node<C> {
     let bytes = node.own_bytes();
     ledger.bytes -= bytes;
@@ -140,8 +140,8 @@ fn settle<C: Chunk>(node: &Node<C>, ledger: &mut Ledger) {
     ledger.bytes += node.own_bytes();
 }
 
-/// Changes the chunk that a way down leads to; its new neighbours at the level of `child`. A child
-/// without elements is left to the parent to remove.
+/// Edits the chunk selected by `choose` and returns any new siblings of `child`. The parent removes
+/// an empty child.
 pub(super) fn edit<C: Chunk, R>(
     child: &mut Child<C>,
     ledger: &mut Ledger,
@@ -222,8 +222,8 @@ fn insert<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, new: Child<C>) {
     children.insert(index, new);
 }
 
-/// Takes the right part of a list of children off when it has become too long. Where they were
-/// added at an end, the rest stays full, so that adding there again and again leaves no gaps.
+/// Splits an overfull child list. After an insertion at either end the rest stays full, so
+/// sequential inserts leave no gaps.
 fn overflow<C: Chunk>(
     children: &mut Vec<Child<C>>,
     index: usize,
@@ -239,7 +239,7 @@ fn overflow<C: Chunk>(
     Child::inner(right, ledger)
 }
 
-/// Brings what a child says of its inner node up to date, of which `right` was split off.
+/// Updates a child's count and mark after `right` was split off.
 fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut Ledger) {
     child.count -= right.as_ref().map_or(0, |right| right.count);
     if let Node::Inner(children) = &*child.node
@@ -250,7 +250,7 @@ fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut
     settle(&child.node, ledger);
 }
 
-/// The root's neighbours go with it under a new root.
+/// Adds a new root above the old root and its new siblings.
 pub(super) fn grow<C: Chunk>(root: Child<C>, extra: Extra<C>, ledger: &mut Ledger) -> Child<C> {
     if extra.iter().all(Option::is_none) {
         return root;

@@ -1,10 +1,10 @@
-//! Going over the chunks of a tree, in both directions.
+//! Bidirectional iteration over a tree's chunks.
 
 use super::node::{Child, Node, child_of_rank};
 use super::{Chunk, MAX_HEIGHT};
 
-/// A place between chunks. As an iterator it goes forward; [`Walk::back`] goes backward. It keeps
-/// its path from the root, and allocates nothing.
+/// A cursor between chunks. It iterates forward, and [`Walk::back`] moves backward. It stores its
+/// path from the root without allocating.
 pub struct Walk<'t, C: Chunk> {
     root: Option<&'t Child<C>>,
     /// The inner nodes from the root down, each with the index of the child at hand.
@@ -29,8 +29,7 @@ impl<C: Chunk> Clone for Walk<'_, C> {
 }
 
 impl<'t, C: Chunk> Walk<'t, C> {
-    /// A walk from the chunk with the element of a rank on, and the element's place in it; from the
-    /// end for a rank beyond.
+    /// Returns a cursor at the chunk that holds `rank` (or at the end) and the index within it.
     pub(super) fn new(root: Option<&'t Child<C>>, rank: usize) -> (Self, usize) {
         let mut left = rank;
         let walk = Walk::down(root, |children| child_of_rank(children, &mut left));
@@ -38,7 +37,7 @@ impl<'t, C: Chunk> Walk<'t, C> {
         if beyond { (Walk { at: At::End, ..walk }, 0) } else { (walk, left) }
     }
 
-    /// A walk from the chunk that a way down leads to.
+    /// Returns a cursor at the chunk selected by `choose`.
     #[inline]
     pub(super) fn down(
         root: Option<&'t Child<C>>,
@@ -93,7 +92,7 @@ impl<'t, C: Chunk> Walk<'t, C> {
         true
     }
 
-    /// The chunk before this place, which becomes the place.
+    /// Moves back one chunk and returns it.
     pub fn back(&mut self) -> Option<&'t C> {
         if self.at == At::End {
             self.at = At::Before;

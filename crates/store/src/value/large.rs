@@ -1,4 +1,4 @@
-//! Collections: what they are packed as, and what they are when they have grown.
+//! Collection encodings: packed inline, or large on the heap.
 
 use super::Kind;
 use crate::list::List;
@@ -27,7 +27,7 @@ impl Packing {
     const ALL: [Packing; 5] =
         [Packing::List, Packing::Set, Packing::Integers, Packing::Zset, Packing::Hash];
 
-    /// The one of this number.
+    /// Returns the packing with this discriminant.
     pub(crate) fn numbered(number: u8) -> Option<Packing> {
         Packing::ALL.get(usize::from(number)).copied()
     }
@@ -43,9 +43,9 @@ impl Packing {
     }
 }
 
-/// A collection outside its entry.
+/// A heap-allocated collection.
 ///
-/// Cloning takes a moment, however large it is: both share what neither has changed since.
+/// Cloning is O(1); clones share nodes copy-on-write.
 #[derive(Clone, Debug)]
 pub enum Large {
     /// A list.
@@ -88,8 +88,8 @@ impl Large {
         }
     }
 
-    /// Lets go of it; how many bytes that has freed: none of what a clone shares. Calls `pause` all
-    /// the while.
+    /// Drops the collection, calling `pause` periodically. Returns the bytes freed, excluding
+    /// shared nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         match self {
             Large::List(list) => list.free(pause),
@@ -99,7 +99,7 @@ impl Large {
         }
     }
 
-    /// Brings what a look-up of a member or field needs towards the processor.
+    /// Prefetches for a member or field lookup.
     pub(crate) fn prefetch(&self, hasher: Hasher, member: &[u8]) {
         match self {
             Large::Set(map) | Large::Hash(map) => map.prefetch(hasher.hash(member)),

@@ -1,8 +1,8 @@
-//! What a key can hold.
+//! Value types and their in-memory representations.
 //!
-//! A small value lives inside its entry: a number, a short string, or a collection packed into one
-//! run of bytes. A larger one has allocations of its own, which a snapshot shares: a long string is
-//! [`Big`], a collection [`Large`].
+//! A small value is stored inline in its entry: an integer, a short string or a packed collection.
+//! Larger values are heap-allocated and shared with snapshots: [`Big`] for strings, [`Large`] for
+//! collections.
 
 mod large;
 mod pages;
@@ -37,7 +37,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The name that TYPE answers.
+    /// Returns the name that TYPE replies with.
     pub const fn name(self) -> &'static str {
         match self {
             Kind::String => "string",
@@ -50,10 +50,10 @@ impl Kind {
     }
 }
 
-/// A string outside its entry.
+/// A heap-allocated string.
 #[derive(Clone, Debug)]
 pub enum Big {
-    /// A string in one shared run.
+    /// One shared allocation.
     Shared(Arc<[u8]>),
     /// A string that was changed in place, in shared pages.
     Paged(Pages),
@@ -81,7 +81,7 @@ impl Big {
         }
     }
 
-    /// The runs of bytes it consists of.
+    /// Returns the string's contiguous byte ranges.
     pub fn runs(&self) -> Vec<Page> {
         match self {
             Big::Shared(bytes) => {
@@ -92,7 +92,7 @@ impl Big {
     }
 }
 
-/// A value as a reader sees it, borrowed from its entry.
+/// A read-only view of a value, borrowed from its entry.
 #[derive(Clone, Copy, Debug)]
 pub enum View<'a> {
     /// A string that is a canonical 64-bit integer.
@@ -128,7 +128,7 @@ impl View<'_> {
         }
     }
 
-    /// Appends the string to `out`; of a collection nothing.
+    /// Appends the string to `out`. Does nothing for a collection.
     pub fn append_to(self, out: &mut Vec<u8>) {
         match self {
             View::Packed(..) | View::Large(_) => {}
@@ -141,7 +141,7 @@ impl View<'_> {
         }
     }
 
-    /// The string as one run of bytes.
+    /// Copies the string into a vector.
     pub fn to_vec(self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.string_len());
         self.append_to(&mut out);
@@ -158,11 +158,11 @@ pub enum New<'a> {
     Bytes(&'a [u8]),
     /// The same, as APPEND and SETRANGE leave it; OBJECT ENCODING names it differently.
     Raw(&'a [u8]),
-    /// A string of its own allocation.
+    /// A heap-allocated string.
     Big(Big),
     /// A collection of at most [`PACKED_MAX`] bytes.
     Packed(Packing, &'a [u8]),
-    /// A collection of its own allocations.
+    /// A heap-allocated collection.
     Large(Large),
 }
 

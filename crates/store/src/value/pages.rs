@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
-/// Strings up to this length are one run of bytes when they change; longer ones become pages.
+/// Page size of long strings that are modified in place.
 ///
-/// With the counts in front of them they are exactly what the allocator has a size for; a byte more
-/// would take a quarter more.
+/// With its reference counts a page exactly fills an allocator size class; one more byte would cost
+/// 25% more.
 pub const PAGE: usize = 64 * 1024 - COUNTS;
 
-/// What stands in front of shared bytes.
+/// Size of the reference counts of an `Arc`.
 const COUNTS: usize = 2 * size_of::<usize>();
 
-/// A long string in pages that are shared until they change, so that a change costs one page and
-/// a snapshot costs a pointer a page.
+/// A long string in copy-on-write pages: a write copies one page and a snapshot one pointer per
+/// page.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
     pages: Vec<Page>,
     len: usize,
 }
 
-/// A run of shared bytes.
+/// A range of a shared allocation.
 #[derive(Clone, Debug)]
 pub struct Page {
     /// The allocation.
@@ -38,7 +38,7 @@ impl Page {
 }
 
 impl Pages {
-    /// Cuts a shared run into pages without copying it.
+    /// Splits a shared allocation into pages without copying it.
     pub fn of(bytes: &Arc<[u8]>) -> Self {
         let pages = (0..bytes.len())
             .step_by(PAGE)
@@ -111,7 +111,7 @@ impl Pages {
 }
 
 impl Page {
-    /// Its bytes for changing; copied first when anybody else can see them.
+    /// Returns the bytes for writing, copying them first if shared.
     fn own(&mut self) -> &mut [u8] {
         if self.start != 0 || Arc::get_mut(&mut self.bytes).is_none() {
             self.bytes = Arc::from(self.as_slice());
@@ -121,8 +121,8 @@ impl Page {
         &mut Arc::get_mut(&mut self.bytes).expect("a page just copied is not shared")[..self.len]
     }
 
-    /// Makes it `n` zero bytes longer: a new one by just so much, since it may never grow again;
-    /// later with room to grow, in doubling steps up to a page.
+    /// Appends `n` zero bytes. A new page is sized exactly, since it may never grow; later growth
+    /// doubles up to the page size.
     fn extend(&mut self, n: usize) {
         let len = self.len + n;
         let fits = self.start + len <= self.bytes.len() && Arc::get_mut(&mut self.bytes).is_some();

@@ -1,4 +1,4 @@
-//! Changing the sorted set of a key, in whichever form it is.
+//! Modification of a key's sorted set in either encoding.
 
 use super::{Limits, Sorted, Zset, small};
 use crate::pack::{self, Buffer, Element, PackMut};
@@ -6,15 +6,15 @@ use crate::table::{Edit, Hasher};
 use crate::value::{Large, New, PACKED_MAX, Packing};
 use std::ops::Range;
 
-/// The sorted set of a key for changing. A key that holds nothing gets one with the first member,
-/// and loses it with the last one. A key that holds something else stays as it is.
+/// Edits a key's sorted set. The first member creates the key and removing the last deletes it. A
+/// key of another type is left unchanged.
 pub struct Change<'t, 'k> {
     edit: Edit<'t, 'k>,
     limits: Limits,
     hasher: Hasher,
 }
 
-/// Where a pack lies within its entry.
+/// Exposes an entry's inline pack as a buffer.
 struct InEntry<'e, 't, 'k>(&'e mut Edit<'t, 'k>);
 
 impl Buffer for InEntry<'_, '_, '_> {
@@ -28,7 +28,7 @@ impl Buffer for InEntry<'_, '_, '_> {
 }
 
 impl<'t, 'k> Change<'t, 'k> {
-    /// Changes what an edit leads to.
+    /// Wraps the edit of a key.
     pub fn new(edit: Edit<'t, 'k>, limits: Limits, hasher: Hasher) -> Self {
         Change { edit, limits, hasher }
     }
@@ -88,7 +88,7 @@ impl<'t, 'k> Change<'t, 'k> {
         self.change_large(|zset| zset.put(member, score));
     }
 
-    /// Removes a member; whether it was there.
+    /// Removes a member and returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         let removed = match self.sorted() {
             None => false,
@@ -108,14 +108,14 @@ impl<'t, 'k> Change<'t, 'k> {
         removed
     }
 
-    /// Takes the first members, or the last ones, beginning with the outermost; so many must be
-    /// there.
+    /// Pops `count` members from the low end, or the high end if `last`. At least `count` must
+    /// exist.
     pub fn pop(&mut self, last: bool, count: usize, mut each: impl FnMut(Element<'_>, f64)) {
-        /// More are removed at once.
+        /// Larger counts use range removal.
         const FEW: usize = 8;
         let len = self.len();
         if count == 0 {
-            // It must not look like a change.
+            // A no-op must not trigger WATCH.
             return;
         }
         if count < len && count <= FEW && matches!(self.sorted(), Some(Sorted::Large(_))) {
@@ -158,7 +158,7 @@ impl<'t, 'k> Change<'t, 'k> {
         self.end();
     }
 
-    /// Without members there is no key.
+    /// Deletes the key if the set is empty.
     fn end(&mut self) {
         if self.is_empty() && !self.is_foreign() {
             self.edit.remove();
@@ -174,7 +174,7 @@ impl<'t, 'k> Change<'t, 'k> {
     }
 }
 
-/// Gives a value of these members to `store`; no two of them are the same.
+/// Builds a sorted set from distinct members and passes it to `store`.
 pub fn new(
     mut elements: Vec<(Vec<u8>, f64)>,
     limits: Limits,

@@ -3,9 +3,9 @@
 use crate::tree::{self, Chunk};
 use std::ops::Range;
 
-/// Elements of a full chunk: with its counts it is then a size that the allocator has.
+/// Chunk capacity, chosen so that a chunk exactly fills an allocator size class.
 const FULL: usize = 62;
-/// Neighbours that have no more together become one.
+/// Adjacent chunks with at most this many elements in total are merged.
 const JOINED: usize = FULL * 3 / 4;
 
 /// Scores in order. They lie apart from the hashes so that a search reads half as much.
@@ -95,7 +95,7 @@ impl Scores {
         &self.hashes[self.place()]
     }
 
-    /// How many scores are `before`, which holds for the first ones only.
+    /// Counts the leading scores for which `before` holds.
     pub(super) fn count(&self, before: impl Fn(f64) -> bool) -> usize {
         // All of them are compared: without a branch, they are read and compared many at a time.
         self.scores().iter().map(|score| usize::from(before(*score))).sum()

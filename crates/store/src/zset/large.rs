@@ -1,4 +1,4 @@
-//! A sorted set of its own allocations.
+//! Large sorted sets: a member map and a score tree.
 
 use super::Bound;
 use super::chunk::Scores;
@@ -8,15 +8,15 @@ use crate::tree::{Change, Chunk, Tree};
 use std::fmt;
 use std::ops::Range;
 
-/// So many members are asked for together before they are popped one after the other.
+/// Members prefetched ahead of consecutive pops.
 const AHEAD: usize = BATCH;
 
-/// A map from members to scores, and a tree of scores and the members' hashes.
+/// A map from members to scores, and a tree of scores and member hashes.
 ///
-/// The tree names a member by its hash, so no two members may have the same one. Chance makes it
-/// so nearly always; if not, all of them are hashed anew, under another secret.
+/// The tree identifies members by hash, so hashes must be unique. On a collision all members are
+/// rehashed with a new secret.
 ///
-/// A clone is a moment's work, and shares what neither has changed since.
+/// Cloning is O(1); clones share nodes copy-on-write.
 #[derive(Clone)]
 pub struct Zset {
     members: Map,
@@ -55,8 +55,8 @@ impl Zset {
         size_of::<Self>() + self.members.footprint() + self.scores.footprint()
     }
 
-    /// Lets go of it; how many bytes that has freed: none of what a clone shares. Calls `pause` all
-    /// the while.
+    /// Drops the set, calling `pause` periodically. Returns the bytes freed, excluding shared
+    /// nodes.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         size_of::<Self>() + self.members.free(pause) + self.scores.free(pause)
     }
@@ -71,12 +71,12 @@ impl Zset {
         self.members.get(self.hasher.hash(member), member).map(score_of)
     }
 
-    /// Brings what a look-up of a member needs towards the processor.
+    /// Prefetches for a member lookup.
     pub(crate) fn prefetch(&self, member: &[u8]) {
         self.members.prefetch(self.hasher.hash(member));
     }
 
-    /// How many members come before one, and its score.
+    /// Returns a member's rank and score.
     pub fn rank(&self, member: &[u8]) -> Option<(usize, f64)> {
         let hash = self.hasher.hash(member);
         let score = self.members.get(hash, member).map(score_of)?;
@@ -166,7 +166,7 @@ impl Zset {
         self.members.scan(position, |item| each(item.key, score_of(item)))
     }
 
-    /// Stores a member's score in place of any old one; whether the member is new.
+    /// Sets a member's score and returns whether the member is new.
     pub fn put(&mut self, member: &[u8], score: f64) -> bool {
         let mut hash = self.hasher.hash(member);
         let old = self.members.get(hash, member).map(score_of);
@@ -223,14 +223,14 @@ impl Zset {
         self.scores.remove(ranks);
     }
 
-    /// Removes the first member, or the last one, after showing it.
+    /// Removes the first or last member, passing it to `show` first.
     pub fn pop(&mut self, last: bool, show: impl FnOnce(&[u8], f64)) {
         let members = &self.members;
         let take = |chunk: &mut Scores| {
             let at = if last { chunk.len() - 1 } else { 0 };
             let taken = (chunk.scores()[at], chunk.hashes()[at]);
             chunk.take(at);
-            // Who takes one off an end is likely to take the next ones.
+            // More pops from this end are likely; prefetch for them.
             if chunk.len().is_multiple_of(AHEAD) {
                 let some = AHEAD.min(chunk.len());
                 let from = if last { chunk.len() - some } else { 0 };
@@ -245,8 +245,7 @@ impl Zset {
         }
     }
 
-    /// Makes one of members and their scores, in any order; of a member that comes twice the last
-    /// score counts.
+    /// Builds a sorted set from members in any order. For duplicates the last score wins.
     pub fn collect<M: AsRef<[u8]>>(
         elements: impl IntoIterator<Item = (M, f64)>,
         hasher: Hasher,
@@ -329,7 +328,7 @@ impl Zset {
     }
 }
 
-/// What tells equal scores apart.
+/// Breaks ties between equal scores by member.
 #[derive(Clone, Copy)]
 struct Order<'z> {
     members: &'z Map,
@@ -338,7 +337,7 @@ struct Order<'z> {
 
 impl<'z> Order<'z> {
     fn member(self, hash: u64) -> &'z [u8] {
-        // What the tree names is there.
+        // Every hash in the tree is in the map.
         self.members.by_known_hash(Hash(hash), self.hasher).map_or(&[], |item| item.key)
     }
 

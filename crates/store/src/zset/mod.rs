@@ -1,9 +1,8 @@
-//! Sorted sets: members in the order of their scores, and among equal scores of their bytes.
+//! Sorted sets: members ordered by score, then by bytes.
 //!
-//! A small one is a pack of members, each followed by its score as text, in order, as Redis packs
-//! it. A large one is a [`Zset`]: a map from members to scores, and a counted tree of scores.
-//! Ranges of either are ranges of ranks: what bounds a range is first turned into how many members
-//! come before it.
+//! A small set is a pack of members, each followed by its score as text, as in Redis. A large one
+//! is a [`Zset`]: a member map and a counted tree of scores. Score and lex ranges are converted to
+//! rank ranges first.
 
 mod change;
 mod chunk;
@@ -20,7 +19,7 @@ use crate::thresholds::Thresholds;
 use crate::value::{Kind, Large, Packing, View};
 use std::ops::Range;
 
-/// Up to where a sorted set is small.
+/// Size limits of the packed encoding.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Most members.
@@ -42,8 +41,7 @@ impl Default for Limits {
     }
 }
 
-/// One end of a range: what is `before` it are the members that compare less, and with `after`
-/// those that are equal as well.
+/// One end of a range. Smaller members precede it; with `after`, so do equal ones.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Bound<T> {
     /// What members are compared with.
@@ -76,12 +74,12 @@ impl Bound<&[u8]> {
     }
 }
 
-/// A sorted set for reading.
+/// A read-only view of a sorted set.
 #[derive(Clone, Copy)]
 pub enum Sorted<'a> {
     /// Packed.
     Small(Pack<'a>),
-    /// Of its own allocations.
+    /// A member map and score tree.
     Large(&'a Zset),
 }
 
@@ -127,7 +125,7 @@ impl<'a> Sorted<'a> {
         }
     }
 
-    /// How many members come before one, and its score.
+    /// Returns a member's rank and score.
     pub fn rank(self, member: &[u8]) -> Option<(usize, f64)> {
         match self {
             Sorted::Small(pack) => small::rank(pack, member),

@@ -4,7 +4,7 @@ use crate::pack::{At, Buffer, Element, Pack, PackMut, size_of_entry};
 use std::ops::Range;
 use wire::number::{DoubleBuffer, parse_f64};
 
-/// The score that an element is the text of.
+/// Parses an element as a score.
 pub(super) fn score(element: Element<'_>) -> f64 {
     match element {
         Element::Int(n) => n as f64,
@@ -35,7 +35,7 @@ pub(super) fn rank(pack: Pack<'_>, member: &[u8]) -> Option<(usize, f64)> {
     Some((rank, score))
 }
 
-/// How many members are `before`, which holds for the first ones only.
+/// Counts the leading members for which `before` holds.
 pub(super) fn count(pack: Pack<'_>, before: impl Fn(Element<'_>, f64) -> bool) -> usize {
     pairs(pack).take_while(|(member, score)| before(*member, *score)).count()
 }
@@ -100,7 +100,7 @@ fn place(pack: Pack<'_>, member: &[u8], new: f64) -> Option<At> {
     Some(at)
 }
 
-/// Gives the member at a place another score.
+/// Updates the score of the member at `at`.
 pub(super) fn set_score<B: Buffer>(pack: &mut PackMut<'_, B>, at: At, member: &[u8], new: f64) {
     let whole = pack.pack();
     let order = |at: At| {
