@@ -1,34 +1,34 @@
-//! Whether a file of commands is sound, and up to where.
+//! Validates an AOF command file and finds the length of its valid prefix.
 //!
 //! ```text
 //! record ─► "*2"   ─► "$3" ─► an argument ─► "$1" ─► an argument ─► record
 //!       └─► "#..." ─► record
 //! ```
 //!
-//! Lines are read as Redis's redis-check-aof reads them, down to where it cuts long ones, since
-//! what it takes for sound is visible. No argument is kept, whatever length it announces.
+//! Lines are parsed exactly as by redis-check-aof, including where long lines are split, so both
+//! accept the same files. Arguments are never buffered, whatever their declared length.
 
 use wire::number::leading;
 
-/// The longest line that announces arguments or a length.
+/// Maximum length of a `*` or `$` line.
 const HEADER: usize = 127;
-/// The longest line that begins with `#`; what follows counts as the next one.
+/// Maximum length of a `#` annotation; the excess is read as the next line.
 const NOTE: usize = 1023;
-/// What is kept of a command's name: enough to tell it from those that end a transaction.
+/// Bytes kept of a command name, enough to recognize MULTI and EXEC.
 const NAME: usize = 6;
 const CRLF: [u8; 2] = *b"\r\n";
 
-/// Checks a file of commands that comes in pieces, cut anywhere.
+/// An incremental AOF validator; input may be split at any byte.
 pub struct Checker {
-    /// Where the next byte is in the file.
+    /// File offset of the next byte.
     at: u64,
-    /// Where the line or the argument begins that is being read, or was read last.
+    /// File offset of the current or last line or argument.
     part: u64,
-    /// See [`sound`](Self::sound).
+    /// End offset of the last complete command or transaction.
     sound: u64,
-    /// See [`lines`](Self::lines).
+    /// Lines and arguments read completely.
     lines: u64,
-    /// Times later than this one end what is wanted.
+    /// Stop at the first timestamp annotation later than this.
     until: Option<i64>,
     in_transaction: bool,
     /// How many arguments the command has, and how many of them have been read.
@@ -52,57 +52,57 @@ enum State {
 
 #[derive(Clone, Copy)]
 struct Argument {
-    /// Its bytes, and those of its end.
+    /// Length in bytes, including CRLF.
     len: u64,
     left: u64,
     /// The last two bytes.
     end: [u8; 2],
 }
 
-/// Why the reading ends.
+/// Where and why validation stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stop {
-    /// Where the line or the argument begins that is the reason.
+    /// File offset of the offending line or argument.
     pub at: u64,
     /// The reason.
     pub why: Reason,
 }
 
-/// What a file of commands may end with, other than a whole command.
+/// Why validation stopped before the end of a complete file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
-    /// This byte begins neither a command nor a line with `#`.
+    /// A record starts with this byte instead of `*` or `#`.
     Foreign(u8),
-    /// These two bytes stand where a line or an argument should end; noughts if there are none.
+    /// These two bytes were found instead of CRLF; zeros if missing.
     Unended([u8; 2]),
-    /// This byte begins the line that should say how long an argument is.
+    /// This byte was found instead of `$`.
     NoLength(u8),
-    /// No argument is that long.
+    /// The argument length is invalid.
     BadLength(i64),
     /// The file ends in an argument.
     Short {
-        /// Its bytes, and those of its end.
+        /// Expected bytes, including CRLF.
         len: u64,
-        /// How many of them there are.
+        /// Bytes present.
         got: u64,
     },
     /// The file ends between two arguments.
     Cut,
     /// The file ends in a transaction.
     Open,
-    /// A transaction begins in another one.
+    /// Nested MULTI.
     Multi,
-    /// None ends here.
+    /// EXEC without MULTI.
     Exec,
-    /// A line should say a time, and does not.
+    /// A `#TS:` annotation is malformed.
     BadTime,
-    /// What follows is later than what is wanted.
+    /// A `#TS:` annotation is later than the requested time.
     Late,
 }
 
 impl Checker {
-    /// For commands that begin there in the file; `until`: times later than this one, in Unix
-    /// seconds, end the reading.
+    /// Creates a checker for commands that start at file offset `at`. It stops at the first
+    /// timestamp after `until` (Unix seconds).
     pub fn new(at: u64, until: Option<i64>) -> Self {
         Checker {
             at,
@@ -117,20 +117,20 @@ impl Checker {
         }
     }
 
-    /// Up to here there are whole commands and whole transactions.
+    /// Returns the end offset of the last complete command or transaction.
     pub fn sound(&self) -> u64 {
         self.sound
     }
 
-    /// How many lines and arguments of commands have been read to their ends.
+    /// Returns the number of lines and arguments read completely.
     pub fn lines(&self) -> u64 {
         self.lines
     }
 
-    /// Reads on.
+    /// Validates the next bytes.
     ///
     /// # Errors
-    /// Where the reading ends, and why. Then the checker takes nothing more.
+    /// Where and why validation stopped. Do not feed the checker afterwards.
     pub fn take(&mut self, mut bytes: &[u8]) -> Result<(), Stop> {
         while let Some(&first) = bytes.first() {
             match self.state {
@@ -143,10 +143,10 @@ impl Checker {
         Ok(())
     }
 
-    /// The file ends here.
+    /// Signals the end of the file.
     ///
     /// # Errors
-    /// When it should not.
+    /// If the file ends inside a command or transaction.
     pub fn finish(&mut self) -> Result<(), Stop> {
         match self.state {
             State::Argument(Argument { len, left, .. }) => {
@@ -225,7 +225,7 @@ impl Checker {
             self.next_argument();
             return Ok(());
         }
-        // Its end must be countable, too.
+        // The length including CRLF must not overflow.
         let Some(len) = number.value.checked_add(2).filter(|len| *len >= 2) else {
             return self.stop(Reason::BadLength(number.value));
         };
@@ -240,7 +240,7 @@ impl Checker {
         self.state = if read < all { State::Length } else { State::Record };
     }
 
-    /// Goes on with an argument.
+    /// Continues reading an argument.
     fn argument(&mut self, argument: Argument, bytes: &mut &[u8]) -> Result<(), Stop> {
         let Argument { len, left, end } = argument;
         let count = usize::try_from(left).map_or(bytes.len(), |left| left.min(bytes.len()));

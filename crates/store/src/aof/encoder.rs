@@ -1,5 +1,5 @@
-//! Making a base of commands of a snapshot (`aof-use-rdb-preamble no`): what readers before
-//! Redis 4 understand.
+//! Encodes a snapshot as commands, for an AOF base file with `aof-use-rdb-preamble no`. This is the
+//! only format that Redis before version 4 reads.
 
 use crate::functions::Functions;
 use crate::intset::Intset;
@@ -15,19 +15,19 @@ use std::sync::Arc;
 use wire::number::DoubleBuffer;
 use wire::request::{encode, put_count, put_word};
 
-/// Elements that one command adds at the most.
+/// Maximum elements per command.
 const ELEMENTS: usize = 64;
 
-/// Makes the commands that make up a snapshot's data, as [`crate::rdb::Encoder`] makes RDB.
+/// Encodes a snapshot as commands; the counterpart of [`crate::rdb::Encoder`].
 pub struct Encoder {
     db: Option<u32>,
     cursor: Cursor,
     adding: Adding,
-    /// What stands at the end.
+    /// Trailing annotation lines.
     last: String,
 }
 
-/// A command that adds elements, as long as it grows.
+/// A variadic command under construction.
 #[derive(Default)]
 struct Adding {
     elements: usize,
@@ -36,12 +36,12 @@ struct Adding {
 }
 
 impl Encoder {
-    /// One that has written nothing. `last`: lines for the end, which begin with `#`.
+    /// Creates an encoder. `last` holds the trailing `#` annotation lines.
     pub fn new(last: String) -> Self {
         Encoder { db: None, cursor: Cursor::default(), adding: Adding::default(), last }
     }
 
-    /// Writes what stands before the keys: lines that begin with `#`, and the function libraries.
+    /// Writes the leading `#` annotation lines and the function libraries.
     pub fn begin(&mut self, lines: &str, functions: &Functions, out: &mut Encoded) {
         out.tail().extend_from_slice(lines.as_bytes());
         for text in functions.texts() {
@@ -49,8 +49,8 @@ impl Encoder {
         }
     }
 
-    /// Writes the keys of a portion, or about as much of them as one piece has; whether that was
-    /// all. If not, it is to be called again with the same portion, before any other.
+    /// Encodes about one piece of a batch and returns whether the batch is complete. If not, call
+    /// it again with the same batch before any other.
     pub fn records(&mut self, portion: &Records, out: &mut Encoded) -> bool {
         self.cursor.advance(portion, out, |record, within, out| {
             if self.db != Some(record.db) {
@@ -66,7 +66,7 @@ impl Encoder {
         })
     }
 
-    /// Writes the end.
+    /// Writes the trailing annotations.
     pub fn finish(&mut self, out: &mut Encoded) {
         out.tail().extend_from_slice(self.last.as_bytes());
     }
@@ -85,8 +85,7 @@ fn name(kind: Kind) -> &'static [u8] {
 }
 
 impl Adding {
-    /// Writes a value from its beginning, or from where an earlier call stopped. Says where it has
-    /// stopped, if more is left.
+    /// Encodes a value, resuming at `from`. Returns the position to resume at if incomplete.
     fn put(&mut self, record: &Record<'_>, from: Option<u64>, out: &mut Encoded) -> Option<u64> {
         let key = record.key;
         match record.value {
@@ -137,7 +136,7 @@ impl Adding {
         self.end(to, out);
     }
 
-    /// A few elements from a place on; the place of the next ones.
+    /// Encodes a few elements from position `at` and returns the next position.
     fn some(&mut self, key: &[u8], large: &Large, at: u64, out: &mut Encoded) -> Option<u64> {
         let to = (name(large.kind()), key);
         let next = match large {
@@ -164,7 +163,7 @@ impl Adding {
         next
     }
 
-    /// The part of a list with the element of a rank.
+    /// Encodes the list chunk that holds index `at`.
     fn part(&mut self, list: &List, at: u64, to: To<'_>, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
         match part {
@@ -197,7 +196,7 @@ impl Adding {
         (end < zset.len()).then_some(end as u64)
     }
 
-    /// One element more, of one word or two.
+    /// Adds an element of one or two arguments.
     fn element(&mut self, words: &[&[u8]], to: To<'_>, out: &mut Encoded) {
         words.iter().for_each(|word| put_word(word, &mut self.bytes));
         self.words += words.len();
@@ -207,7 +206,7 @@ impl Adding {
         }
     }
 
-    /// The command is whole, if there is one.
+    /// Writes the pending command, if any.
     fn end(&mut self, (name, key): To<'_>, out: &mut Encoded) {
         if self.elements > 0 {
             put_count(2 + self.words, out.tail());
@@ -222,7 +221,7 @@ impl Adding {
 /// A command's name, and its key.
 type To<'a> = (&'static [u8], &'a [u8]);
 
-/// A command whose last word is long: that is shared.
+/// Writes a command whose long last argument is shared instead of copied.
 fn put_big(words: &[&[u8]], big: &Big, out: &mut Encoded) {
     put_count(words.len() + 1, out.tail());
     words.iter().for_each(|word| put_word(word, out.tail()));

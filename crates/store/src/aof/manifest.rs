@@ -7,40 +7,40 @@ use wire::words::{needs_quotes, quote, split};
 /// The longest line of a manifest.
 const LONGEST: usize = 1024;
 
-/// A file of an append-only file.
+/// A file listed in the manifest.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Part {
-    /// Its name within the folder.
+    /// File name within the AOF directory.
     pub name: String,
-    /// Its number among those of its kind.
+    /// Sequence number among files of the same type.
     pub seq: u64,
 }
 
 /// Which files make up the data, in order.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Manifest {
-    /// What the data was at first.
+    /// The base file.
     pub base: Option<Part>,
-    /// Files that a later base has replaced, and that are to be removed.
+    /// Files replaced by a rewrite, to be deleted.
     pub history: Vec<Part>,
-    /// What was written since, oldest first.
+    /// Incremental files, oldest first.
     pub increments: Vec<Part>,
 }
 
-/// Why a text is no manifest.
+/// A manifest parse error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Flaw {
-    /// The line's number, from 1 on, and the line; none if it is the text as a whole.
+    /// The 1-based number and text of the line; `None` if the error concerns the whole file.
     pub line: Option<(usize, String)>,
     /// What is wrong, in Redis's words.
     pub why: &'static str,
 }
 
 impl Manifest {
-    /// Reads a manifest.
+    /// Parses a manifest.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If the manifest is empty or a line is invalid.
     pub fn parse(text: &[u8]) -> Result<Self, Flaw> {
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         if text.is_empty() {
@@ -66,7 +66,7 @@ impl Manifest {
             return Err("The AOF manifest file contains too long line");
         }
         let words = split(line.trim_ascii()).map_err(|_| FORMAT)?;
-        // There may be more than we know.
+        // Unknown key-value pairs are allowed.
         if words.len() < 6 || words.len() % 2 != 0 {
             return Err(FORMAT);
         }
@@ -97,7 +97,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Whether it names no data.
+    /// Whether the manifest lists no base or incremental file.
     pub fn is_empty(&self) -> bool {
         self.base.is_none() && self.increments.is_empty()
     }
@@ -107,8 +107,8 @@ impl Manifest {
         self.base.iter().chain(&self.increments)
     }
 
-    /// Names a new base, which replaces the old one. `filename`: `appendfilename`; `preamble`: it
-    /// is RDB, not commands.
+    /// Adds a base file, moves the old one to history and returns the new name. `filename` is
+    /// `appendfilename`; `preamble` selects RDB format.
     pub fn add_base(&mut self, filename: &str, preamble: bool) -> &str {
         let seq = self.base.as_ref().map_or(0, |base| base.seq) + 1;
         let old = self.base.take();
@@ -118,14 +118,14 @@ impl Manifest {
         &self.base.insert(Part { name, seq }).name
     }
 
-    /// Names a new increment after the last one.
+    /// Appends an incremental file and returns its name.
     pub fn add_increment(&mut self, filename: &str) -> &str {
         let seq = self.increments.last().map_or(0, |last| last.seq) + 1;
         self.increments.push(Part { name: format!("{filename}.{seq}.incr.aof"), seq });
         &self.increments[self.increments.len() - 1].name
     }
 
-    /// The base holds what all increments but the last `kept` ones say: those are history.
+    /// Moves all but the last `kept` incremental files to history once the base covers them.
     pub fn retire_increments(&mut self, kept: usize) {
         let old = self.increments.len().saturating_sub(kept);
         self.history.splice(0..0, self.increments.drain(..old));

@@ -1,7 +1,7 @@
-//! The append-only file: which files it consists of, and whether they are sound.
+//! The append-only file (AOF): manifest, base encoding and validation.
 //!
-//! Since Redis 7 it is a folder: a snapshot (the base), what was written since (the increments),
-//! and a manifest that names them in order. Nothing here knows a file or a clock.
+//! Since Redis 7 the AOF is a directory with a base file, incremental files, and a manifest that
+//! lists them in order. This module does no I/O and reads no clock.
 
 pub mod check;
 mod encoder;

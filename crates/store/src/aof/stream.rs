@@ -1,9 +1,9 @@
-//! The commands that make up a stream.
+//! The commands that recreate a stream in an AOF base file.
 
 use crate::stream::{Id, Log, Part};
 use wire::request::{encode, put_count, put_word};
 
-/// Appends those for one part.
+/// Appends the commands for one part of a stream.
 pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
     let mut say = |words: &[&[u8]]| encode(words, out);
     let digits = |number: i64| number.to_string().into_bytes();
@@ -17,7 +17,7 @@ pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
             if log.is_empty() {
                 say(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"x", b"y"]);
             }
-            // Files of others may hold figures that XSETID would refuse.
+            // Data loaded from other servers may hold values that XSETID would reject.
             let added = digits((log.added as i64).max(log.len() as i64));
             let (last, deleted) =
                 (log.last_id.text(), Id::min(log.max_deleted, log.last_id).text());

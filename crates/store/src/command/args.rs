@@ -2,7 +2,7 @@
 
 use wire::number;
 
-/// The error texts that arguments lead to.
+/// Error replies for invalid arguments.
 pub(super) mod text {
     /// Words in the wrong place.
     pub(in crate::command) const SYNTAX: &str = "ERR syntax error";
@@ -32,8 +32,8 @@ pub(super) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
-/// Reads arguments one by one. After the first error everything reads as nothing, and
-/// [`Args::finish`] says what went wrong.
+/// Reads arguments one by one. After the first error all reads are empty, and [`Args::finish`]
+/// returns the error.
 pub struct Args<'a> {
     rest: &'a [&'a [u8]],
     error: Option<&'static str>,
@@ -94,15 +94,15 @@ impl<'a> Args<'a> {
         self.error.is_some()
     }
 
-    /// Notes an error unless one is noted.
+    /// Records an error unless one is already recorded.
     pub fn fail(&mut self, error: &'static str) {
         self.error.get_or_insert(error);
     }
 
-    /// The first error; what is left over is one too.
+    /// Ends parsing.
     ///
     /// # Errors
-    /// The text of the error reply.
+    /// The first recorded error, or a syntax error if arguments remain.
     pub fn finish(self) -> Result<(), &'static str> {
         match self.error {
             Some(error) => Err(error),

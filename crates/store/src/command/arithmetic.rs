@@ -1,4 +1,4 @@
-//! Commands that do sums on strings.
+//! INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT.
 
 use super::args::text;
 use super::long_double::LongDouble;
@@ -80,7 +80,7 @@ fn incrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
     match sum {
         Ok(sum) => {
             let digits = sum.to_text();
-            // Bytes even where they are an integer's: so Redis stores them.
+            // Redis stores the result as a string even if it is an integer.
             edit.put_keeping_expiry(New::raw(&digits));
             let new = edit.has_added();
             cx.data.effects.command(1, &[b"SET", key, &digits, b"KEEPTTL"]);

@@ -1,39 +1,39 @@
-//! What commands wait for.
+//! Wake-up conditions of blocking commands.
 
 use crate::stream::{Id, Stream};
 use crate::value::{Kind, View};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// What a command waits for: that one of its keys holds something to take.
+/// A request to block the client until one of the keys can serve it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Block {
     /// Which of the arguments are the keys.
     pub keys: Range<usize>,
-    /// What it wants of each.
+    /// The wake-up condition of each key.
     pub wants: Vec<Want>,
-    /// For how long, in milliseconds; 0: for ever.
+    /// Timeout in milliseconds; 0 blocks indefinitely.
     pub millis: u64,
 }
 
-/// What ends the wait for one key.
+/// The condition that unblocks a client waiting on a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Want {
     /// A value of this type.
     Elements(Kind),
     /// A stream's entry with a greater ID.
     After(Id),
-    /// An entry that is new to the group of this name; or that there is no such group any more.
+    /// An entry not yet delivered to this group, or deletion of the group.
     NewTo(Arc<[u8]>),
 }
 
 impl Block {
-    /// For elements of a type, in any of the keys.
+    /// Blocks until any of the keys holds a value of type `kind`.
     pub(super) fn new(keys: Range<usize>, kind: Kind, millis: u64) -> Self {
         Block { wants: vec![Want::Elements(kind); keys.len()], keys, millis }
     }
 
-    /// Gives `keep` the request that is to be run later: by then `$` would mean another ID.
+    /// Passes `keep` the request to retry, with `$` resolved to the current ID.
     pub fn with_request<R>(&self, args: &[&[u8]], keep: impl FnOnce(&[&[u8]]) -> R) -> R {
         let id = |want: &Want| if let Want::After(id) = want { Some(id.text()) } else { None };
         let ids: Vec<_> = self.wants.iter().filter_map(id).collect();
@@ -43,7 +43,7 @@ impl Block {
 }
 
 impl Want {
-    /// Whether the command has an answer now that the key holds this.
+    /// Whether the key's current value satisfies the condition.
     pub fn is_met(&self, value: Option<View<'_>>) -> bool {
         let stream = value.and_then(Stream::of);
         match self {

@@ -1,8 +1,8 @@
-//! Picking elements of a collection at random.
+//! Random sampling for SRANDMEMBER, SPOP, HRANDFIELD and ZRANDMEMBER.
 
 use crate::random::Random;
 
-/// Shuffles `items` so far that its first `count` are drawn from all, and leaves only these.
+/// Keeps `count` random items, using a partial Fisher-Yates shuffle.
 pub(super) fn keep_random<T>(items: &mut Vec<T>, count: usize, random: &mut Random) {
     let count = count.min(items.len());
     for at in 0..count {
@@ -12,19 +12,19 @@ pub(super) fn keep_random<T>(items: &mut Vec<T>, count: usize, random: &mut Rand
     items.truncate(count);
 }
 
-/// How to draw `count` different elements out of `len`.
+/// How to sample `count` distinct elements out of `len`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Way {
     /// Take all.
     All,
-    /// Gather all, and leave out what is too many.
+    /// Collect all and drop the excess.
     Gather,
-    /// Draw one after the other until there are enough different ones.
+    /// Sample repeatedly until enough are distinct.
     Draw,
 }
 
 impl Way {
-    /// Drawing the same one again costs less than looking at all as long as few are wanted.
+    /// Chooses a strategy. For small counts, retrying duplicates is cheaper than collecting all.
     pub(super) fn of(count: usize, len: usize) -> Way {
         if count >= len {
             Way::All
@@ -36,21 +36,20 @@ impl Way {
     }
 }
 
-/// Most elements that are replied where they may repeat. Redis knows no end: nobody could use so
-/// many, and no call lasts.
+/// Maximum reply length for a negative count. Redis has no limit; this one bounds the command's run
+/// time.
 pub(super) const REPEATED_MAX: i64 = 1 << 24;
 
-/// Whether so many elements, whatever they are, would make a reply that nobody can want, judged by
-/// what the collection takes.
+/// Whether a negative count would produce an oversized reply, estimated from the collection's
+/// memory usage.
 pub(super) fn is_too_much(count: i64, footprint: usize, len: usize) -> bool {
-    /// Bytes of a reply.
+    /// Maximum reply size in bytes.
     const MOST: u128 = 1 << 30;
     let average = footprint as u128 / len.max(1) as u128 + 16;
     count < 0 && u128::from(count.unsigned_abs()) * average > MOST
 }
 
-/// The count of SRANDMEMBER and its kin: so many different elements, or with a minus sign so many
-/// whatever they are.
+/// Parses a sample count: positive for distinct elements, negative to allow repeats.
 pub(super) fn parse_count(word: &[u8]) -> Result<i64, &'static str> {
     match wire::number::parse_i64(word) {
         Some(i64::MIN) => {

@@ -39,14 +39,14 @@ fn pexpireat(cx: &mut Context<'_>, request: &Request<'_>) {
     change(cx, request, Scale { unit: 1, relative: false, invalid });
 }
 
-/// What a command's number means.
+/// The unit and origin of a command's time argument.
 #[derive(Clone, Copy)]
 struct Scale {
     /// In milliseconds.
     unit: i64,
     /// Whether it counts from now.
     relative: bool,
-    /// The error for what cannot be a time.
+    /// The error reply for an out-of-range time.
     invalid: &'static str,
 }
 
@@ -59,7 +59,7 @@ impl Scale {
     }
 }
 
-/// Under which condition the expiry changes.
+/// The NX, XX, GT and LT options.
 #[derive(Default)]
 struct Conditions {
     none: bool,
@@ -78,7 +78,7 @@ impl Conditions {
                 word if is(word, "gt") => &mut conditions.greater,
                 word if is(word, "lt") => &mut conditions.less,
                 _ => {
-                    // The word goes as far as C would print it.
+                    // Truncate at NUL, as Redis does.
                     let shown = word.split(|&byte| byte == 0).next().unwrap_or_default();
                     return Err([b"ERR Unsupported option ", shown].concat());
                 }
@@ -97,7 +97,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// No expiry counts as one that never comes.
+    /// Whether the conditions allow the new expiry. No TTL counts as infinite.
     fn allow(&self, current: Option<u64>, at: i64) -> bool {
         let current = current.map(|at| at as i64);
         !(self.none && current.is_some()
@@ -117,7 +117,7 @@ fn change(cx: &mut Context<'_>, request: &Request<'_>, scale: Scale) {
         Err(error) => return cx.reply.error(error),
     };
     let key = request.arg(1);
-    // Only a primary decides that a key's time has come.
+    // Only a primary expires keys.
     let gone = at <= cx.data.now as i64 && cx.data.expired == Expired::Delete;
     let mut edit = cx.data.edit(request.hash, key);
     let Some(entry) = edit.entry() else { return cx.reply.integer(0) };
@@ -135,7 +135,7 @@ fn change(cx: &mut Context<'_>, request: &Request<'_>, scale: Scale) {
     effect(cx, request, at, scale);
 }
 
-/// PEXPIREAT with the request's own conditions.
+/// Propagates the command as PEXPIREAT with the same conditions.
 fn effect(cx: &mut Context<'_>, request: &Request<'_>, at: i64, scale: Scale) {
     if scale.unit == 1 && !scale.relative {
         return cx.data.effects.verbatim(1);

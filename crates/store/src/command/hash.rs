@@ -33,7 +33,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Hvals, hvals),
 ];
 
-/// The hash of an entry, if there is an entry; an error if it is something else.
+/// Returns the entry's hash, `None` for a missing key, or WRONGTYPE.
 fn as_hash(entry: Option<EntryRef<'_>>) -> Result<Option<HashRef<'_>>, &'static str> {
     match entry {
         None => Ok(None),
@@ -41,7 +41,7 @@ fn as_hash(entry: Option<EntryRef<'_>>) -> Result<Option<HashRef<'_>>, &'static 
     }
 }
 
-/// Lets `answer` reply about the hash, or about none.
+/// Looks up the hash and calls `answer`, or replies WRONGTYPE.
 #[inline]
 fn about(
     cx: &mut Context<'_>,
@@ -172,7 +172,7 @@ fn set_pairs(cx: &mut Context<'_>, request: &Request<'_>, name: &str) -> Option<
     Some(new)
 }
 
-/// An argument as a value: kept where it is when it came in an allocation of its own.
+/// Converts an argument to a value, sharing its allocation if it has one.
 fn new_value<'a>(request: &Request<'a>, index: usize) -> NewValue<'a> {
     let shared = request.bodies.get(index).filter(|body| !body.is_empty());
     NewValue { bytes: request.arg(index), shared }
@@ -349,8 +349,7 @@ fn one_random(cx: &mut Context<'_>, request: &Request<'_>) {
     cx.data.keyspace.random = random;
 }
 
-/// Fields on their way into a reply, with their values where they are wanted: pairs of their own in
-/// RESP3.
+/// Writes fields and optional values: flat in RESP2, as pairs in RESP3.
 struct Fields<'r, 'b> {
     reply: &'r mut Reply<'b>,
     values: bool,

@@ -10,7 +10,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[(CommandId::Lcs, lcs)];
 /// The most bytes that the table of lengths may take, as strings may.
 const MOST: usize = 512 << 20;
 
-/// What is asked for.
+/// The options of LCS.
 #[derive(Default)]
 struct Options {
     len: bool,
@@ -130,7 +130,7 @@ impl Lengths {
                 continue;
             }
             open = false;
-            // Where both ways are as long, the second string is gone back in, as in Redis.
+            // On a tie, step back in the second string, as Redis does.
             if self.at(i - 1, j) > self.at(i, j - 1) {
                 i -= 1;
             } else {

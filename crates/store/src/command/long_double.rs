@@ -33,7 +33,7 @@ impl LongDouble {
         self.exponent == INFINITE
     }
 
-    /// A thousand times as much, rounded up to an integer, unless that is too large.
+    /// Multiplies by 1000 and rounds up; `None` on overflow.
     pub(super) fn times_1000_up(self) -> Option<i64> {
         let product = u128::from(self.mantissa) * 1000;
         let magnitude = match self.exponent {
@@ -204,7 +204,7 @@ fn scan(text: &[u8], base: u32) -> Option<LongDouble> {
     }
 }
 
-/// Digits with a sign; what is beyond any use counts as a million.
+/// Parses a signed exponent, saturating at one million.
 fn signed(text: &[u8]) -> Option<i64> {
     let (sign, digits) = match text {
         [b'-', rest @ ..] => (-1, rest),

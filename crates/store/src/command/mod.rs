@@ -1,7 +1,7 @@
-//! The handlers of commands on data.
+//! Handlers of the data commands.
 //!
-//! A handler reads its request, changes the keyspace through [`Context`], writes its reply and
-//! says what it did. It never sees a socket.
+//! A handler parses its request, modifies the keyspace through [`Context`], writes its reply and
+//! records its effects. It does no I/O.
 
 mod args;
 mod arithmetic;
@@ -58,26 +58,26 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// An argument by its place; empty when there is none, which arity rules out.
+    /// Returns an argument by index, or an empty one if missing (ruled out by the arity check).
     #[inline]
     pub fn arg(&self, index: usize) -> &'a [u8] {
         self.args.get(index).copied().unwrap_or_default()
     }
 }
 
-/// What a handler works on.
+/// The keyspace access and reply buffers of a handler.
 pub struct Context<'c> {
-    /// The data and what goes with changing it.
+    /// The keyspace and per-command state.
     pub data: Data<'c>,
     /// Where the reply goes.
     pub reply: Reply<'c>,
     /// Large values within the reply.
     pub splices: &'c mut Vec<Splice>,
-    /// Set by a command that would rather wait than give the reply it has written.
+    /// Set by a blocking command. The written reply is used only if the client cannot block.
     pub block: &'c mut Option<Block>,
 }
 
-/// The data as one command sees it.
+/// Keyspace access for one command, with expiry handling, statistics and effects.
 pub struct Data<'c> {
     /// All keys.
     pub keyspace: &'c mut Keyspace,
@@ -93,22 +93,22 @@ pub struct Data<'c> {
     pub effects: &'c mut Effects,
     /// What INFO counts.
     pub counters: &'c mut Counters,
-    /// Up to what size collections stay small.
+    /// Size limits of the compact encodings.
     pub thresholds: &'c Thresholds,
 }
 
-/// What a command does about a key whose time has come.
+/// How a command treats an expired key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Expired {
-    /// Deletes it and tells replicas: on a primary.
+    /// Delete it and propagate a DEL: on a primary.
     Delete,
-    /// Treats it as absent, and waits for the primary's word: for clients of a replica.
+    /// Treat it as missing until the primary deletes it: for clients of a replica.
     Hide,
-    /// Takes no notice: for the primary's own stream.
+    /// Treat it as live: for commands from the replication stream.
     Ignore,
 }
 
-/// Counts that handlers keep.
+/// INFO statistics and settings used by handlers.
 #[derive(Default, Clone, Debug)]
 pub struct Counters {
     /// `keyspace_hits`.
@@ -117,16 +117,16 @@ pub struct Counters {
     pub misses: u64,
     /// `expired_keys`.
     pub expired: u64,
-    /// How keys count their uses.
+    /// LFU settings and RNG.
     pub frequency: Frequency,
-    /// The eviction policy looks at each value's use, so small integers are not said to be shared.
+    /// An LRU or LFU policy is active, so OBJECT REFCOUNT does not report small integers as shared.
     pub unshared: bool,
-    /// The command is a script's.
+    /// Whether a script issued the command.
     pub in_script: bool,
 }
 
 impl Counters {
-    /// Starts counting anew.
+    /// Resets the statistics.
     pub fn reset(&mut self) {
         (self.hits, self.misses, self.expired) = (0, 0, 0);
     }
@@ -141,7 +141,7 @@ impl Counters {
     }
 }
 
-/// The member or field that a command looks up in its first key's collection, if it does.
+/// Returns the member or field that a command looks up in its first key, for prefetching.
 #[inline]
 pub fn member_of<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
     use CommandId::{
@@ -161,7 +161,7 @@ pub fn member_of<'a>(id: CommandId, args: &[&'a [u8]]) -> Option<&'a [u8]> {
 /// A handler. The arity has been checked.
 pub type Handler = fn(&mut Context<'_>, &Request<'_>);
 
-/// The handler of a command that works on data, if it is built.
+/// Returns the handler of a data command, if it is implemented.
 #[inline]
 pub fn handler(id: CommandId) -> Option<Handler> {
     HANDLERS[id as usize]
@@ -203,13 +203,14 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
 };
 
 impl Data<'_> {
-    /// A key for reading: counts a hit or a miss, notes the access, hides what has expired.
+    /// Looks up a key for reading: counts a hit or miss, updates the access bits and applies
+    /// expiry.
     #[inline(always)]
     pub fn read(&mut self, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
         self.look_up::<true>(hash, key)
     }
 
-    /// As [`Data::read`], for commands about keys rather than values: notes no access.
+    /// Like [`Data::read`], without updating the access bits.
     pub fn look(&mut self, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
         self.look_up::<false>(hash, key)
     }
@@ -241,7 +242,7 @@ impl Data<'_> {
         edit.into_entry()
     }
 
-    /// A key for looking at without a trace in statistics and access bits.
+    /// Looks up a key without updating hit counts or access bits.
     pub fn peek(&mut self, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
         let mut edit = self.keyspace.edit_existing(self.place, hash, key)?;
         if is_expired(edit.entry()?, self.now, self.expired) {
@@ -265,13 +266,12 @@ impl Data<'_> {
         Some(edit)
     }
 
-    /// Removes a key, in whose place nothing comes; whether it was there. As in Redis, nobody looks
-    /// whether its time had come.
+    /// Deletes a key and returns whether it existed. As in Redis, expiry is not checked.
     fn clear(&mut self, hash: Hash, key: &[u8]) -> bool {
         self.keyspace.edit_existing(self.place, hash, key).is_some_and(|mut edit| edit.remove())
     }
 
-    /// A key for changing; what has expired is removed first.
+    /// Looks up a key for modification, deleting it first if expired.
     #[inline(always)]
     pub fn edit<'s, 'k>(&'s mut self, hash: Hash, key: &'k [u8]) -> Edit<'s, 'k> {
         let mut edit = self.keyspace.edit(self.place, hash, key);
@@ -305,7 +305,7 @@ fn is_expired(entry: EntryRef<'_>, now: u64, rule: Expired) -> bool {
     entry.expires().is_some_and(|at| at < now) && rule != Expired::Ignore
 }
 
-/// Strings from this length on are sent from where they are instead of being copied.
+/// Strings of at least this length are sent without copying.
 const SHARE_FROM: usize = 16 * 1024;
 
 /// Writes a string value as a bulk reply.

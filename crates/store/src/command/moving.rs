@@ -1,4 +1,4 @@
-//! Commands that give a value another key or another database.
+//! RENAME, RENAMENX, MOVE and COPY.
 
 use super::args::{is, text};
 use super::{Args, Context, Data, Handler, Request, is_expired};
@@ -15,7 +15,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Renamenx, renamenx),
 ];
 
-/// A value with its expiry, on the way from one entry to another. What is outside is shared.
+/// A value and its metadata, copied out of an entry. Heap values are shared.
 struct Copied {
     value: Value,
     expires: Option<u64>,
@@ -86,7 +86,7 @@ fn rename_unless(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Op
     }
     let copied = Copied::of(entry);
     let hash = cx.data.keyspace.hash(to);
-    // What has expired under the new name goes first, and replicas are told so.
+    // An expired destination key is deleted first, and the deletion is propagated.
     let exists = cx.data.edit(hash, to).entry().is_some();
     if taken && exists {
         return Some(false);
@@ -95,21 +95,21 @@ fn rename_unless(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Op
     cx.data.edit(request.hash, from).move_away();
     copied.put(&mut cx.data, place, hash, to);
     cx.data.effects.verbatim(1);
-    // Whatever had the new name makes way first.
+    // An existing destination is replaced, so the key always counts as new.
     cx.data.happened(Event::NEW, to);
     cx.data.happened(Event::RENAME_FROM, from);
     cx.data.happened(Event::RENAME_TO, to);
     Some(true)
 }
 
-/// The place in another database, or an error.
+/// Returns the current slot in database `db`, or an error if `db` is out of range.
 fn elsewhere(data: &Data<'_>, db: i32) -> Result<Place, &'static str> {
     let known = u32::try_from(db).ok().filter(|&db| db < data.keyspace.databases());
     known.map(|db| Place::new(db, data.place.slot())).ok_or(text::NO_DATABASE)
 }
 
-/// Whether a key exists at a place that may be in another database. If it has expired, its removal
-/// is said there: the effect is framed by SELECT.
+/// Whether a key exists, possibly in another database. If it has expired there, its deletion is
+/// propagated between two SELECTs.
 fn is_taken(data: &mut Data<'_>, place: Place, hash: Hash, key: &[u8]) -> bool {
     if place.db() == data.place.db() {
         return data.edit(hash, key).entry().is_some();

@@ -1,4 +1,4 @@
-//! Commands about how values are kept.
+//! OBJECT and MEMORY USAGE.
 
 use super::args::{is, text};
 use super::{Args, Context, Handler, Request};
@@ -38,7 +38,7 @@ fn encoding(cx: &mut Context<'_>, request: &Request<'_>) {
     inspect(cx, request, |entry, reply| reply.bulk(encoding_name(entry).as_bytes()));
 }
 
-/// How a value is kept, in Redis's terms.
+/// Returns the name that OBJECT ENCODING replies with.
 pub fn encoding_name(entry: EntryRef<'_>) -> &'static str {
     match entry.view() {
         View::Int(_) => "int",
@@ -91,13 +91,13 @@ fn help(cx: &mut Context<'_>, _request: &Request<'_>) {
     const LINES: [&str; 11] = [
         "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
         "ENCODING <key>",
-        "    Tell how the value is represented.",
+        "    Return the internal encoding of the value.",
         "FREQ <key>",
-        "    Tell how often the key was used of late, on a logarithmic scale.",
+        "    Return the logarithmic access frequency counter of the key.",
         "IDLETIME <key>",
-        "    Tell for how many seconds the key was not used.",
+        "    Return the seconds since the key was last accessed.",
         "REFCOUNT <key>",
-        "    Tell how many references the value has.",
+        "    Return the reference count of the value.",
         "HELP",
         "    Print this help.",
     ];

@@ -1,17 +1,17 @@
-//! The words that may follow SET and GETEX.
+//! The options of SET and GETEX.
 
 use super::Args;
 use super::args::{is, text};
 use wire::number;
 
-/// Which command the words belong to: each knows some the other does not.
+/// The command being parsed; each accepts different options.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Of {
     Set,
     Getex,
 }
 
-/// What was asked for. At most one of `keep`, `persist` and `time`.
+/// Parsed options. At most one of `keep`, `persist` and `time` is set.
 #[derive(Default)]
 pub(super) struct Options<'a> {
     /// NX.
@@ -28,8 +28,7 @@ pub(super) struct Options<'a> {
     pub(super) time: Option<Time<'a>>,
 }
 
-/// An expiry: its unit, and its number as it was sent. The number is judged only when all words
-/// are known to be in order.
+/// An expiry unit and its unparsed value, which is validated after all options.
 pub(super) struct Time<'a> {
     pub(super) unit: Unit,
     pub(super) word: &'a [u8],
@@ -42,9 +41,9 @@ pub(super) enum Unit {
     Ex,
     /// Milliseconds from now.
     Px,
-    /// Seconds of the clock.
+    /// Unix seconds.
     Exat,
-    /// Milliseconds of the clock.
+    /// Unix milliseconds.
     Pxat,
 }
 
@@ -62,7 +61,7 @@ impl Unit {
 }
 
 impl Time<'_> {
-    /// Unix milliseconds; `invalid` is the error for a time that cannot be.
+    /// Returns the expiry in Unix milliseconds, or `invalid` if out of range.
     pub(super) fn at(&self, now: u64, invalid: &'static str) -> Result<u64, &'static str> {
         let value = number::parse_i64(self.word).ok_or(text::NOT_INTEGER)?;
         if value <= 0 {
@@ -76,8 +75,8 @@ impl Time<'_> {
 }
 
 impl<'a> Options<'a> {
-    /// Reads the words. Options that exclude each other are a syntax error; saying the same one
-    /// again is not, and the last number counts.
+    /// Parses the options. Conflicting options are a syntax error; a repeated option is allowed and
+    /// the last value wins.
     pub(super) fn parse(words: &'a [&'a [u8]], of: Of) -> Result<Self, &'static str> {
         let mut args = Args::new(words);
         let mut options = Options::default();

@@ -1,4 +1,4 @@
-//! HSCAN, SSCAN and ZSCAN: going over a collection step by step.
+//! Shared code of HSCAN, SSCAN and ZSCAN.
 
 use super::args::text;
 use super::walk::{Found, Wish, parse_cursor};
@@ -6,7 +6,7 @@ use super::{Context, Request};
 use crate::map::{Item, Map};
 use crate::value::View;
 
-/// What one step found, and where the next begins; 0 at the end.
+/// The elements of one scan call and the next cursor (0 at the end).
 pub(super) struct Step {
     pub(super) found: Found,
     pub(super) next: u64,
@@ -18,8 +18,8 @@ impl Default for Step {
     }
 }
 
-/// Answers a step through the collection of the first key. `visit` gets the value, the wish and the
-/// cursor, and gives `None` for a value of another type.
+/// Runs one scan call on the first key. `visit` gets the value, options and cursor, and returns
+/// `None` for a wrong type.
 pub(super) fn scan_collection(
     cx: &mut Context<'_>,
     request: &Request<'_>,
@@ -32,7 +32,7 @@ pub(super) fn scan_collection(
         None => Some(Ok(Step::default())),
         Some(entry) => match Wish::of_collection(&request.args[3..]) {
             Ok(wish) => visit(entry.view(), &wish, cursor).map(Ok),
-            // The type is looked at first.
+            // WRONGTYPE takes precedence over option errors.
             Err(error) => visit(entry.view(), &Wish::NONE, 0).map(|_| Err(error)),
         },
     };
@@ -48,7 +48,7 @@ pub(super) fn scan_collection(
 }
 
 impl Wish<'_> {
-    /// Visits a map's elements from the cursor on, until there were as many as wished for.
+    /// Visits about COUNT elements of a map from the cursor.
     pub(super) fn leaves<'m>(
         &self,
         map: &'m Map,
@@ -65,10 +65,10 @@ impl Wish<'_> {
         })
     }
 
-    /// Goes from the cursor on until as many elements were visited as wished for, or many times
-    /// nothing was. `visit` gets a position, and gives the next and how many elements it visited.
+    /// Scans from the cursor until COUNT elements or ten times as many positions were visited.
+    /// `visit` returns the next position and its element count.
     ///
-    /// As a cursor, a position has its 48 leading bits, so that any client can hold it.
+    /// A cursor is the 48 leading bits of a position, so that any client can represent it.
     pub(super) fn from(
         &self,
         cursor: u64,

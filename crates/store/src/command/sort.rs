@@ -1,5 +1,4 @@
-//! SORT and SORT_RO: the elements of a list, set or sorted set in an order, by themselves or by
-//! what other keys hold for them.
+//! SORT and SORT_RO.
 
 use super::args::{is, text};
 use super::{Args, Context, Data, Handler, Request, list, reply_string};
@@ -44,31 +43,31 @@ fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
     }
 }
 
-/// What is asked for.
+/// The options of SORT.
 struct Wish<'a> {
     descending: bool,
     alpha: bool,
-    /// The first element that counts, and how many do; negative for all.
+    /// LIMIT offset and count; a negative count means all.
     limit: (i64, i64),
     by: By<'a>,
     get: Vec<&'a [u8]>,
     store: Option<&'a [u8]>,
 }
 
-/// What the order goes by.
+/// The sort key.
 #[derive(Clone, Copy)]
 enum By<'a> {
     /// The elements themselves.
     Element,
     /// What the keys of this pattern hold.
     Pattern(&'a [u8]),
-    /// Nothing: they stay as they are.
+    /// No sorting.
     Nothing,
 }
 
 impl<'a> Wish<'a> {
-    /// Reads the options. Keys that only the data names may be in other slots than the one at hand,
-    /// so with slots there are none.
+    /// Parses the options. Cluster mode rejects BY and GET patterns, whose keys may be in other
+    /// slots.
     fn parse(args: &'a [&'a [u8]], may_store: bool, slotted: bool) -> Result<Self, &'static str> {
         let mut wish = Wish {
             descending: false,
@@ -86,7 +85,7 @@ impl<'a> Wish<'a> {
                 _ if is(word, "alpha") => wish.alpha = true,
                 _ if is(word, "limit") => {
                     let words = [args.required(), args.required()];
-                    // That one is missing is said before that the other is no number.
+                    // A missing argument is reported before an invalid number.
                     if !args.has_failed() {
                         let [start, count] = words.map(number::parse_i64);
                         wish.limit = start.zip(count).ok_or(text::NOT_INTEGER)?;
@@ -113,7 +112,7 @@ impl<'a> Wish<'a> {
         args.finish().map(|()| wish)
     }
 
-    /// Which of so many elements count.
+    /// Returns the range that LIMIT selects from `len` elements.
     fn range(&self, len: usize) -> Range<usize> {
         let (start, count) = self.limit;
         let start = usize::try_from(start.max(0)).unwrap_or(usize::MAX).min(len);
@@ -122,7 +121,7 @@ impl<'a> Wish<'a> {
     }
 }
 
-/// Those elements that count, in their order.
+/// Returns the selected elements in sorted order.
 fn elements(
     data: &mut Data<'_>,
     request: &Request<'_>,
@@ -140,7 +139,7 @@ fn elements(
     }
     let mut elements = all(view).ok_or(text::WRONG_TYPE)?;
     if SetRef::of(view).is_some() && wish.alpha && matches!(wish.by, By::Pattern(_)) {
-        // The order of a set is none, and replicas must come to the same result.
+        // Set order is unspecified, and replicas must compute the same result.
         elements.sort_unstable();
     }
     let range = wish.range(elements.len());
@@ -149,7 +148,7 @@ fn elements(
     let mut rows: Vec<Row> = weights.map(row).collect();
     let compare = |a: &Row, b: &Row| a.compare(b, wish.descending);
     if range.end > 0 && range.end < rows.len() {
-        // What comes behind need not be in any order.
+        // Elements past the limit need no sorting.
         rows.select_nth_unstable_by(range.end - 1, compare);
         rows.truncate(range.end);
     }
@@ -158,7 +157,7 @@ fn elements(
     Ok(rows.drain(range.start..).map(|row| row.element).collect())
 }
 
-/// Elements in the order that they have; a set that is to be stored has none.
+/// Returns elements in stored order; `None` for a set whose result is stored.
 fn in_place(view: View<'_>, wish: &Wish<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
         let range = wish.range(list.len());
@@ -219,10 +218,10 @@ struct Row {
 }
 
 impl Row {
-    /// The order of two elements. Nothing is left open: those with equal texts stay as they are.
+    /// Compares two elements. Ties keep their original order, so the result is deterministic.
     fn compare(&self, other: &Self, descending: bool) -> Ordering {
         let order = match (&self.weight, &other.weight) {
-            // What there is nothing for comes first.
+            // Missing weights sort first.
             (Weight::Text(a), Weight::Text(b)) => a.cmp(b),
             (Weight::Number(a), Weight::Number(b)) if a != b => a.total_cmp(b),
             _ => self.element.cmp(&other.element),
@@ -254,8 +253,8 @@ fn weights(
     weights.ok_or(NOT_A_SCORE)
 }
 
-/// A number as C's strtod reads it, up to a zero byte: nothing at all is zero, and blanks may
-/// stand in front.
+/// Parses a number like C's strtod: stops at NUL, allows leading whitespace, and reads an empty
+/// string as zero.
 fn score(text: &[u8]) -> Option<f64> {
     let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
     if text.is_empty() {
@@ -331,7 +330,7 @@ fn reply(cx: &mut Context<'_>, wish: &Wish<'_>, elements: &[Vec<u8>]) {
     }
 }
 
-/// Keeps the result as a list, in place of what the key held. An empty one removes the key.
+/// Stores the result as a list, replacing the key. An empty result deletes it.
 fn store(cx: &mut Context<'_>, key: &[u8], wish: &Wish<'_>, elements: Vec<Vec<u8>>) {
     let mut texts = elements;
     if !wish.get.is_empty() {

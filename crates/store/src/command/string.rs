@@ -107,7 +107,7 @@ fn effect_of_set_at(cx: &mut Context<'_>, key: &[u8], value: &[u8], at: u64) {
     cx.data.effects.command(1, &[b"SET", key, value, b"PXAT", at]);
 }
 
-/// An argument as a value: kept where it is when it came in an allocation of its own.
+/// Converts an argument to a value, sharing its allocation if it has one.
 pub(super) fn new_string<'a>(request: &Request<'a>, index: usize) -> New<'a> {
     match request.bodies.get(index) {
         Some(body) if body.len() > INLINE_MAX => New::Big(Big::Shared(Arc::clone(body))),
@@ -150,8 +150,8 @@ fn set_for(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit, invalid: &'s
     }
 }
 
-/// Replies with the string that a command is about to change; whether the command may go on.
-/// `None` stands for no such key.
+/// Replies with the key's current string. Returns `None` for a missing key and `Some(false)` for a
+/// wrong type.
 fn reply_old(cx: &mut Context<'_>, request: &Request<'_>) -> Option<bool> {
     match cx.data.read(request.hash, request.arg(1)).map(|entry| entry.view()) {
         None => {
@@ -214,7 +214,7 @@ fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
             cx.reply.error(error);
         }
         Ok(at) => {
-            // Only a primary decides that a key's time has come.
+            // Only a primary expires keys.
             let gone =
                 time.unit.is_absolute() && at <= cx.data.now && cx.data.expired == Expired::Delete;
             let mut edit = cx.data.edit(request.hash, key);
@@ -232,7 +232,7 @@ fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
     }
 }
 
-/// Takes the expiry of the request's key away; whether it had one.
+/// Clears the key's expiry and returns whether it had one.
 pub(super) fn remove_expiry(cx: &mut Context<'_>, request: &Request<'_>) -> bool {
     let mut edit = cx.data.edit(request.hash, request.arg(1));
     let volatile = edit.entry().is_some_and(|entry| entry.expires().is_some());

@@ -1,4 +1,4 @@
-//! Commands on parts of strings.
+//! APPEND, GETRANGE, SETRANGE and STRLEN.
 
 use super::args::text;
 use super::string::new_string;
@@ -18,7 +18,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Substr, getrange),
 ];
 
-/// No string may become longer: `proto-max-bulk-len` as it is unless configured.
+/// Maximum string length: the default of `proto-max-bulk-len`.
 const LONGEST: usize = 512 << 20;
 
 fn strlen(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -131,8 +131,8 @@ fn fits(at: usize, bytes: &[u8]) -> Result<usize, &'static str> {
     at.checked_add(bytes.len()).filter(|&end| end <= LONGEST).ok_or(text::TOO_LONG)
 }
 
-/// Writes into the key's string, with zeros where there was nothing. A long string changes in
-/// place, by pages; a short one is put together in `scratch` and stored anew.
+/// Writes into the key's string, zero-padding any gap. A long string is modified in place by pages;
+/// a short one is rebuilt in `scratch`.
 fn write(edit: &mut Edit<'_, '_>, at: usize, bytes: &[u8], scratch: &mut Vec<u8>) {
     let changed = edit.change_big(|big| {
         if let Big::Shared(whole) = big {

@@ -1,17 +1,17 @@
-//! How handlers say what happened to keys. When nobody listens, each of these is one branch.
+//! Keyspace notifications from command handlers. Each costs one branch when disabled.
 
 use super::Data;
 use crate::events::Event;
 use crate::table::Hash;
 
 impl Data<'_> {
-    /// Says what happened to a key.
+    /// Records an event for a key.
     #[inline(always)]
     pub fn happened(&mut self, event: Event, key: &[u8]) {
         self.effects.happened(event, self.place.db(), key);
     }
 
-    /// As [`Data::happened`], for what may have made the key.
+    /// Records a write event, preceded by `new` if the write created the key.
     #[inline(always)]
     pub(super) fn filled(&mut self, event: Event, key: &[u8], new: bool) {
         if self.effects.tells(event.class.and(Event::NEW.class)) {
@@ -28,8 +28,7 @@ impl Data<'_> {
         self.happened(event, key);
     }
 
-    /// As [`Data::happened`], for what took elements out of a collection: the last one takes the
-    /// key with it.
+    /// Records a removal of elements, followed by `del` if that deleted the key.
     #[inline(always)]
     pub(super) fn emptied(&mut self, event: Event, hash: Hash, key: &[u8]) {
         if self.effects.tells(event.class.and(Event::DEL.class)) {
@@ -37,8 +36,7 @@ impl Data<'_> {
         }
     }
 
-    /// Says that a result was stored in a key, in place of what `existed`, or that it was empty and
-    /// the key is gone.
+    /// Records the event of a STORE variant, or `del` if an empty result deleted the key.
     pub(super) fn stored(&mut self, event: Event, key: &[u8], existed: bool, len: usize) {
         if len > 0 {
             self.filled(event, key, !existed);

@@ -1,16 +1,16 @@
-//! How long a command waits at most.
+//! Parsing of the timeouts of blocking commands.
 
 use super::long_double::LongDouble;
 
 const OUT_OF_RANGE: &str = "ERR timeout is out of range";
 
-/// Reads a timeout in seconds; gives milliseconds, 0 for no end.
+/// Parses a timeout in seconds into milliseconds; 0 means no timeout.
 pub(super) fn parse(word: &[u8], now: u64) -> Result<u64, &'static str> {
     let seconds = LongDouble::parse(word).ok_or("ERR timeout is not a float or out of range")?;
     within_range(seconds.times_1000_up().ok_or(OUT_OF_RANGE)?, now)
 }
 
-/// The same for one in milliseconds.
+/// Parses a timeout in milliseconds.
 pub(super) fn parse_millis(word: &[u8], now: u64) -> Result<u64, &'static str> {
     let millis = wire::number::parse_i64(word);
     within_range(millis.ok_or("ERR timeout is not an integer or out of range")?, now)

@@ -1,4 +1,4 @@
-//! DUMP and RESTORE: single values on their way between servers.
+//! DUMP and RESTORE.
 
 use super::args::{is, text};
 use super::{Args, Context, Data, Expired, Handler, Request};
@@ -32,7 +32,7 @@ fn restore(cx: &mut Context<'_>, request: &Request<'_>) {
     }
 }
 
-/// The words after the payload.
+/// The options of RESTORE.
 #[derive(Default)]
 struct Options {
     replace: bool,
@@ -89,7 +89,7 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'stati
         (at, true) => Some(at),
         (ttl, false) => Some(data.now.saturating_add(ttl)),
     };
-    // A replica leaves it to its primary what has expired.
+    // Only a primary expires keys.
     if expires.is_some_and(|at| at <= data.now) && data.expired == Expired::Delete {
         if data.clear(hash, key) {
             data.effects.command(1, &[b"DEL", key]);
@@ -97,13 +97,13 @@ fn try_restore(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'stati
         }
         return Ok(());
     }
-    // Nothing that is empty comes of a payload.
+    // Decoding rejects empty collections.
     let value = value.as_new().ok_or(BAD_FORMAT)?;
     put(data, request, value, expires, &options);
     Ok(())
 }
 
-/// Stores the value, and says so with a time that does not depend on when it is read.
+/// Stores the value and propagates the command with an absolute TTL.
 fn put(
     data: &mut Data<'_>,
     request: &Request<'_>,
@@ -117,7 +117,7 @@ fn put(
     if let Some(entry) = edit.entry() {
         entry.set_access(access);
     }
-    // What it replaces makes way first.
+    // An existing key is replaced, so the key always counts as new.
     data.filled(Event::RESTORE, request.arg(1), true);
     if options.absolute || expires.is_none() {
         return data.effects.verbatim(1);

@@ -1,4 +1,4 @@
-//! Commands that go over keys nobody named.
+//! KEYS, SCAN and RANDOMKEY.
 
 use super::args::{is, text};
 use super::{Args, Context, Expired, Handler, Request};
@@ -13,7 +13,7 @@ use wire::slot::SLOTS;
 pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Keys, keys), (CommandId::Randomkey, randomkey), (CommandId::Scan, scan)];
 
-/// Keys or elements written as bulk strings, before it is known how many they are.
+/// Buffered bulk strings for an array whose length is not yet known.
 pub(super) struct Found {
     bytes: Vec<u8>,
     count: usize,
@@ -72,7 +72,7 @@ fn keys(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn randomkey(cx: &mut Context<'_>, _request: &Request<'_>) {
-    /// A replica cannot remove what has expired; after so many it shows one of them.
+    /// A replica cannot delete expired keys; after this many tries it returns one.
     const PATIENCE: u32 = 100;
     let (db, now, rule) = (cx.data.place.db(), cx.data.now, cx.data.expired);
     let mut tries = 0;
@@ -91,7 +91,7 @@ fn randomkey(cx: &mut Context<'_>, _request: &Request<'_>) {
     }
 }
 
-/// Lets a key go whose time has come.
+/// Deletes an expired key.
 fn remove_expired(cx: &mut Context<'_>, place: Place, key: &[u8]) {
     let hash = cx.data.keyspace.hash(key);
     let own = std::mem::replace(&mut cx.data.place, place);
@@ -100,7 +100,7 @@ fn remove_expired(cx: &mut Context<'_>, place: Place, key: &[u8]) {
     cx.data.effects.apart();
 }
 
-/// What SCAN was asked for.
+/// The options of SCAN, HSCAN, SSCAN and ZSCAN.
 pub(super) struct Wish<'a> {
     pub(super) count: usize,
     pattern: Option<&'a [u8]>,
@@ -108,10 +108,10 @@ pub(super) struct Wish<'a> {
 }
 
 impl<'a> Wish<'a> {
-    /// Ten of whatever comes.
+    /// The defaults: COUNT 10 and no filter.
     pub(super) const NONE: Wish<'static> = Wish { count: 10, pattern: None, kind: None };
 
-    /// What HSCAN and its like were asked for: elements have no types.
+    /// Parses the options of HSCAN, SSCAN or ZSCAN, which reject TYPE.
     pub(super) fn of_collection(words: &'a [&'a [u8]]) -> Result<Self, &'static str> {
         let wish = Wish::parse(words)?;
         if wish.kind.is_some() { Err(text::SYNTAX) } else { Ok(wish) }
@@ -140,7 +140,7 @@ impl<'a> Wish<'a> {
         args.finish().map(|()| wish)
     }
 
-    /// Whether a name is like the pattern.
+    /// Whether a name matches the MATCH pattern.
     pub(super) fn likes(&self, name: &[u8]) -> bool {
         self.pattern.is_none_or(|pattern| glob::matches(pattern, name))
     }
@@ -169,10 +169,10 @@ pub(super) fn parse_cursor(word: &[u8]) -> Option<u64> {
     Some(if negative { value.wrapping_neg() } else { value })
 }
 
-/// Where a scan stands: a slot, and a prefix of a hash within its table.
+/// A SCAN cursor: a slot and a hash prefix within its table.
 ///
-/// As a cursor it has 48 bits, so that any client can hold it. They are the position's leading
-/// ones; with slots 34 of them, above the 14 of the slot. No table has more buckets than that.
+/// It is encoded in 48 bits so that any client can represent it: the prefix's leading bits or, in
+/// cluster mode, 34 of them above the 14-bit slot. No table has more buckets than that.
 #[derive(Clone, Copy)]
 struct Cursor {
     slot: usize,
@@ -230,8 +230,8 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     found.reply(&mut cx.reply);
 }
 
-/// Visits entries from `at` on, until there were `count` of them or ten times as many buckets;
-/// where to go on, or `None` at the end.
+/// Visits about `count` entries from `at`, in at most ten times as many buckets. Returns the next
+/// cursor, or `None` at the end.
 fn walk(
     cx: &Context<'_>,
     mut at: Cursor,

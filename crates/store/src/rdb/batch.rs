@@ -1,11 +1,10 @@
-//! Items that have been read, in order. Most keys are small: what they consist of lies in one run
-//! of memory for all of them.
+//! Batches of decoded RDB items. Small keys and values share one buffer per batch.
 
 use super::reader::{Item, KeyItem, Loaded};
 use crate::table::Hash;
 use crate::value::{New, Packing};
 
-/// What was read of a part of a file.
+/// The items decoded from one part of an RDB file, in order.
 #[derive(Default)]
 pub struct Batch {
     entries: Vec<Entry>,
@@ -28,7 +27,7 @@ pub(super) struct Small {
     pub(super) value: SmallValue,
 }
 
-/// What stands before a key.
+/// Expiry and access metadata that precede a key.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Meta {
     pub(super) expires: Option<u64>,
@@ -36,7 +35,7 @@ pub(super) struct Meta {
     pub(super) freq: Option<u8>,
 }
 
-/// A value, or where it lies.
+/// An integer, or a byte range in the batch's buffer.
 pub(super) enum SmallValue {
     Int(i64),
     Bytes(usize, usize),
@@ -61,7 +60,7 @@ pub struct KeyRead<'a> {
     pub expires: Option<u64>,
     pub(super) idle: Option<u64>,
     pub(super) freq: Option<u8>,
-    /// Known by now, or to be found out.
+    /// The key's hash, if already computed.
     pub(super) hash: Option<Hash>,
     pub(super) value: ValueRead<'a>,
 }
@@ -73,7 +72,7 @@ pub(super) enum ValueRead<'a> {
 }
 
 impl<'a> ValueRead<'a> {
-    /// For storing; `None` for what is empty.
+    /// Converts the value for storing; `None` for an empty collection.
     pub(super) fn into_new(self) -> Option<New<'a>> {
         match self {
             ValueRead::Small(new) => Some(new),
@@ -83,9 +82,9 @@ impl<'a> ValueRead<'a> {
 }
 
 impl Batch {
-    /// One for what so many bytes may hold.
+    /// Creates a batch sized for `bytes` of input.
     pub fn with_room(bytes: usize) -> Self {
-        /// What a small key takes, about.
+        /// Approximate size of a small key.
         const SMALL: usize = 64;
         Batch { entries: Vec::with_capacity(bytes / SMALL), bytes: Vec::with_capacity(bytes) }
     }
@@ -95,7 +94,7 @@ impl Batch {
         self.entries.iter().map(|entry| self.read(entry))
     }
 
-    /// Its items, so many at a time.
+    /// Iterates over the items in groups of `len`.
     pub(super) fn chunks(
         &self,
         len: usize,

@@ -3,12 +3,12 @@
 
 use crc_fast::{CrcAlgorithm::Crc64Redis, Digest};
 
-/// A checksum in the making.
+/// An incremental CRC-64.
 #[derive(Clone)]
 pub struct Crc64(Digest);
 
 impl Crc64 {
-    /// The checksum of nothing yet.
+    /// Starts an empty checksum.
     pub fn new() -> Self {
         Crc64(Digest::new(Crc64Redis))
     }
@@ -30,7 +30,7 @@ impl Default for Crc64 {
     }
 }
 
-/// The checksum of one run of bytes.
+/// Returns the checksum of `bytes`.
 pub fn checksum(bytes: &[u8]) -> u64 {
     crc_fast::checksum(Crc64Redis, bytes)
 }

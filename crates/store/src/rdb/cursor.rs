@@ -1,10 +1,10 @@
-//! How far a portion of a snapshot has been written.
+//! Resumable encoding position within a snapshot batch.
 
 use super::encoded::Encoded;
 use super::encoder::PIECE;
 use crate::snapshot::{Place, Record, Records};
 
-/// A place in a portion, or in a value of it.
+/// A position in a batch, possibly inside a value.
 #[derive(Default)]
 pub(crate) struct Cursor {
     /// The next record.
@@ -14,9 +14,9 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// Has `put` write record after record, until that has made about [`PIECE`] bytes; whether that
-    /// was all. `put` is told how far it has come with a record before, and says how far it has
-    /// now, if more is left.
+    /// Calls `put` per record until about [`PIECE`] bytes are written; returns whether the batch is
+    /// complete. `put` gets the position to resume a value at, and returns one if the value is
+    /// still incomplete.
     pub(crate) fn advance(
         &mut self,
         portion: &Records,

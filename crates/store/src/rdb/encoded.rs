@@ -1,4 +1,4 @@
-//! Encoded data, in which long values are shared with the keyspace.
+//! An output buffer that references long values instead of copying them.
 
 use crate::value::Page;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ pub struct Encoded {
     done_len: usize,
 }
 
-/// A run of encoded bytes.
+/// A contiguous piece of output.
 #[derive(Debug)]
 pub enum Piece {
-    /// Made for this.
+    /// Bytes produced by the encoder.
     Own(Vec<u8>),
     /// Part of a value, shared with its key.
     Shared(Page),
 }
 
-/// A place in [`Encoded`], good as long as nothing is taken out.
+/// A position in [`Encoded`], valid until bytes are removed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark {
     done: usize,
@@ -39,7 +39,7 @@ impl Piece {
         }
     }
 
-    /// As a shared run; copies the bytes if they are not one yet.
+    /// Converts to a shared page, copying owned bytes.
     pub fn into_page(self) -> Page {
         match self {
             Piece::Own(bytes) => Page { start: 0, len: bytes.len(), bytes: Arc::from(bytes) },
@@ -65,19 +65,19 @@ impl Encoded {
         self.done.iter().map(Piece::as_slice).chain(tail)
     }
 
-    /// A copy in one run.
+    /// Copies all pieces into one vector.
     pub fn to_vec(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.len());
         self.pieces().for_each(|piece| out.extend_from_slice(piece));
         out
     }
 
-    /// The place that has been reached.
+    /// Returns the current position.
     pub(super) fn mark(&self) -> Mark {
         Mark { done: self.done.len(), tail: self.tail.len() }
     }
 
-    /// The runs of bytes from a place on.
+    /// Iterates over the pieces written since `mark`.
     pub(super) fn since(&self, mark: Mark) -> impl Iterator<Item = &[u8]> {
         let mut skip = mark.tail;
         let done = self.done[mark.done..].iter().map(Piece::as_slice);

@@ -1,4 +1,4 @@
-//! Making RDB of a snapshot.
+//! Encodes a snapshot as an RDB file.
 
 use super::crc64::Crc64;
 use super::cursor::Cursor;
@@ -12,14 +12,14 @@ use crate::functions::Functions;
 use crate::snapshot::{Record, Records};
 use std::collections::BTreeSet;
 
-/// A portion is encoded in pieces of about so many bytes; a large collection makes any number of
-/// them. They are short, since a machine's thread may wait for one.
+/// Approximate output bytes per encoding step. Kept small because a state machine's thread may wait
+/// for one step.
 pub const PIECE: usize = 8 << 10;
 
-/// So many bytes are added to a checksum at a time.
+/// Bytes added to the checksum between pauses.
 pub(super) const SUMMED: usize = 64 << 10;
 
-/// How to encode.
+/// RDB encoding options.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
     /// Compress strings of more than 20 bytes, up to 64 KiB, where that saves something
@@ -27,23 +27,23 @@ pub struct Options {
     pub compress: bool,
     /// End with a checksum instead of eight zero bytes (`rdbchecksum`).
     pub checksum: bool,
-    /// What to write of the keys' use.
+    /// Which access metadata to write.
     pub usage: Usage,
 }
 
-/// What is written of how keys were used: what the eviction policy looks at.
+/// The access metadata written per key, according to the eviction policy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Usage {
     /// Nothing.
     #[default]
     Nothing,
-    /// For how long each has not been used, as of this time.
+    /// LRU idle time as of this clock.
     Idle(Stamp),
-    /// How often of late, as of this time, with so many minutes to a step down.
+    /// LFU counter as of this clock, with this `lfu-decay-time`.
     Frequency(Stamp, u32),
 }
 
-/// How many keys a database held when the snapshot began: advice to a reader.
+/// A database's key counts at the start of the snapshot, written as a size hint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sizes {
     /// Database number.
@@ -54,8 +54,7 @@ pub struct Sizes {
     pub volatile: u64,
 }
 
-/// Makes one RDB file of a snapshot's portions, in the order in which they were taken. It can be
-/// handed from job to job.
+/// Encodes a snapshot's batches, in capture order, as one RDB file. It can move between jobs.
 pub struct Encoder {
     compressor: Option<Compressor>,
     crc: Option<Crc64>,
@@ -68,7 +67,7 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// One that has written nothing.
+    /// Creates an encoder.
     pub fn new(options: Options) -> Self {
         Encoder {
             compressor: options.compress.then(Compressor::new),
@@ -81,8 +80,8 @@ impl Encoder {
         }
     }
 
-    /// Writes the header, the auxiliary fields, of which readers ignore names that they do not
-    /// know, and the function libraries.
+    /// Writes the header, the auxiliary fields (readers ignore unknown names) and the function
+    /// libraries.
     pub fn begin(&mut self, aux: &[(&str, &str)], functions: &Functions, out: &mut Encoded) {
         let mark = out.mark();
         out.tail().extend_from_slice(format!("REDIS{VERSION:04}").as_bytes());
@@ -98,10 +97,9 @@ impl Encoder {
         self.sum(mark, out, &mut || {});
     }
 
-    /// Writes the keys of a portion, or so much of them as makes about [`PIECE`] bytes; whether
-    /// that was all. If not, it is to be called again with the same portion, before any other.
-    /// `sizes` is looked at when a database first comes up. Calls `pause` while it adds long
-    /// strings to the checksum.
+    /// Encodes about [`PIECE`] bytes of a batch and returns whether the batch is complete. If not,
+    /// call it again with the same batch before any other. `sizes` is used when a database first
+    /// appears. Calls `pause` while checksumming long strings.
     pub fn records(
         &mut self,
         portion: &Records,
@@ -129,7 +127,7 @@ impl Encoder {
         done
     }
 
-    /// Writes the end.
+    /// Writes the EOF opcode and the checksum.
     pub fn finish(&mut self, out: &mut Encoded) {
         let mark = out.mark();
         out.tail().push(opcode::END);
@@ -138,7 +136,7 @@ impl Encoder {
         out.tail().extend_from_slice(&checksum.to_le_bytes());
     }
 
-    /// Adds what was written from a place on to the checksum.
+    /// Adds the output since `mark` to the checksum.
     fn sum(&mut self, mark: Mark, out: &Encoded, pause: &mut dyn FnMut()) {
         let Some(crc) = &mut self.crc else { return };
         for piece in out.since(mark).flat_map(|run| run.chunks(SUMMED)) {
@@ -158,7 +156,7 @@ fn put_database(db: u32, sizes: Option<&Sizes>, out: &mut Vec<u8>) {
     }
 }
 
-/// What stands before a value.
+/// Writes a record's metadata, type byte and key.
 fn put_head(record: &Record<'_>, usage: Usage, tools: &mut Tools<'_>, out: &mut Vec<u8>) {
     if let Some(expires) = record.expires {
         out.push(opcode::EXPIRES_MS);

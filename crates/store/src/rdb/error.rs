@@ -1,26 +1,26 @@
-//! What can be wrong with saved data.
+//! RDB decoding errors.
 
 use super::build::Fault;
 use super::format::{NEWEST_READABLE, VALKEY};
 use std::fmt;
 
-/// A fault in saved data, and where.
+/// An RDB decoding error and its offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Error {
     /// What is wrong.
     pub kind: ErrorKind,
-    /// How many bytes had been read from the beginning when it was noticed.
+    /// Bytes consumed when the error was detected.
     pub offset: u64,
 }
 
-/// What is wrong with saved data.
+/// The kind of an RDB decoding error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ErrorKind {
-    /// It ends too early.
+    /// The data is truncated.
     Truncated,
-    /// It does not begin as an RDB file does.
+    /// The RDB signature is missing.
     BadMagic,
-    /// Its version is none that is read.
+    /// The RDB version is unsupported.
     Version(u32),
     /// A length is impossible, too large, or missing.
     BadLength,
@@ -30,12 +30,12 @@ pub enum ErrorKind {
     BadLzf,
     /// The checksum is wrong.
     Checksum {
-        /// What the data gives.
+        /// The computed checksum.
         expected: u64,
-        /// What was found at the end.
+        /// The stored checksum.
         got: u64,
     },
-    /// A key holds a type that is not known here.
+    /// A key has an unsupported type.
     UnsupportedType {
         /// The type's name.
         type_name: &'static str,
@@ -46,14 +46,14 @@ pub enum ErrorKind {
     BadCollection {
         /// The type's name.
         type_name: &'static str,
-        /// In which way.
+        /// The defect.
         fault: Fault,
         /// The key; empty in a payload.
         key: Vec<u8>,
     },
     /// A function library in the form of a pre-release of Redis 7.0.
     UnsupportedFunction,
-    /// A byte that is neither a type nor an operation.
+    /// A byte is neither a value type nor an opcode.
     UnknownOpcode(u8),
     /// Bytes follow where the end should be.
     TrailingBytes,
@@ -62,37 +62,37 @@ pub enum ErrorKind {
 impl fmt::Display for ErrorKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ErrorKind::Truncated => write!(f, "the data ends too early"),
-            ErrorKind::BadMagic => write!(f, "this is no RDB file"),
+            ErrorKind::Truncated => write!(f, "unexpected end of RDB data"),
+            ErrorKind::BadMagic => write!(f, "not an RDB file: wrong signature"),
             ErrorKind::Version(version) => {
                 write!(
                     f,
-                    "RDB version {version} cannot be read, only versions 1 to {NEWEST_READABLE} \
-                     and Valkey's {VALKEY}"
+                    "unsupported RDB version {version}; supported versions are 1 to \
+                     {NEWEST_READABLE} and Valkey's {VALKEY}"
                 )
             }
-            ErrorKind::BadLength => write!(f, "a length is impossible or too large"),
-            ErrorKind::BadEncoding(code) => write!(f, "a string has the unknown encoding {code}"),
-            ErrorKind::BadLzf => write!(f, "a compressed string is damaged"),
+            ErrorKind::BadLength => write!(f, "invalid or oversized length field"),
+            ErrorKind::BadEncoding(code) => write!(f, "unknown string encoding {code}"),
+            ErrorKind::BadLzf => write!(f, "corrupt LZF-compressed string"),
             ErrorKind::Checksum { expected, got } => {
                 write!(
                     f,
-                    "CRC error: the checksum is {got:016x}, but the data gives {expected:016x}"
+                    "CRC error: stored checksum {got:016x}, computed {expected:016x}"
                 )
             }
             ErrorKind::UnsupportedType { type_name, key } => {
-                write!(f, "key \"{}\" is a {type_name}, not supported", key.escape_ascii())
+                write!(f, "key \"{}\" has an unsupported type: {type_name}", key.escape_ascii())
             }
             ErrorKind::BadCollection { type_name, fault, key } => {
-                write!(f, "key \"{}\" is a {type_name} of which {fault}", key.escape_ascii())
+                write!(f, "cannot load {type_name} at key \"{}\": {fault}", key.escape_ascii())
             }
             ErrorKind::UnsupportedFunction => {
-                write!(f, "a function library has a pre-release form, not supported")
+                write!(f, "unsupported function library format from a Redis 7.0 pre-release")
             }
             ErrorKind::UnknownOpcode(code) => {
-                write!(f, "byte {code} is neither a type nor an operation")
+                write!(f, "unknown RDB type or opcode {code}")
             }
-            ErrorKind::TrailingBytes => write!(f, "bytes follow after the end"),
+            ErrorKind::TrailingBytes => write!(f, "unexpected bytes after the value"),
         }
     }
 }
@@ -100,15 +100,15 @@ impl fmt::Display for ErrorKind {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Fault::Form => "the packed form is damaged",
-            Fault::Twice => "an element comes twice",
-            Fault::Odd => "the last pair is half",
-            Fault::Score => "a score is no number",
-            Fault::Node => "a part is of no kind that is known",
-            Fault::Empty => "there is no element",
-            Fault::Summary => "its length or last ID is not that of its entries",
-            Fault::Pending => "a group and its consumers differ on what is pending",
-            Fault::Expiring => "a field expires, not supported",
+            Fault::Form => "corrupt encoding",
+            Fault::Twice => "duplicate element",
+            Fault::Odd => "incomplete last pair",
+            Fault::Score => "a score is not a number",
+            Fault::Node => "unknown quicklist node type",
+            Fault::Empty => "the collection is empty",
+            Fault::Summary => "the stored length or last ID does not match the entries",
+            Fault::Pending => "the pending entries of a group and its consumers do not match",
+            Fault::Expiring => "hash field expiration is not supported",
         })
     }
 }

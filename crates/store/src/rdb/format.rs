@@ -1,4 +1,4 @@
-//! The format's numbers.
+//! RDB format constants: versions, opcodes and type bytes.
 
 /// The version written, in files and in payloads.
 pub const VERSION: u32 = 10;
@@ -13,7 +13,7 @@ pub(super) const VALKEY: u32 = 80;
 /// The first version that ends in a checksum.
 pub(super) const CHECKSUM_SINCE: u32 = 5;
 
-/// What stands before a record or in its place.
+/// Opcodes of key metadata and non-key records.
 pub(super) mod opcode {
     /// Slots that Valkey was importing: a name, how many ranges, and their ends. Redis 8.6 means
     /// something else by it.
@@ -70,7 +70,7 @@ pub(super) mod module {
     pub(in crate::rdb) const STRING: u64 = 5;
 }
 
-/// What a value is and how it is written.
+/// Value type bytes.
 pub(super) mod code {
     pub(in crate::rdb) const STRING: u8 = 0;
     pub(in crate::rdb) const LIST: u8 = 1;
@@ -80,7 +80,7 @@ pub(super) mod code {
     pub(in crate::rdb) const HASH: u8 = 4;
     /// With binary scores.
     pub(in crate::rdb) const ZSET_2: u8 = 5;
-    /// Only passed over.
+    /// Only skipped, never loaded.
     pub(in crate::rdb) const MODULE: u8 = 7;
     pub(in crate::rdb) const HASH_ZIPMAP: u8 = 9;
     pub(in crate::rdb) const LIST_ZIPLIST: u8 = 10;
@@ -99,13 +99,12 @@ pub(super) mod code {
     /// Only read: version 10 does not have it.
     pub(in crate::rdb) const SET_LISTPACK: u8 = 20;
     pub(in crate::rdb) const STREAM_3: u8 = 21;
-    /// Only read, and only if no field expires: Redis 7.4 goes on writing it when none does any
-    /// more. When the first expires, in eight bytes, then a listpack of fields, values and their
-    /// expiries.
+    /// Read only if no field has a TTL; Redis 7.4 keeps this type after the last TTL is gone. Holds
+    /// the minimum expiry in eight bytes, then a listpack of fields, values and expiries.
     pub(in crate::rdb) const HASH_LISTPACK_EXPIRING: u8 = 25;
 }
 
-/// What a node of a list is.
+/// Container types of quicklist nodes.
 pub(super) mod node {
     /// A single element.
     pub(in crate::rdb) const PLAIN: u64 = 1;

@@ -1,4 +1,4 @@
-//! Putting what was read into a keyspace.
+//! Inserts decoded RDB items into a keyspace.
 
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
@@ -7,7 +7,7 @@ use crate::keyspace::{Keyspace, Place};
 use crate::table::Hash;
 use std::fmt;
 
-/// How to load.
+/// RDB loading options.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LoadOptions {
     /// The keyspace has one table a slot.
@@ -15,28 +15,28 @@ pub struct LoadOptions {
     /// Leave out keys whose expiry lies before this, in Unix milliseconds. A replica keeps them,
     /// since only its primary decides what has expired.
     pub expired_before: Option<u64>,
-    /// The time, and whether keys' idle times or their frequencies are of interest.
+    /// The access clock, which selects idle time or frequency.
     pub access: Stamp,
 }
 
-/// For so many keys memory is asked for at once.
+/// Keys prefetched at once.
 const TOGETHER: usize = 32;
 
-/// Where a key belongs.
+/// A key's database, slot and hash.
 type Spot = (Place, Hash);
 
 /// Puts keys into a keyspace, which should be empty.
 pub struct Loader {
     options: LoadOptions,
     db: u32,
-    /// Room is made for no more keys than this, whatever the data says of itself.
+    /// Upper bound on presizing, regardless of the file's size hints.
     credible: u64,
     keys_loaded: u64,
     keys_expired: u64,
     keys_empty: u64,
 }
 
-/// Why an item does not fit.
+/// Why an item cannot be inserted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoadError {
     /// There is no such database.
@@ -46,7 +46,7 @@ pub enum LoadError {
         /// How many databases there are.
         databases: u32,
     },
-    /// The key is there already.
+    /// The key already exists.
     Duplicate {
         /// Database.
         db: u32,
@@ -56,14 +56,14 @@ pub enum LoadError {
 }
 
 impl Loader {
-    /// One that has loaded nothing.
+    /// Creates a loader.
     pub fn new(options: LoadOptions) -> Self {
         Loader { options, db: 0, credible: 0, keys_loaded: 0, keys_expired: 0, keys_empty: 0 }
     }
 
-    /// The data has so many bytes: it can make room for its keys before they come.
+    /// Declares the input size in bytes, which allows presizing the tables.
     pub fn expect(&mut self, bytes: u64) {
-        /// No key takes fewer.
+        /// Minimum encoded size of a key.
         const LEAST: u64 = 3;
         self.credible = bytes / LEAST;
     }
@@ -78,13 +78,12 @@ impl Loader {
         self.keys_expired
     }
 
-    /// How many keys have been left out because they held a collection without elements: there
-    /// have been programs that wrote such.
+    /// Returns the number of keys skipped as empty collections, which some servers have written.
     pub fn keys_empty(&self) -> u64 {
         self.keys_empty
     }
 
-    /// Takes in all items of a batch, and asks for their places in the table ahead.
+    /// Loads all items of a batch, prefetching their buckets.
     ///
     /// # Errors
     /// As [`Loader::load`].
@@ -114,11 +113,11 @@ impl Loader {
         (Place::new(key.db, slot), key.hash.unwrap_or_else(|| keyspace.hash(key.key)))
     }
 
-    /// Takes in a key or a function library; of other items only looks whether the database exists.
-    /// A file's libraries, or none, take the place of those there were.
+    /// Loads one item. The header clears the function libraries, so the file's libraries replace
+    /// the existing ones.
     ///
     /// # Errors
-    /// When the database does not exist, or the key does already.
+    /// If the database does not exist or the key already does.
     pub fn load(&mut self, item: &Item, keyspace: &mut Keyspace) -> Result<(), LoadError> {
         match item {
             Item::Key(item) => {
@@ -183,10 +182,10 @@ impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LoadError::NoDatabase { db, databases } => {
-                write!(f, "the data uses database {db}, but there are only {databases}")
+                write!(f, "the data uses database {db}, but only {databases} are configured")
             }
             LoadError::Duplicate { db, key } => {
-                write!(f, "key \"{}\" of database {db} comes twice", key.escape_ascii())
+                write!(f, "duplicate key \"{}\" in database {db}", key.escape_ascii())
             }
         }
     }

@@ -15,7 +15,7 @@ const LITERALS: usize = 32;
 /// The largest table of past positions has two to the power of this many places.
 const TABLE_BITS: u32 = 14;
 
-/// Compresses; reusable, since the memory of past positions is worth keeping.
+/// An LZF compressor. Reuse it to avoid reallocating its hash table.
 pub struct Compressor {
     /// Where a hash of three bytes was last seen, counted from `base`; less than that is stale.
     table: Box<[u32]>,
@@ -29,13 +29,13 @@ impl Default for Compressor {
 }
 
 impl Compressor {
-    /// One that has seen nothing.
+    /// Creates a compressor.
     pub fn new() -> Self {
         Compressor { table: vec![0; 1 << TABLE_BITS].into_boxed_slice(), base: 1 }
     }
 
-    /// Appends the compressed `input` to `out`, if it takes no more than `limit` bytes; else
-    /// leaves `out` as it was and says `false`.
+    /// Appends the compressed `input` to `out`. If that exceeds `limit` bytes, leaves `out`
+    /// unchanged and returns false.
     pub fn compress(&mut self, input: &[u8], limit: usize, out: &mut Vec<u8>) -> bool {
         let start = out.len();
         let Some(base) = self.base_for(input.len()) else { return false };
@@ -74,7 +74,7 @@ impl Compressor {
         true
     }
 
-    /// Numbers for the positions of an input of `len` bytes that no earlier one had.
+    /// Reserves `len` position numbers that no earlier input used.
     fn base_for(&mut self, len: usize) -> Option<u32> {
         let len = u32::try_from(len).ok().filter(|&len| len < u32::MAX)?;
         if self.base.checked_add(len).is_none() {
@@ -140,7 +140,7 @@ fn next_block<'a>(input: &mut &'a [u8]) -> Option<Block<'a>> {
     })
 }
 
-/// How many bytes `input` decompresses to, found without making them; `None` when it is cut off.
+/// Returns the decompressed length without decompressing; `None` if `input` is truncated.
 pub fn decompressed_len(mut input: &[u8]) -> Option<usize> {
     let mut len = 0;
     while !input.is_empty() {

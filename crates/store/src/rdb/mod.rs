@@ -1,12 +1,11 @@
-//! The saved form: Redis's RDB format.
+//! Redis's RDB format.
 //!
-//! [`Encoder`] makes it of a snapshot's portions, [`Reader`] takes it apart wherever the bytes
-//! happen to be cut, and [`Loader`] puts what was read into a keyspace. [`payload`] is the form of
-//! a single value that DUMP and RESTORE exchange. What is read is in the form at once in which the
-//! keyspace holds it, by its [`Settings`]. Everything written is version [`VERSION`], which
-//! Redis 7.0 and all later ones read.
+//! [`Encoder`] encodes snapshot batches, [`Reader`] decodes input split at any byte, and [`Loader`]
+//! inserts the result into a keyspace. [`payload`] is the single-value format of DUMP and RESTORE.
+//! Values are decoded directly into their in-memory encoding according to [`Settings`]. Output is
+//! version [`VERSION`], which Redis 7.0 and later read.
 //!
-//! Nothing here knows a file, a socket or a clock.
+//! This module does no I/O and reads no clock.
 
 mod batch;
 mod build;

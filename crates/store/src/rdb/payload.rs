@@ -1,5 +1,5 @@
-//! The form of a single value that DUMP gives and RESTORE takes: a type byte, the value as in a
-//! file, the version in two bytes, and the checksum of all that in eight, both little-endian.
+//! DUMP and RESTORE payloads: a type byte, the RDB value, a two-byte version and an eight-byte
+//! checksum, both little-endian.
 
 use super::build::Fault;
 use super::crc64::{self, Crc64};
@@ -18,12 +18,12 @@ use std::fmt;
 /// Version and checksum, in bytes.
 const FOOTER: usize = 2 + 8;
 
-/// Why a payload is refused.
+/// Why a payload is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PayloadError {
-    /// Too short for its footer, of a newer version, or not what its checksum says.
+    /// The footer is missing, the version is unsupported, or the checksum is wrong.
     VersionOrChecksum,
-    /// Sound, but no value that is known.
+    /// The footer is valid but the value is not.
     Format(Error),
 }
 
@@ -33,7 +33,7 @@ pub fn encode(value: View<'_>, compressor: Option<&mut Compressor>) -> Encoded {
     encode_with_pauses(value, compressor, &mut || {})
 }
 
-/// The same for a value that may be long: calls `pause` all the while.
+/// Like [`encode`], calling `pause` periodically.
 pub fn encode_with_pauses(
     value: View<'_>,
     compressor: Option<&mut Compressor>,
@@ -70,7 +70,7 @@ pub fn decode(payload: &[u8], settings: &Settings) -> Result<Loaded, PayloadErro
     })
 }
 
-/// Makes a payload of function libraries: as in a file, and the same footer.
+/// Encodes function libraries for FUNCTION DUMP: RDB records and the same footer.
 pub fn encode_functions(functions: &Functions) -> Vec<u8> {
     let mut compressor = Compressor::new();
     let mut out = Vec::new();
@@ -84,7 +84,7 @@ pub fn encode_functions(functions: &Functions) -> Vec<u8> {
     out
 }
 
-/// Reads such a payload; else says what is wrong with it.
+/// Decodes a FUNCTION DUMP payload into library sources, or returns the error text.
 pub fn functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     let mut rest = verified(payload, false).ok_or("DUMP payload version or checksum are wrong")?;
     let mut texts = Vec::new();
@@ -100,8 +100,8 @@ pub fn functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
     Ok(texts)
 }
 
-/// The part before the footer, if the footer is right. Unlike a file's, its checksum is never
-/// left out, though tests may have it pass for right.
+/// Verifies the footer and returns the body. Unlike in a file, the checksum is mandatory unless a
+/// test disables it.
 fn verified(payload: &[u8], skip_checksum: bool) -> Option<&[u8]> {
     let (summed, checksum) = payload.split_last_chunk::<8>()?;
     let (body, version) = summed.split_last_chunk::<2>()?;

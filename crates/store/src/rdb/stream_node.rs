@@ -11,7 +11,7 @@ use crate::stream::{Id, Log, Node};
 use crate::tree::Chunk;
 
 const DELETED: i64 = 1;
-/// It has the node's fields.
+/// The entry has the node's master fields.
 const USUAL: i64 = 2;
 /// Flags and ID.
 const HEAD: usize = 3;

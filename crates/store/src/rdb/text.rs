@@ -1,4 +1,4 @@
-//! Writing lengths and strings.
+//! RDB encoding of lengths and strings.
 
 use super::encoded::Encoded;
 use super::format::{encoding, length};
@@ -60,8 +60,8 @@ fn put_compressed(bytes: &[u8], compressor: Option<&mut Compressor>, out: &mut V
         return false;
     }
     let start = out.len();
-    // The compressed length comes first and is not known yet. A length that is longer than it need
-    // be is as good, so its place can be kept: two bytes, or five.
+    // The compressed length comes first but is not known yet. Non-minimal length encodings are
+    // valid, so reserve two or five bytes for it.
     let limit = bytes.len() - COMPRESS_SAVES;
     out.push(length::ENCODED | encoding::LZF);
     let wide = if limit < 1 << 14 { 2 } else { 5 };

@@ -1,4 +1,4 @@
-//! Writing values: strings and packed collections at one go, large collections piece by piece.
+//! RDB encoding of values. Large collections are encoded incrementally.
 
 use super::encoded::Encoded;
 use super::format::{code, node};
@@ -18,15 +18,15 @@ use std::sync::Arc;
 /// Members of a sorted set that are written at a time.
 const MEMBERS: usize = 256;
 
-/// What it takes to write.
+/// Encodes values, reusing a compressor and a scratch buffer.
 pub(super) struct Tools<'c> {
     /// Without one, nothing is compressed.
     pub(super) compressor: Option<&'c mut Compressor>,
-    /// Room for what is to be compressed as a whole.
+    /// Buffer for blobs that are written as one string.
     pub(super) scratch: Vec<u8>,
 }
 
-/// The byte that says what follows.
+/// Returns the RDB type byte of a value.
 pub(super) fn type_of(value: View<'_>) -> u8 {
     match value {
         View::Int(_) | View::Bytes(_) | View::Big(_) => code::STRING,
@@ -46,8 +46,8 @@ pub(super) fn type_of(value: View<'_>) -> u8 {
     }
 }
 
-/// Appends a value from its beginning, or from where an earlier call stopped. It stops after about
-/// `room` bytes, and says where, if more is left.
+/// Encodes about `room` bytes of a value, resuming at `from`. Returns the position to resume at if
+/// incomplete.
 #[inline]
 pub(super) fn put_value(
     value: View<'_>,
@@ -112,7 +112,7 @@ impl Tools<'_> {
         self.whole(|scratch| write_listpack(Pack::new(bytes), scratch), out);
     }
 
-    /// What `write` makes, as one string.
+    /// Writes the output of `write` as one RDB string.
     fn whole(&mut self, write: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
@@ -141,7 +141,8 @@ impl Tools<'_> {
         }
     }
 
-    /// A few elements from a place on, or until `out` reaches `end`; the place of the next ones.
+    /// Encodes a few elements from position `at`, or until `out` reaches `end`. Returns the next
+    /// position.
     fn some(&mut self, large: &Large, at: u64, end: usize, out: &mut Encoded) -> Option<u64> {
         match large {
             Large::List(list) => self.part(list, at, out),
@@ -157,7 +158,7 @@ impl Tools<'_> {
         }
     }
 
-    /// The form is told in `reader::stream`.
+    /// The format is described in `reader::stream`.
     fn part_of_stream(&mut self, stream: &Stream, part: stream::Part<'_>, out: &mut Vec<u8>) {
         let numbers = |all: &[u64], out: &mut Vec<u8>| all.iter().for_each(|n| put_length(*n, out));
         match part {
@@ -193,7 +194,7 @@ impl Tools<'_> {
         }
     }
 
-    /// The part of a list with the element of a rank.
+    /// Encodes the list chunk that holds index `at`.
     fn part(&mut self, list: &List, at: u64, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
         match part {
@@ -210,8 +211,8 @@ impl Tools<'_> {
         (next < list.len() as u64).then_some(next)
     }
 
-    /// Members of a sorted set, from the highest score down as Redis has them: its own reader is
-    /// fastest with that order, and so is ours.
+    /// Encodes members from the highest score down, as Redis does. Both loaders are fastest in that
+    /// order.
     fn members(&mut self, zset: &Zset, at: u64, out: &mut Encoded) -> Option<u64> {
         let end = zset.len().saturating_sub(at as usize);
         let start = end.saturating_sub(MEMBERS);
@@ -222,7 +223,7 @@ impl Tools<'_> {
         (start > 0).then_some((zset.len() - start) as u64)
     }
 
-    /// The elements of a map whose hashes begin in the same way, each with what belongs to it.
+    /// Encodes the elements of one map leaf; `with` appends each value.
     fn leaf(
         &mut self,
         map: &Map,
@@ -238,7 +239,7 @@ impl Tools<'_> {
     }
 }
 
-/// How many pieces a collection is written in, each with what belongs to it.
+/// Returns the element or node count that starts a collection's encoding.
 fn count(large: &Large) -> u64 {
     match large {
         Large::List(list) => list.parts().count() as u64,

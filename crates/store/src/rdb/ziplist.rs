@@ -15,10 +15,10 @@ const HEADER: usize = 10;
 const END: u8 = 0xFF;
 /// A length of four bytes follows.
 const WIDE: u8 = 0xFE;
-/// A count that says nothing.
+/// Count value that means "too many to store".
 const UNKNOWN: u16 = u16::MAX;
 
-/// A ziplist that is right in every respect.
+/// A validated ziplist.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ziplist<'a> {
     entries: &'a [u8],
@@ -26,7 +26,7 @@ pub(super) struct Ziplist<'a> {
 }
 
 impl<'a> Ziplist<'a> {
-    /// Reads with care, once.
+    /// Validates `bytes` as a ziplist.
     pub(super) fn new(bytes: &'a [u8]) -> Option<Self> {
         let (&[a, b, c, d, e, f, g, h, i, j], rest) = bytes.split_first_chunk::<HEADER>()?;
         let (&end, entries) = rest.split_last()?;
@@ -62,7 +62,7 @@ impl<'a> Ziplist<'a> {
     }
 }
 
-/// The entry at a place: how long the one before is said to be, what it holds, and where it ends.
+/// Decodes the entry at `at`: the stored previous length, the element and the end offset.
 fn entry(bytes: &[u8], at: usize) -> Option<(usize, Element<'_>, usize)> {
     let (previous, at) = length(bytes, at)?;
     let (&first, data) = bytes.get(at..)?.split_first()?;
@@ -103,7 +103,7 @@ fn length(bytes: &[u8], at: usize) -> Option<(usize, usize)> {
     }
 }
 
-/// A zipmap that is right in every respect.
+/// A validated zipmap.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Zipmap<'a> {
     entries: &'a [u8],
@@ -111,7 +111,7 @@ pub(super) struct Zipmap<'a> {
 }
 
 impl<'a> Zipmap<'a> {
-    /// Reads with care, once.
+    /// Validates `bytes` as a zipmap.
     pub(super) fn new(bytes: &'a [u8]) -> Option<Self> {
         let (&said, rest) = bytes.split_first()?;
         let (&end, entries) = rest.split_last()?;

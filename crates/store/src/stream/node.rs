@@ -1,4 +1,4 @@
-//! A run of entries, which mostly have the same fields.
+//! Stream nodes: blocks of entries that usually share their field names.
 //!
 //! ```text
 //! node:  field* entry*

@@ -1,4 +1,4 @@
-//! Changing a key's list, in whatever form it is.
+//! Modification of a key's list in either encoding.
 
 use crate::list::{Limit, List, ListRef, Side, Text};
 use crate::pack::{Needle, Pack, PackMut};
@@ -7,7 +7,7 @@ use crate::value::{Large, New, Packing, View};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A list being changed. The key holds one, or nothing yet.
+/// Edits a key that holds a list or does not exist yet.
 pub(super) struct Change<'e, 't, 'k> {
     edit: &'e mut Edit<'t, 'k>,
     limit: Limit,
@@ -18,8 +18,8 @@ impl<'e, 't, 'k> Change<'e, 't, 'k> {
         Change { edit, limit }
     }
 
-    /// Adds elements at an end, one by one. `bodies` are the same in allocations of their own, or
-    /// nothing.
+    /// Pushes elements one by one. `bodies` holds the same elements as shared allocations, or is
+    /// empty.
     #[inline]
     pub(super) fn push(&mut self, side: Side, texts: &[&[u8]], bodies: &[Arc<[u8]>]) {
         let limit = self.limit;
@@ -49,7 +49,7 @@ impl<'e, 't, 'k> Change<'e, 't, 'k> {
         }
     }
 
-    /// Puts another element in place of that of a rank, which there is.
+    /// Replaces the element at index `rank`, which must exist.
     pub(super) fn set(&mut self, rank: usize, text: Text<'_>) {
         let limit = self.limit;
         if self.stays_packed(&[text.bytes]) {
@@ -96,14 +96,15 @@ impl<'e, 't, 'k> Change<'e, 't, 'k> {
         }
     }
 
-    /// Removes elements with this text, at most so many, from one end on; how many there were.
+    /// Removes up to `most` elements equal to `text`, starting from `side`. Returns the number
+    /// removed.
     pub(super) fn remove_matches(mut self, text: &[u8], most: usize, side: Side) -> usize {
         let large = match self.edit.entry().map(|entry| entry.view()) {
             Some(View::Large(Large::List(list))) => Some(list.find(text, side)),
             _ => None,
         };
         let removed = if let Some(found) = large {
-            // Without a match, it must not look like a change.
+            // A no-op must not trigger WATCH.
             let Some(rank) = found else { return 0 };
             let mut removed = 0;
             self.large(|list| removed = list.remove_matches(text, most, side, rank));
@@ -122,8 +123,7 @@ impl<'e, 't, 'k> Change<'e, 't, 'k> {
         removed
     }
 
-    /// Ends a change that took something away: an empty list is none, and one that has become
-    /// small enough is packed.
+    /// Ends a removal: deletes the key if the list is empty, or packs it if small enough.
     #[inline]
     pub(super) fn finish(&mut self) {
         let limit = self.limit;
@@ -155,7 +155,7 @@ impl<'e, 't, 'k> Change<'e, 't, 'k> {
         }
     }
 
-    /// Changes the large form, into which any other goes first.
+    /// Edits the large encoding, converting first if needed.
     fn large(&mut self, change: impl FnOnce(&mut List)) {
         let mut list = match self.edit.entry().map(|entry| entry.view()) {
             None => List::default(),

@@ -1,8 +1,8 @@
-//! Commands on lists.
+//! List commands.
 //!
-//! A key holds a packed list or a large one ([`crate::list`]); [`change`] changes either and keeps
-//! to the rules about which it is. What takes elements away is made of functions on a key and a
-//! side, which know nothing of the request: a client that waits for elements is served by the same.
+//! A key holds a packed or a large list ([`crate::list`]); [`change`] edits either and converts
+//! between them. Pops are functions of a key and a side, independent of the request, so blocked
+//! clients are served by the same code.
 
 mod change;
 mod moving;
@@ -62,7 +62,7 @@ fn side(word: &[u8]) -> Option<Side> {
     }
 }
 
-/// What happens to a key when elements are added at an end of its list.
+/// Returns the event for a push at this end.
 fn pushed(side: Side) -> Event {
     match side {
         Side::Left => Event::LPUSH,
@@ -70,7 +70,7 @@ fn pushed(side: Side) -> Event {
     }
 }
 
-/// What happens to a key when elements are taken off an end of its list.
+/// Returns the event for a pop from this end.
 fn popped(side: Side) -> Event {
     match side {
         Side::Left => Event::LPOP,
@@ -88,7 +88,7 @@ fn element<'a>(request: &Request<'a>, index: usize) -> Text<'a> {
     Text { bytes: request.arg(index), shared: request.bodies.get(index) }
 }
 
-/// Writes an element as a bulk string; a long one is sent from where it is.
+/// Writes an element as a bulk string; a long one is sent without copying.
 fn reply_item(reply: &mut Reply<'_>, splices: &mut Vec<Splice>, item: Item<'_>) {
     match item {
         Item::Packed(element) => element.reply(reply),
@@ -106,8 +106,7 @@ fn clip(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
     if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
-/// Keeps elements in a key, in place of what it held, which may have been nothing; whether it held
-/// something. Without elements the key goes.
+/// Replaces a key with a list, or deletes it if `texts` is empty. Returns whether the key existed.
 pub(super) fn store(data: &mut Data<'_>, key: &[u8], texts: &[Vec<u8>]) -> bool {
     let limit = Limit::new(data.thresholds.list_size).with_plain(data.thresholds.list_plain);
     let hash = data.keyspace.hash(key);

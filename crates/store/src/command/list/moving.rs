@@ -1,4 +1,4 @@
-//! Moving an element from one list's end to another's.
+//! LMOVE, RPOPLPUSH and their blocking variants.
 
 use super::super::args::text;
 use super::super::{Block, timeout};
@@ -74,13 +74,13 @@ fn move_as_asked(cx: &mut Context<'_>, request: &Request<'_>, from: Side, to: Si
     }
 }
 
-/// What became of an attempt.
+/// The outcome of a move.
 enum Moved {
-    /// An element moved and was answered.
+    /// An element was moved and written to the reply.
     Yes,
-    /// There is none; nothing was answered.
+    /// The source does not exist; no reply was written.
     Nothing,
-    /// One of the keys holds something else, as was answered.
+    /// A WRONGTYPE error was written.
     Refused,
 }
 
@@ -120,7 +120,7 @@ fn move_element(cx: &mut Context<'_>, from: End<'_>, to: End<'_>) -> Moved {
         let mut new = false;
         let mut change = Change::new(&mut edit, limit);
         change.pop(from.side);
-        // A list of one element that goes round must not be removed in between.
+        // Rotating a one-element list must not delete the key in between.
         if from.key == to.key {
             change.push(to.side, &[bytes], bodies);
             change.finish();

@@ -1,4 +1,4 @@
-//! Taking elements off the ends of lists.
+//! LPOP, RPOP, LMPOP and their blocking variants.
 
 use super::super::args::{is, text};
 use super::super::{Block, timeout};
@@ -9,7 +9,7 @@ use crate::table::Hash;
 use crate::value::Kind;
 use wire::number;
 
-/// How popped elements are answered.
+/// The reply shape of a pop.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shape {
     /// One, as itself.
@@ -22,13 +22,13 @@ enum Shape {
     OneNamed,
 }
 
-/// What became of an attempt.
+/// The outcome of a pop.
 enum Taken {
-    /// So many elements were taken and answered.
+    /// This many elements were popped and written to the reply.
     Some(usize),
-    /// There is no such key; nothing was answered.
+    /// The key does not exist; no reply was written.
     Absent,
-    /// The key holds something else, as was answered.
+    /// A WRONGTYPE error was written.
     Refused,
 }
 
@@ -101,7 +101,7 @@ pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, side: Side) {
     }
 }
 
-/// LMPOP after its name: keys, an end, and how many elements.
+/// The arguments of LMPOP.
 struct Many<'a> {
     keys: &'a [&'a [u8]],
     side: Side,
@@ -182,7 +182,7 @@ pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Sid
     *cx.block = Some(Block::new(1..last, Kind::List, millis));
 }
 
-/// Takes elements off the first of the keys that holds any; whether there was an answer.
+/// Pops from the first non-empty key. Returns whether a reply was written.
 fn take_first(cx: &mut Context<'_>, many: &Many<'_>) -> bool {
     for &key in many.keys {
         let hash = cx.data.keyspace.hash(key);

@@ -1,4 +1,4 @@
-//! Reading lists.
+//! LLEN, LINDEX, LRANGE and LPOS.
 
 use super::super::args::{is, text};
 use super::{Context, Request, clip, reply_item};
@@ -59,7 +59,7 @@ pub(super) fn find(mut items: Items<'_>, text: &[u8]) -> Option<usize> {
 struct Search {
     /// The first match that counts, from 1 on; negative from the end.
     rank: i64,
-    /// How many matches at most, 0 for all of them; `None` for one that is no list of one.
+    /// COUNT, where 0 means all; `None` replies with a single index.
     count: Option<u64>,
     /// How many elements to compare with at most; 0 for all of them.
     most: u64,

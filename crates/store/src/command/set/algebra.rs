@@ -79,8 +79,8 @@ fn store_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operatio
     cx.reply.integer(members.len() as i64);
 }
 
-/// Keeps members in the first key, in place of what it held; whether it held something. Without
-/// members the key goes.
+/// Replaces the first key with a set, or deletes it if `members` is empty. Returns whether the key
+/// existed.
 fn store(data: &mut Data<'_>, request: &Request<'_>, members: &[Vec<u8>]) -> bool {
     if members.is_empty() {
         return data.clear(request.hash, request.arg(1));
@@ -88,7 +88,7 @@ fn store(data: &mut Data<'_>, request: &Request<'_>, members: &[Vec<u8>]) -> boo
     let settings = (data.keyspace.hasher(), data.thresholds);
     let mut edit = data.edit(request.hash, request.arg(1));
     let existed = edit.remove();
-    // All must suit the form of the set; a member that is no integer shows itself.
+    // Add a non-integer first, if any, so that the initial encoding suits all members.
     let odd = members.iter().position(|member| wire::number::parse_i64(member).is_none());
     let first = odd.map(|odd| &members[odd]);
     for member in first.into_iter().chain(members) {
@@ -128,8 +128,8 @@ fn sintercard(cx: &mut Context<'_>, request: &Request<'_>) {
     }
 }
 
-/// The members of the result, at most so many. Every key's type is looked at, even if there can be
-/// no result any more.
+/// Computes up to `most` members of the result. Checks every key's type even if the result is
+/// already empty.
 fn members(
     cx: &mut Context<'_>,
     keys: &[&[u8]],
@@ -146,7 +146,7 @@ fn members(
     let sets: Vec<Option<SetRef<'_>>> = keys
         .iter()
         .zip(found)
-        // What has expired on a replica is there, and hidden.
+        // On a replica an expired key still exists but is hidden.
         .map(|(key, (hash, shown))| keyspace.get(place, hash, key).filter(|_| shown))
         .map(|entry| entry.and_then(|entry| SetRef::of(entry.view())))
         .collect();

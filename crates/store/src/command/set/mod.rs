@@ -27,7 +27,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Sscan, sscan),
 ];
 
-/// The set of an entry, if there is an entry; an error if it is something else.
+/// Returns the entry's set, `None` for a missing key, or WRONGTYPE.
 fn as_set(entry: Option<EntryRef<'_>>) -> Result<Option<SetRef<'_>>, &'static str> {
     match entry {
         None => Ok(None),
@@ -35,7 +35,7 @@ fn as_set(entry: Option<EntryRef<'_>>) -> Result<Option<SetRef<'_>>, &'static st
     }
 }
 
-/// Lets `answer` reply about the set, or about none.
+/// Looks up the set and calls `answer`, or replies WRONGTYPE.
 #[inline]
 fn about(
     cx: &mut Context<'_>,

@@ -10,7 +10,7 @@ use crate::random::Random;
 use crate::set::{self, SetRef};
 use std::collections::BTreeSet;
 
-/// So many members are removed by one command of the stream.
+/// Maximum members per propagated SREM.
 const BATCH: usize = 1024;
 
 pub(super) fn spop(cx: &mut Context<'_>, request: &Request<'_>) {

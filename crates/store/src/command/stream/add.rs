@@ -45,11 +45,11 @@ impl Wanted {
     }
 }
 
-/// The words behind the key of XADD or XTRIM.
+/// The options of XADD or XTRIM.
 #[derive(Default)]
 struct Options {
     keep: Option<Keep>,
-    /// Which argument is `~`: only whole nodes go, and no more entries than `limit`.
+    /// Index of the `~` argument: trim only whole nodes, at most `limit` entries.
     roughly: Option<usize>,
     limit: Option<usize>,
     only_existing: bool,
@@ -109,7 +109,7 @@ impl Options {
             return Err("ERR syntax error, XTRIM must be called with a trimming strategy");
         }
         self.limit = match (self.limit, data.thresholds.stream_entries) {
-            // A primary says what it has kept, and leaves its LIMIT standing.
+            // The primary propagates an exact threshold but leaves LIMIT in the command.
             _ if data.expired == Expired::Ignore => None,
             (Some(_), _) if self.roughly.is_none() => {
                 return Err("ERR syntax error, LIMIT cannot be used without the special ~ option");
@@ -121,7 +121,7 @@ impl Options {
         Ok(())
     }
 
-    /// How many entries are to go.
+    /// Returns the number of entries to trim.
     fn excess(&self, log: &Log) -> usize {
         match (self.keep, self.roughly) {
             (None, _) => 0,
@@ -130,7 +130,7 @@ impl Options {
         }
     }
 
-    /// Trims; how many entries went, and exactly what is kept if the request does not say that.
+    /// Trims and returns the number removed and, for `~`, the equivalent exact threshold.
     fn trim(&self, log: &mut Log) -> (usize, Option<Keep>) {
         let excess = self.excess(log);
         if excess > 0 {
@@ -143,7 +143,8 @@ impl Options {
         (excess, kept)
     }
 
-    /// Passes the request on so that it does the same at any time, and with any nodes.
+    /// Propagates the request with an explicit ID and exact threshold, independent of time and node
+    /// layout.
     fn pass_on(
         &self,
         args: &[&[u8]],

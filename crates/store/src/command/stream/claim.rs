@@ -1,4 +1,4 @@
-//! XCLAIM and XAUTOCLAIM: pending entries change hands.
+//! XCLAIM and XAUTOCLAIM.
 
 use super::delivery::{self, Delivery};
 use super::words::{self, Refusal};
@@ -9,10 +9,10 @@ use crate::stream::Id;
 use wire::number::parse_i64;
 use wire::reply::Reply;
 
-/// XAUTOCLAIM looks at so many pending entries for each that it may take.
+/// XAUTOCLAIM scans at most COUNT times this many pending entries.
 const EFFORT: i64 = 10;
 
-/// Which entries are taken, and what becomes of them.
+/// The options of XCLAIM and XAUTOCLAIM.
 #[derive(Default)]
 struct Terms {
     least_idle: u64,
@@ -24,7 +24,7 @@ struct Terms {
     last_id: Id,
 }
 
-/// What has become of one entry.
+/// The outcome for one entry.
 #[derive(PartialEq, Eq)]
 enum Claim {
     Taken,
@@ -40,7 +40,7 @@ impl Terms {
 
     /// The options of XCLAIM.
     fn read(&mut self, mut rest: &[&[u8]], now: u64) -> Outcome {
-        // Clocks differ: a time that cannot be is taken for now.
+        // Clocks differ, so a negative or future time is treated as now.
         let past = |time: i64| u64::try_from(time).ok().filter(|time| *time <= now);
         while let Some(word) = rest.split_off_first() {
             let name = word.to_ascii_uppercase();
@@ -61,7 +61,7 @@ impl Terms {
         Ok(())
     }
 
-    /// Takes an entry if it may, and replies with it then.
+    /// Claims an entry if it is eligible and writes it to the reply.
     fn claim(&self, id: Id, delivery: &mut Delivery<'_>, reply: &mut Reply<'_>) -> Claim {
         let Some(entry) = delivery.log.get(id) else {
             delivery.forget(id);

@@ -1,4 +1,4 @@
-//! Handing entries to a consumer, and saying so to replicas in words that do not depend on time.
+//! Delivery of entries to a consumer, propagated as deterministic XCLAIM and XGROUP commands.
 
 use super::{Key, change_group};
 use crate::command::Data;
@@ -6,7 +6,7 @@ use crate::effects::Effects;
 use crate::events::Event;
 use crate::stream::{Group, Id, Log, Name, Pending};
 
-/// One consumer's visit to its group.
+/// The group and consumer that one command delivers to.
 pub(super) struct Delivery<'d> {
     pub(super) group: &'d mut Group,
     pub(super) log: &'d Log,
@@ -15,12 +15,12 @@ pub(super) struct Delivery<'d> {
     names: [&'d [u8]; 2],
     consumer: Name,
     effects: &'d mut Effects,
-    /// Whether a claim has told replicas of the consumer, and how far they know the group to be.
+    /// Whether replicas know the consumer, and the group state last propagated.
     introduced: bool,
     told: (Id, Option<u64>),
 }
 
-/// Lets a consumer, which may be new, visit a group that has been found.
+/// Runs `work` for a consumer of an existing group, creating the consumer if needed.
 pub(super) fn visit(
     data: &mut Data<'_>,
     key: Key<'_>,
@@ -42,7 +42,7 @@ pub(super) fn visit(
 }
 
 impl Delivery<'_> {
-    /// Makes an entry the consumer's, delivered at that time and so often.
+    /// Assigns an entry to the consumer with this delivery time and count.
     pub(super) fn assign(&mut self, id: Id, delivered: u64, count: u64) {
         let pending = Pending { consumer: Name::clone(&self.consumer), delivered, count };
         self.tell(id, &pending);
@@ -50,14 +50,14 @@ impl Delivery<'_> {
         self.group.assign(id, pending, Some(self.now));
     }
 
-    /// The consumer is shown an entry again that it has.
+    /// Records redelivery of an entry that the consumer owns.
     pub(super) fn repeat(&mut self, id: Id, old: Pending) {
         let pending = Pending { delivered: self.now, count: old.count.wrapping_add(1), ..old };
         self.tell(id, &pending);
         self.group.assign(id, pending, None);
     }
 
-    /// An entry that was deleted is pending no longer. A claim of it does the same elsewhere.
+    /// Removes a deleted entry from the PEL. The propagated XCLAIM does the same on replicas.
     pub(super) fn forget(&mut self, id: Id) {
         if let Some(pending) = self.group.acknowledge(id) {
             self.tell(id, &pending);
@@ -78,7 +78,7 @@ impl Delivery<'_> {
         if !self.introduced {
             effects.command(1, &[b"XGROUP", b"CREATECONSUMER", key, name, &self.consumer]);
         }
-        // What only follows claims is no change of its own.
+        // A SETID that only accompanies claims does not count as a change.
         let changes = u64::from(self.told.0 != group.last_id);
         if changes > 0 || self.told.1 != group.read && effects.is_recording() {
             let (last, mut digits) = (group.last_id.text(), itoa::Buffer::new());

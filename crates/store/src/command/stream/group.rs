@@ -10,15 +10,15 @@ use crate::stream::{Group, Log};
 pub(super) const HELP: &[&str] = &[
     "XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CREATE <key> <groupname> <id|$> [MKSTREAM] [ENTRIESREAD <count>]",
-    "    Make a group that reads what follows the ID; with MKSTREAM the stream too.",
+    "    Create a group that reads entries after the ID. MKSTREAM creates a missing stream.",
     "CREATECONSUMER <key> <groupname> <consumer>",
     "    Add a consumer to a group.",
     "DELCONSUMER <key> <groupname> <consumer>",
-    "    Take a consumer out of its group, with what is pending for it.",
+    "    Remove a consumer and its pending entries from a group.",
     "DESTROY <key> <groupname>",
-    "    Do away with a group.",
+    "    Delete a group.",
     "SETID <key> <groupname> <id|$> [ENTRIESREAD <count>]",
-    "    Have a group go on after another ID.",
+    "    Set the last delivered ID of a group.",
     "HELP",
     "    Print this help.",
 ];
@@ -26,7 +26,7 @@ pub(super) const HELP: &[&str] = &[
 const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE \
     you may want to use the MKSTREAM option to create an empty stream automatically.";
 
-/// The options behind the ID: whether a stream is made, and how many entries count as read.
+/// Parses MKSTREAM and ENTRIESREAD.
 fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), Refusal> {
     let (mut makes, mut read, mut rest) = (false, -1, &args[5..]);
     while let Some(word) = rest.split_off_first() {
@@ -43,7 +43,7 @@ fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), Refusa
     if args.len() > 8 { Err(Refusal::subcommand(args)) } else { Ok((makes, read.try_into().ok())) }
 }
 
-/// The group of a request, and what it reads.
+/// Looks up the request's group and its stream's entries.
 fn named<'d>(
     data: &'d mut Data<'_>,
     request: &Request<'_>,
@@ -53,7 +53,7 @@ fn named<'d>(
     Ok((stream.groups.get(name).ok_or_else(|| Refusal::no_group(key.1, name))?, &stream.log))
 }
 
-/// Changes that group, as the request would anywhere.
+/// Edits the request's group and propagates the request unchanged.
 fn edit<R>(
     data: &mut Data<'_>,
     request: &Request<'_>,

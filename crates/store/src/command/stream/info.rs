@@ -10,16 +10,16 @@ use wire::reply::Reply;
 pub(super) const HELP: &[&str] = &[
     "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CONSUMERS <key> <groupname>",
-    "    Tell of each consumer of a group.",
+    "    List the consumers of a group.",
     "GROUPS <key>",
-    "    Tell of each group of a stream.",
+    "    List the consumer groups of a stream.",
     "STREAM <key> [FULL [COUNT <count>]]",
-    "    Tell of a stream; with FULL of its entries and of what is pending too.",
+    "    Show stream metadata. FULL adds its entries, groups and pending entries.",
     "HELP",
     "    Print this help.",
 ];
 
-/// So many entries of each kind FULL shows unless it is told otherwise.
+/// Default COUNT of XINFO STREAM FULL.
 const SHOWN: usize = 10;
 
 /// Writes the name of a map's next value.
@@ -42,7 +42,7 @@ pub(super) fn stream(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     reply.map(if full.is_some() { 9 } else { 10 });
     field(reply, "length").integer(log.len() as i64);
     field(reply, "radix-tree-keys").integer(log.node_count() as i64);
-    // There is no such tree here: this is the least that it would have.
+    // Holdfast has no radix tree; report the minimum that Redis would have.
     field(reply, "radix-tree-nodes").integer(log.node_count() as i64 + 1);
     field(reply, "last-generated-id").bulk(&log.last_id.text());
     field(reply, "max-deleted-entry-id").bulk(&log.max_deleted.text());
@@ -93,7 +93,7 @@ fn pending(id: Id, pending: &Pending, with_consumer: bool, reply: &mut Reply<'_>
     reply.integer(pending.count as i64);
 }
 
-/// Three fields on how far a group is.
+/// Writes `last-delivered-id`, `entries-read` and `lag`.
 fn progress(group: &Group, log: &Log, reply: &mut Reply<'_>) {
     field(reply, "last-delivered-id").bulk(&group.last_id.text());
     let read = group.read.map(|read| read as i64);

@@ -1,4 +1,4 @@
-//! Commands on streams, and how they reach one.
+//! Stream commands and their shared lookup helpers.
 
 mod add;
 mod claim;
@@ -45,7 +45,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::XinfoHelp, |cx, _| help(info::HELP, &mut cx.reply)),
 ];
 
-/// A handler has replied, or says why it has done nothing.
+/// `Ok` if the handler replied; otherwise the error to reply with.
 type Outcome = Result<(), Refusal>;
 
 /// A key's hash and name.
@@ -67,29 +67,29 @@ fn held(entry: Option<EntryRef<'_>>) -> Result<Option<&Stream>, &'static str> {
     entry.map(|entry| Stream::of(entry.view()).ok_or(text::WRONG_TYPE)).transpose()
 }
 
-/// The same for a command that reads.
+/// Looks up a stream for reading.
 fn read<'d>(data: &'d mut Data<'_>, key: Key<'_>) -> Result<Option<&'d Stream>, &'static str> {
     held(data.read(key.0, key.1))
 }
 
-/// The same for one that may write: no hit or miss is counted.
+/// Looks up a stream for writing, without counting a hit or miss.
 fn find<'d>(data: &'d mut Data<'_>, key: Key<'_>) -> Result<Option<&'d Stream>, &'static str> {
     held(data.edit_existing(key.0, key.1).and_then(Edit::into_entry))
 }
 
-/// Gives a key that is not there a stream without entries.
+/// Creates an empty stream at a missing key.
 fn make(data: &mut Data<'_>, key: Key<'_>) {
     data.edit(key.0, key.1).put(New::Large(Large::Stream(Box::default())), None);
     data.happened(crate::events::Event::NEW, key.1);
 }
 
-/// Changes the entries of a stream that has been found.
+/// Edits the entries of an existing stream.
 fn change_log<R>(data: &mut Data<'_>, key: Key<'_>, change: impl FnOnce(&mut Log) -> R) -> R {
     let mut edit = data.keyspace.edit(data.place, key.0, key.1);
     edit.change_large(|large| change(&mut stream_in(large).log)).expect(FOUND)
 }
 
-/// Changes anything else of it. As in Redis, that is no change for WATCH.
+/// Edits an existing stream's metadata or groups. As in Redis, this does not trigger WATCH.
 fn change<R>(
     data: &mut Data<'_>,
     key: Key<'_>,
@@ -99,7 +99,7 @@ fn change<R>(
     edit.change_large_unwatched(|large| change(stream_in(large), data.effects)).expect(FOUND)
 }
 
-/// The same for a group that has been found.
+/// Edits an existing group without triggering WATCH.
 fn change_group<R>(
     data: &mut Data<'_>,
     (key, name): (Key<'_>, &[u8]),
@@ -116,7 +116,7 @@ fn stream_in(large: &mut Large) -> &mut Stream {
     if let Large::Stream(stream) = large { stream } else { unreachable!("{FOUND}") }
 }
 
-/// The key of a request that has one, at this place.
+/// Returns the request's only key, at argument `index`.
 fn key_at<'a>(request: &Request<'a>, index: usize) -> Key<'a> {
     (request.hash, request.arg(index))
 }
@@ -132,7 +132,7 @@ fn reply_entry(reply: &mut Reply<'_>, entry: Entry<'_>) {
     }
 }
 
-/// An array with an element for each item, of which nobody knows before how many they are.
+/// Writes an array whose length is known only after iterating.
 #[inline]
 fn reply_each<T>(
     reply: &mut Reply<'_>,

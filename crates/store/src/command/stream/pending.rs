@@ -23,7 +23,7 @@ pub(super) fn xack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     Ok(())
 }
 
-/// The group that a request names behind its key.
+/// Looks up the group named after the request's key.
 pub(super) fn group<'d>(
     data: &'d mut Data<'_>,
     request: &Request<'_>,

@@ -180,7 +180,7 @@ fn next(log: &Log, after: Id) -> Option<Id> {
     after.next().filter(|_| log.has_after(after))
 }
 
-/// Entries that nobody in the group has seen.
+/// Delivers entries that are new to the group.
 fn deliver(delivery: &mut Delivery<'_>, from: Id, wish: &Wish<'_>, reply: &mut Reply<'_>) {
     let log = delivery.log;
     reply_each(reply, log.from(from).take(wish.count), |reply, entry| {
@@ -192,7 +192,7 @@ fn deliver(delivery: &mut Delivery<'_>, from: Id, wish: &Wish<'_>, reply: &mut R
     });
 }
 
-/// Entries that a consumer has not acknowledged; of those that were deleted, only the IDs.
+/// Redelivers a consumer's pending entries; only the ID for deleted ones.
 fn deliver_again(
     delivery: &mut Delivery<'_>,
     (consumer, from): (&[u8], Id),

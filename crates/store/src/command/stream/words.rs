@@ -1,4 +1,4 @@
-//! Arguments of commands on streams, and what is said against them.
+//! Argument parsing and error replies of the stream commands.
 
 use crate::command::args::text;
 use crate::stream::Id;
@@ -24,12 +24,12 @@ impl Refusal {
         Refusal::of(&[b"NOGROUP No such consumer group '", group, b"' for key name '", key, b"'"])
     }
 
-    /// The same, or there is no such stream.
+    /// The key or the group does not exist.
     pub(super) fn no_key_or_group(key: &[u8], group: &[u8], more: &[u8]) -> Self {
         Refusal::of(&[b"NOGROUP No such key '", key, b"' or consumer group '", group, b"'", more])
     }
 
-    /// The words behind a subcommand make no sense.
+    /// A subcommand has invalid arguments.
     pub(super) fn subcommand(args: &[&[u8]]) -> Self {
         let what = b"ERR unknown subcommand or wrong number of arguments for '";
         Refusal::of(&[what, args[1], b"'. Try ", &args[0].to_ascii_uppercase(), b" HELP."])
@@ -43,7 +43,7 @@ pub(super) fn integer(word: &[u8]) -> Result<i64, &'static str> {
     parse_i64(word).ok_or(text::NOT_INTEGER)
 }
 
-/// An integer, of which less than nothing is nothing.
+/// Parses a count; negative values become 0.
 pub(super) fn count(word: &[u8]) -> Result<usize, &'static str> {
     Ok(integer(word)?.max(0) as usize)
 }
@@ -57,7 +57,7 @@ pub(super) fn id(word: &[u8]) -> Result<Id, &'static str> {
     Id::parse(word, 0).ok_or(NO_ID)
 }
 
-/// IDs, all of which are right before any is used.
+/// Parses all IDs before any is used.
 pub(super) fn ids(words: &[&[u8]]) -> Result<smallvec::SmallVec<[Id; 4]>, &'static str> {
     words.iter().map(|word| id(word)).collect()
 }
@@ -77,7 +77,7 @@ pub(super) fn start(word: &[u8]) -> Result<Id, &'static str> {
     id(word)?.next().ok_or("ERR invalid start ID for the interval")
 }
 
-/// The last one.
+/// The last ID of a range; `(` makes it exclusive.
 pub(super) fn end(word: &[u8]) -> Result<Id, &'static str> {
     let Some(word) = word.strip_prefix(b"(") else { return bound(word, u64::MAX) };
     Id::parse(word, u64::MAX).ok_or(NO_ID)?.previous().ok_or("ERR invalid end ID for the interval")

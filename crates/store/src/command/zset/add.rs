@@ -6,24 +6,24 @@ use crate::events::Event;
 use crate::zset::Change;
 use wire::number::parse_f64;
 
-/// What ZADD may do, and what it answers.
+/// The options of ZADD.
 #[derive(Clone, Copy, Default)]
 struct Options {
-    /// Add only.
+    /// NX.
     only_new: bool,
-    /// Change only.
+    /// XX.
     only_old: bool,
-    /// Change to a greater score only.
+    /// GT.
     greater: bool,
-    /// Change to a lesser score only.
+    /// LT.
     less: bool,
-    /// Count those changed as well.
+    /// CH.
     changed: bool,
-    /// The score is to be added.
+    /// INCR.
     increment: bool,
 }
 
-/// What became of one member.
+/// The outcome for one member.
 enum Done {
     Added(f64),
     Changed(f64),
@@ -34,7 +34,7 @@ enum Done {
 }
 
 impl Options {
-    /// Reads options; how many words they take.
+    /// Parses the options and returns them with the number of arguments consumed.
     fn parse(words: &[&[u8]]) -> (Self, usize) {
         let mut options = Options::default();
         for (index, word) in words.iter().enumerate() {

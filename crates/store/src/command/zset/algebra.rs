@@ -8,7 +8,7 @@ use crate::map::Map;
 use crate::pack::Element;
 use wire::number::{parse_f64, parse_i64};
 
-/// What is made of several sets.
+/// The set operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Operation {
     Union,
@@ -17,7 +17,7 @@ enum Operation {
 }
 
 impl Operation {
-    /// What happens to a key that gets the result.
+    /// Returns the event for the destination key.
     fn event(self) -> Event {
         match self {
             Operation::Union => Event::ZUNIONSTORE,
@@ -37,7 +37,7 @@ enum To {
     Count,
 }
 
-/// What the scores of one member become.
+/// The AGGREGATE option.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Aggregate {
     Sum,
@@ -46,7 +46,7 @@ enum Aggregate {
 }
 
 impl Aggregate {
-    /// Infinities that cancel out are nothing.
+    /// Combines two scores. Opposite infinities sum to 0.
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
             Aggregate::Sum => number(one + other),

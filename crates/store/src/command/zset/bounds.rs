@@ -1,4 +1,4 @@
-//! The ends of ranges: ranks, scores and members.
+//! Parsing of rank, score and lex ranges.
 
 use super::super::args::text;
 use super::Stop;
@@ -6,7 +6,7 @@ use crate::zset::{Bound, Lex, Sorted};
 use std::ops::Range;
 use wire::number::{parse_f64, parse_i64};
 
-/// What the ends of a range are.
+/// The type of a range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum By {
     Rank,
@@ -60,7 +60,7 @@ impl<'a> Ends<'a> {
     }
 }
 
-/// A range of indexes with both ends inside, as far as there is anything.
+/// Clamps an inclusive index range to `len`.
 fn inside(from: i64, to: i64, len: usize) -> Range<usize> {
     let len = len as i64;
     let index = |index: i64| if index < 0 { index.saturating_add(len) } else { index };
@@ -68,7 +68,7 @@ fn inside(from: i64, to: i64, len: usize) -> Range<usize> {
     if from > to { 0..0 } else { from as usize..to as usize + 1 }
 }
 
-/// A score, behind `(` if those that are equal are outside. `end`: it ends the range.
+/// Parses a score bound; `(` makes it exclusive. `end` marks the upper bound.
 fn score(word: &[u8], end: bool) -> Option<Bound<f64>> {
     let (number, open) = match word {
         [b'(', rest @ ..] => (rest, true),
@@ -77,8 +77,8 @@ fn score(word: &[u8], end: bool) -> Option<Bound<f64>> {
     Some(Bound { at: number_as_c_reads_it(number)?, after: end != open })
 }
 
-/// Here Redis takes what strtod makes of it, without further checks: blanks in front are passed
-/// over, nothing is zero, and too much is infinite.
+/// Parses like unchecked strtod, as Redis does here: leading whitespace is skipped, empty is zero,
+/// and overflow is infinite.
 fn number_as_c_reads_it(text: &[u8]) -> Option<f64> {
     let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
     if text.is_empty() {
@@ -91,8 +91,7 @@ fn number_as_c_reads_it(text: &[u8]) -> Option<f64> {
     })
 }
 
-/// A member behind `[`, or behind `(` if it is outside itself; `-` and `+` are before and behind
-/// all. `end`: it ends the range.
+/// Parses a lex bound: `[` inclusive, `(` exclusive, `-` or `+`. `end` marks the upper bound.
 fn lex(word: &[u8], end: bool) -> Option<Lex<'_>> {
     match word {
         b"-" => Some(Lex::First),

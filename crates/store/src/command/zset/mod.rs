@@ -59,7 +59,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
 /// The sum of two infinities.
 const NOT_A_NUMBER: &str = "ERR resulting score is not a number (NaN)";
 
-/// Why a command goes no further: the text of its error.
+/// The text of an error reply.
 type Stop = &'static str;
 
 impl Data<'_> {
@@ -87,8 +87,7 @@ fn finish(cx: &mut Context<'_>, result: Result<(), Stop>) {
     }
 }
 
-/// Writes so many members; each is followed by its score, in an array of its own if the protocol
-/// has types.
+/// Writes members and optional scores: flat in RESP2, as pairs in RESP3.
 struct Pairs {
     scores: bool,
 }

@@ -1,4 +1,4 @@
-//! Taking members from either end.
+//! ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants.
 
 use super::super::args::{is, text};
 use super::super::{Block, timeout};
@@ -24,7 +24,7 @@ impl End {
         }
     }
 
-    /// What happens to a key when members are taken from this end.
+    /// Returns the event for a pop from this end.
     fn event(self) -> Event {
         match self {
             End::Min => Event::ZPOPMIN,
@@ -73,7 +73,7 @@ fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), Stop
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let mut zset = data.change(request.hash, request.arg(1))?;
     let taken = count.unwrap_or(1).min(zset.len());
-    // Without a count, there is but one member: its name and score are not an array of their own.
+    // Without a count, the member and score are not nested in an array.
     if count.is_none() {
         reply.array(2 * taken);
         zset.pop(end == End::Max, taken, |member, score| {
@@ -92,7 +92,7 @@ fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), Stop
     Ok(())
 }
 
-/// What ZMPOP was asked for.
+/// The arguments of ZMPOP.
 struct Wish<'a> {
     keys: &'a [&'a [u8]],
     end: End,
@@ -187,7 +187,7 @@ fn pop_many(cx: &mut Context<'_>, wish: &Wish<'_>) -> Result<bool, Stop> {
         return Ok(false);
     };
     let (key, count) = (wish.keys[index], wish.count.min(zset.len()));
-    // The same in whatever protocol.
+    // The reply has the same shape in RESP2 and RESP3.
     reply.array(2);
     reply.bulk(key);
     reply.array(count);

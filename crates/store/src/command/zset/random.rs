@@ -71,11 +71,10 @@ fn many(cx: &mut Context<'_>, request: &Request<'_>, options: &[&[u8]]) -> Resul
     Ok(())
 }
 
-/// So many different numbers below `len`, which is more, each as likely as any other.
+/// Returns `count` distinct uniformly random numbers below `len`, which must be larger.
 fn sample(len: usize, count: usize, random: &mut Random) -> BTreeSet<usize> {
     let mut chosen = BTreeSet::new();
-    // The numbers up to `end` take part one by one: a new one is drawn for by the one that was
-    // chosen before, and itself wins where it was chosen already.
+    // Floyd's sampling algorithm.
     for end in len - count..len {
         let drawn = random.below(end as u64 + 1) as usize;
         if !chosen.insert(drawn) {

@@ -1,4 +1,4 @@
-//! Reading ranges, and keeping them in another key.
+//! ZRANGE, its variants and ZRANGESTORE.
 
 use super::super::args::{is, text};
 use super::bounds::{By, Ends};
@@ -9,7 +9,7 @@ use crate::zset::Sorted;
 use std::ops::Range;
 use wire::number::parse_i64;
 
-/// Which part of what is in the range.
+/// The LIMIT option.
 #[derive(Clone, Copy)]
 struct Limit {
     offset: i64,
@@ -17,7 +17,7 @@ struct Limit {
     count: i64,
 }
 
-/// What a command says of the range without words of its own, and what its words say.
+/// The parsed arguments of a range command.
 #[derive(Clone, Copy)]
 struct Wish<'a> {
     ends: Ends<'a>,
@@ -26,7 +26,7 @@ struct Wish<'a> {
     scores: bool,
 }
 
-/// What the name of a command says: by what, and from which end. ZRANGE leaves both to its words.
+/// The range type and direction implied by the command name; `None` for ZRANGE.
 type Named = Option<(By, bool)>;
 
 impl<'a> Wish<'a> {
@@ -72,7 +72,7 @@ impl<'a> Wish<'a> {
         if let Ends::Ranks(..) = self.ends {
             return ranks;
         }
-        // A negative offset leaves nothing over, a negative count everything.
+        // A negative offset selects nothing, a negative count everything.
         let offset = usize::try_from(self.limit.offset).unwrap_or(usize::MAX).min(ranks.len());
         let count = usize::try_from(self.limit.count).unwrap_or(usize::MAX);
         let count = count.min(ranks.len() - offset);

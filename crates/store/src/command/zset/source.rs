@@ -1,4 +1,4 @@
-//! What several keys hold, taken together, and where the result goes.
+//! Inputs and result storage for ZUNION, ZINTER and ZDIFF.
 
 use super::super::args::text;
 use super::{Context, Data, Stop};
@@ -8,7 +8,7 @@ use crate::set::SetRef;
 use crate::value::View;
 use crate::zset::{Limits, Sorted, new};
 
-/// A sorted set, or a set, each of whose members counts as 1.
+/// An input: a sorted set, or a set whose members all score 1.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     /// No such key.
@@ -40,7 +40,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// All members with their scores. It ends when `each` says so.
+    /// Visits members and scores until `each` returns false.
     pub(super) fn each(self, mut each: impl FnMut(Element<'a>, f64) -> bool) {
         let mut more = true;
         let mut give = |member, score| more = more && each(member, score);
@@ -52,8 +52,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Looks at several keys, as a command that reads them does; the first one that is neither a set
-/// nor a sorted set is an error.
+/// Looks up the keys as reads and fails on the first that is neither a set nor a sorted set.
 pub(super) fn look(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), Stop> {
     for key in keys {
         let hash = data.keyspace.hash(key);
@@ -66,7 +65,7 @@ pub(super) fn look(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), Stop> {
     Ok(())
 }
 
-/// The sources of keys that were looked at. What has expired is not there.
+/// Returns the inputs for checked keys. Expired keys count as missing.
 pub(super) fn sources<'d>(data: &'d Data<'_>, keys: &[&[u8]]) -> Vec<Source<'d>> {
     let source = |key: &&[u8]| {
         let entry = data.keyspace.get(data.place, data.keyspace.hash(key), key);
@@ -76,8 +75,7 @@ pub(super) fn sources<'d>(data: &'d Data<'_>, keys: &[&[u8]]) -> Vec<Source<'d>>
     keys.iter().map(source).collect()
 }
 
-/// Keeps a result in a key, in place of what it held, and replies how many members it has. A result
-/// without members removes the key.
+/// Stores a result, replacing the key, and replies with its size. An empty result deletes the key.
 pub(super) fn store(cx: &mut Context<'_>, key: &[u8], elements: Vec<(Vec<u8>, f64)>, event: Event) {
     let (hash, hasher) = (cx.data.keyspace.hash(key), cx.data.keyspace.hasher());
     let len = elements.len();

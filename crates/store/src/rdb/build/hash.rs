@@ -1,4 +1,4 @@
-//! Hashes.
+//! Builds hashes from RDB data.
 
 use super::{Fault, Packed, are_different, has_room, put_new};
 use crate::map::Map;
@@ -6,7 +6,7 @@ use crate::pack::{self, Element, Pack, PackMut, size_of_entry};
 use crate::rdb::reader::{Loaded, Settings};
 use crate::value::{Kind, Large, PACKED_MAX, Packing};
 
-/// A hash that is growing.
+/// A hash under construction.
 #[derive(Debug)]
 pub(in crate::rdb) enum Hashes {
     Small(Vec<u8>),
@@ -42,7 +42,7 @@ impl Hashes {
 
     pub(super) fn take(&mut self, packed: Packed<'_>, settings: &Settings) -> Result<(), Fault> {
         let most = settings.thresholds.hash_entries.saturating_mul(2);
-        // Redis trusts a packed form as to the length of what it holds, but for the oldest one.
+        // Redis checks element lengths against the limit only for zipmaps.
         let longest = match packed {
             Packed::Zipmap(map) => map.iter().map(Element::len).max().unwrap_or(0),
             _ => 0,
@@ -61,7 +61,7 @@ impl Hashes {
         })
     }
 
-    /// The large form, which it takes on if need be.
+    /// Returns the large encoding, converting first if needed.
     fn large(&mut self, settings: &Settings) -> Result<&mut Map, Fault> {
         if let Hashes::Small(bytes) = self {
             let mut map = Map::default();

@@ -1,4 +1,4 @@
-//! Lists.
+//! Builds lists from RDB data.
 
 use super::{Fault, Packed};
 use crate::list::{Limit, List, Part, Side, Text};
@@ -6,11 +6,11 @@ use crate::pack::Pack;
 use crate::rdb::reader::{Loaded, Settings};
 use crate::value::{Kind, Large, Packing};
 
-/// A list that is growing; what is small is found out at the end.
+/// A list under construction. It is converted to a pack at the end if small.
 #[derive(Debug, Default)]
 pub(in crate::rdb) struct Lists(List);
 
-/// A packed part stays as it is up to so many bytes: the most that Redis makes, and a little more.
+/// Nodes up to this size are kept as they are; slightly above Redis's maximum.
 const PART: usize = 80 * 1024;
 
 impl Lists {

@@ -1,8 +1,7 @@
-//! Putting collections together from what is read, element by element or from their packed forms.
+//! Builds collections from decoded elements or RDB blobs.
 //!
-//! What comes is in the form at once in which the keyspace holds it: packed within the thresholds,
-//! else large. Nothing is believed: elements that must not come twice are looked for, and announced
-//! counts only choose the form to begin with.
+//! Collections are built directly in their in-memory encoding. Input is untrusted: duplicates are
+//! detected, and declared counts only select the initial encoding.
 
 mod hash;
 mod list;
@@ -23,22 +22,22 @@ use set::Sets;
 use zset::Zsets;
 pub(super) use zset::is_before;
 
-/// What is wrong with a collection.
+/// Why a collection in RDB data cannot be loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// Its packed form is damaged.
+    /// Its encoding is corrupt.
     Form,
-    /// A member or a field comes twice.
+    /// A member or field is duplicated.
     Twice,
-    /// The last one of its pairs is half.
+    /// The last pair is incomplete.
     Odd,
-    /// A score is no number.
+    /// A score is not a number.
     Score,
-    /// A part of a list is neither packed nor an element.
+    /// A quicklist node has an unknown container type.
     Node,
-    /// It holds nothing.
+    /// It has no elements.
     Empty,
-    /// A field expires by itself, for which there is no type here.
+    /// A hash field has a TTL, which is not supported.
     Expiring,
     /// A stream's length or last ID is not that of its entries.
     Summary,
@@ -47,14 +46,14 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// As the error of a value of this type, whose key is filled in later.
+    /// Converts to an error for this RDB type; the key is filled in later.
     pub(super) fn of_type(self, code: u8) -> ErrorKind {
         let type_name = type_name(code).unwrap_or_default();
         ErrorKind::BadCollection { type_name, fault: self, key: Vec::new() }
     }
 }
 
-/// A collection that is growing.
+/// A collection under construction.
 #[derive(Debug)]
 pub(super) enum Builder {
     List(Lists),
@@ -64,7 +63,7 @@ pub(super) enum Builder {
 }
 
 impl Builder {
-    /// One for a type of which so many elements are announced; `None` for no collection.
+    /// Creates a builder for an RDB type and declared size; `None` for other types.
     pub(super) fn new(number: u8, announced: u64, settings: &Settings) -> Option<Self> {
         Some(match number {
             code::LIST | code::LIST_ZIPLIST | code::LIST_QUICKLIST | code::LIST_QUICKLIST_2 => {
@@ -123,7 +122,7 @@ impl Builder {
         }
     }
 
-    /// Takes all that a packed form holds.
+    /// Adds all elements of a listpack, ziplist, zipmap or intset.
     pub(super) fn take(
         &mut self,
         number: u8,
@@ -145,7 +144,7 @@ impl Builder {
         }
     }
 
-    /// Takes fields and values, each pair with when it expires, which must be never.
+    /// Adds (field, value, expiry) triples; no field may have a TTL.
     fn take_lasting(&mut self, bytes: &[u8], settings: &Settings) -> Result<(), Fault> {
         let (entries, len) = pack::from_listpack(bytes).ok_or(Fault::Form)?;
         if !len.is_multiple_of(3) {
@@ -160,7 +159,7 @@ impl Builder {
         })
     }
 
-    /// The value.
+    /// Returns the finished value.
     pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, Fault> {
         match self {
             Builder::List(lists) => Ok(lists.finish(settings)),
@@ -170,7 +169,7 @@ impl Builder {
         }
     }
 
-    /// Bytes of memory that it holds, about.
+    /// Returns the approximate memory usage in bytes.
     pub(super) fn held(&self) -> usize {
         match self {
             Builder::List(lists) => lists.held(),
@@ -181,7 +180,7 @@ impl Builder {
     }
 }
 
-/// A packed form of any age, right in every respect.
+/// A validated listpack, ziplist or zipmap.
 #[derive(Clone, Copy, Debug)]
 enum Packed<'a> {
     Listpack { entries: &'a [u8], len: usize },
@@ -242,7 +241,7 @@ impl<'a> Packed<'a> {
         if first.is_none() { Ok(()) } else { Err(Fault::Odd) }
     }
 
-    /// As a pack, if one of at most so many elements and bytes is enough.
+    /// Converts to a pack if it fits in `most` elements and `bytes` bytes.
     fn to_pack(self, most: u64, bytes: usize) -> Option<Vec<u8>> {
         if self.len() as u64 > most.min(u64::from(u16::MAX)) {
             return None;
@@ -271,7 +270,7 @@ pub(super) fn are_different<'a>(
     mut elements: impl Iterator<Item = Element<'a>>,
     hasher: Hasher,
 ) -> bool {
-    /// Of so many each is soon compared with each.
+    /// Up to this many elements are compared pairwise.
     const FEW: usize = 8;
     let mut seen = [Element::Int(0); FEW];
     for len in 0..FEW {
@@ -295,12 +294,12 @@ fn are_same(one: Element<'_>, other: Element<'_>) -> bool {
     match (one, other) {
         (Element::Int(one), Element::Int(other)) => one == other,
         (Element::Bytes(one), Element::Bytes(other)) => one == other,
-        // What comes from outside may have written an integer as text.
+        // External data may encode an integer as a string.
         _ => one.with(|one| other.with(|other| one == other)),
     }
 }
 
-/// Stores in a map what must not be there.
+/// Inserts into a map, failing on a duplicate key.
 fn put_new(map: &mut Map, key: &[u8], value: &[u8], hasher: Hasher) -> Result<(), Fault> {
     let new = map.put(hasher, (hasher.hash(key), key), value, None);
     if new { Ok(()) } else { Err(Fault::Twice) }

@@ -1,4 +1,4 @@
-//! Sets.
+//! Builds sets from RDB data.
 
 use super::{Fault, Packed, are_different, has_room, put_new};
 use crate::intset::{self, Intset};
@@ -8,7 +8,7 @@ use crate::rdb::reader::{Loaded, Settings};
 use crate::value::{Kind, Large, PACKED_MAX, Packing};
 use wire::number::parse_i64;
 
-/// A set that is growing.
+/// A set under construction.
 #[derive(Debug)]
 pub(in crate::rdb) enum Sets {
     Integers(Vec<u8>),
@@ -23,7 +23,7 @@ const WIDEST: usize = 8;
 const INTEGER_TEXT: usize = 20;
 
 impl Sets {
-    /// One that begins with integers only, unless it will have too many members for that.
+    /// Starts as an intset unless the declared size is too large.
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.intset_entries {
             Sets::Large(Map::default())
@@ -53,7 +53,7 @@ impl Sets {
         put_new(self.large(settings)?, text, &[], settings.hasher)
     }
 
-    /// Makes room among integers for what is none.
+    /// Converts the intset so that it can hold a non-integer.
     fn mix(&mut self, settings: &Settings) -> Result<(), Fault> {
         let Sets::Integers(bytes) = self else { return Ok(()) };
         let set = Intset::new(bytes);
@@ -88,7 +88,7 @@ impl Sets {
         if small { Ok(()) } else { self.large(settings).map(|_| ()) }
     }
 
-    /// The large form, which it takes on if need be.
+    /// Returns the large encoding, converting first if needed.
     fn large(&mut self, settings: &Settings) -> Result<&mut Map, Fault> {
         let mut map = Map::default();
         match self {

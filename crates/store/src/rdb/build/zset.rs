@@ -1,4 +1,4 @@
-//! Sorted sets.
+//! Builds sorted sets from RDB data.
 
 use super::{Fault, Packed, are_different};
 use crate::pack::{Element, Pack};
@@ -8,7 +8,7 @@ use crate::value::{Kind, Large, New, PACKED_MAX, Packing};
 use crate::zset::{self, Limits, Zset};
 use wire::number::parse_f64;
 
-/// A sorted set that is growing. Members come in any order.
+/// A sorted set under construction. Members may arrive in any order.
 #[derive(Debug)]
 pub(in crate::rdb) enum Zsets {
     Small {
@@ -82,7 +82,7 @@ impl Zsets {
         Zsets::Small { elements, bytes: bytes.len() }
     }
 
-    /// The large form, which it takes on if need be.
+    /// Returns the large encoding, converting first if needed.
     fn large(&mut self, hasher: Hasher) -> Result<&mut Zset, Fault> {
         if let Zsets::Small { elements, .. } = self {
             let mut zset = Zset::new(hasher);

@@ -1,4 +1,4 @@
-//! Values on their way in, cut anywhere.
+//! Incremental decoding of one RDB value.
 
 use super::super::build::{Builder, Fault};
 use super::super::error::ErrorKind;
@@ -9,13 +9,13 @@ use super::{Loaded, Settings, Target};
 use crate::value::Large;
 use wire::number::parse_f64;
 
-/// A value of which some has come.
+/// A partially decoded value.
 #[derive(Debug)]
 pub(in crate::rdb) struct Assembly {
     code: u8,
-    /// Elements, pairs or nodes that are announced and have not come.
+    /// Elements, pairs or nodes still to read.
     left: u64,
-    /// Apart, since what is read is moved from step to step.
+    /// Boxed, because the decoder is moved between reader states.
     builder: Option<Box<Builder>>,
     step: Step,
 }
@@ -23,16 +23,16 @@ pub(in crate::rdb) struct Assembly {
 /// What comes next.
 #[derive(Debug)]
 enum Step {
-    /// When the first field expires; what the fields say themselves counts.
+    /// The minimum field expiry of a hash; ignored in favour of the per-field expiries.
     Soonest,
     /// A string, which is the value or a packed form of it.
     Whole,
     Count,
-    /// What an element or a pair begins with.
+    /// An element, or the first half of a pair.
     First,
-    /// What belongs to a field or a member.
+    /// The value or score of this field or member.
     Second(Vec<u8>),
-    /// A score's text, of which so many bytes are missing.
+    /// A score as text, with `left` bytes to read.
     Score {
         member: Vec<u8>,
         text: Vec<u8>,
@@ -54,7 +54,7 @@ mod score {
 }
 
 impl Assembly {
-    /// A value of this type, if it is one that is read.
+    /// Creates a decoder for an RDB type, if it is supported.
     pub(in crate::rdb) fn new(number: u8) -> Option<Self> {
         let step = match number {
             code::STRING
@@ -90,12 +90,12 @@ impl Assembly {
         }
     }
 
-    /// How many bytes have come of a field that is not whole and that it collects itself.
+    /// Returns the bytes buffered of an incomplete text score.
     pub(super) fn begun(&self) -> usize {
         if let Step::Score { text, .. } = &self.step { text.len() } else { 0 }
     }
 
-    /// Goes on, until the input ends or the value is whole.
+    /// Consumes input until it runs out or the value is complete.
     pub(in crate::rdb) fn next(
         &mut self,
         fields: &mut Fields,
@@ -205,7 +205,7 @@ impl Assembly {
         }
     }
 
-    /// What a step before has kept.
+    /// Takes the field or member saved by the previous step.
     fn taken(&mut self) -> Vec<u8> {
         match std::mem::replace(&mut self.step, Step::First) {
             Step::Second(first) => first,
@@ -257,14 +257,14 @@ impl Assembly {
         let (text, code) = (text.into_bytes(), self.code);
         let plain = matches!(self.step, Step::Node { plain: true });
         self.element(settings, |builder| match plain {
-            // Nothing needs no node of its own.
+            // An empty plain node is invalid.
             true if text.is_empty() => Err(Fault::Form),
             true => builder.add(&text, settings),
             false => builder.take(code, &text, settings),
         })
     }
 
-    /// Adds one of those that are left.
+    /// Adds an element and counts it as read.
     fn element(
         &mut self,
         settings: &Settings,

@@ -1,4 +1,4 @@
-//! Collecting single fields from input that may be cut anywhere.
+//! Incremental decoding of RDB lengths, strings and fixed-size fields.
 
 use super::super::error::ErrorKind;
 use super::super::format::{encoding, length};
@@ -13,8 +13,8 @@ pub(in crate::rdb) enum Length {
     Encoded(u8),
 }
 
-/// The field being collected. Each function gives `None` when the input ended first; called again
-/// with more, it goes on.
+/// Buffers the current field. Each method returns `None` when the input runs out and resumes on the
+/// next call.
 pub(in crate::rdb) struct Fields {
     limits: Limits,
     /// What has come of a short field.
@@ -29,7 +29,7 @@ pub(in crate::rdb) struct Fields {
     pub(in crate::rdb) miscounted_streams: u64,
 }
 
-/// How far a string has come.
+/// Decoding state of a string.
 enum Text {
     Start,
     Int(u8),
@@ -39,11 +39,10 @@ enum Text {
     Plain { left: u64, len: usize, sink: Sink },
 }
 
-/// Compressed bytes are at most this many times fewer than what they make, or damaged: three bytes
-/// copy 264.
+/// Maximum LZF expansion ratio: three bytes can copy 264.
 const LZF_RATIO: u64 = 88;
 
-/// Room made ahead for bytes that were announced and have not come, in bytes.
+/// Bytes preallocated for declared data that has not arrived.
 pub(super) const STEP: usize = 64 * 1024;
 
 impl Fields {
@@ -66,7 +65,7 @@ impl Fields {
         self.packed.capacity() + sink
     }
 
-    /// How many bytes of a field have come that is not whole; its length is a field of its own.
+    /// Returns the bytes read of an incomplete field, excluding its length prefix.
     pub(super) fn begun(&self) -> usize {
         let text = match &self.text {
             Text::Plain { left, len, .. } => len - *left as usize,
@@ -176,7 +175,7 @@ impl Fields {
         Ok(None)
     }
 
-    /// One step of a string: `None` without input, `Some(None)` on the way.
+    /// Advances a string by one step: `None` if input ran out, `Some(None)` if more steps follow.
     fn text_step(
         &mut self,
         target: Target,
@@ -211,7 +210,7 @@ impl Fields {
                 Text::Packed { left, len }
             }
             Text::Packed { left, len } => {
-                // Nothing is copied of what is there as a whole.
+                // Avoid a copy if the compressed data is complete in the input.
                 let bytes = take(left, input);
                 if *left > 0 || !self.packed.is_empty() {
                     append(&mut self.packed, bytes, *left);
@@ -262,7 +261,7 @@ pub(super) fn append(field: &mut Vec<u8>, bytes: &[u8], left: u64) {
 }
 
 fn unpack(target: Target, packed: &[u8], len: usize) -> Result<Loaded, ErrorKind> {
-    // Seen first, so that a large length is not even allocated when it is wrong.
+    // Check a large declared length before allocating it.
     if len > STEP && lzf::decompressed_len(packed) != Some(len) {
         return Err(ErrorKind::BadLzf);
     }

@@ -1,4 +1,4 @@
-//! Taking RDB apart.
+//! The incremental RDB decoder.
 
 mod assembly;
 mod fields;
@@ -23,7 +23,7 @@ use passing::Passage;
 pub use stopped::{Doing, Stopped};
 pub(super) use text::Target;
 
-/// What a reader accepts.
+/// Input limits of a reader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// The longest string, in bytes.
@@ -43,10 +43,10 @@ impl Limits {
     }
 }
 
-/// What a reader accepts, and how the keyspace holds what is read.
+/// Input limits and the encoding settings of the target keyspace.
 #[derive(Clone)]
 pub struct Settings {
-    /// What is too large.
+    /// Input limits.
     pub limits: Limits,
     /// The hasher of the keyspace that the values are for.
     pub hasher: Hasher,
@@ -55,7 +55,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// For values that go to this keyspace.
+    /// Creates settings for values that will be stored in `keyspace`.
     pub fn new(keyspace: &Keyspace, thresholds: &Thresholds) -> Self {
         Settings {
             limits: Limits::default(),
@@ -64,13 +64,13 @@ impl Settings {
         }
     }
 
-    /// For values that go to no keyspace, with a random secret for their hash tables.
+    /// Creates settings for values that are not stored, with a random hash secret.
     pub fn detached(secret: [u8; 16]) -> Self {
         Settings::new(&Keyspace::new(1, false, secret), &Thresholds::default())
     }
 }
 
-/// A value as it was read.
+/// A decoded value.
 #[derive(Clone, Debug)]
 pub enum Loaded {
     /// A string that was written as an integer.
@@ -88,7 +88,7 @@ pub enum Loaded {
 }
 
 impl Loaded {
-    /// For storing, in the smallest form; `None` for what is empty.
+    /// Converts to the smallest storable encoding; `None` for an empty collection.
     pub fn as_new(&self) -> Option<New<'_>> {
         Some(match self {
             Loaded::Int(n) => New::Int(*n),
@@ -100,7 +100,7 @@ impl Loaded {
         })
     }
 
-    /// For reading; `None` for what is empty.
+    /// Returns a view; `None` for an empty collection.
     pub fn view(&self) -> Option<View<'_>> {
         Some(match self {
             Loaded::Int(n) => View::Int(*n),
@@ -112,7 +112,7 @@ impl Loaded {
         })
     }
 
-    /// The string as one run of bytes; of a collection nothing.
+    /// Returns a string's bytes; empty for a collection.
     pub fn into_bytes(self) -> Vec<u8> {
         match self {
             Loaded::Int(n) => itoa::Buffer::new().format(n).as_bytes().to_vec(),
@@ -123,7 +123,7 @@ impl Loaded {
     }
 }
 
-/// Something read.
+/// A decoded RDB record.
 #[derive(Clone, Debug)]
 pub enum Item {
     /// The format's version.
@@ -140,7 +140,7 @@ pub enum Item {
     },
     /// The following keys belong to this database.
     SelectDb(u32),
-    /// The database holds about as many keys; not to be trusted.
+    /// A size hint for the database; not trusted.
     ResizeDb {
         /// Keys.
         keys: u64,
@@ -149,12 +149,12 @@ pub enum Item {
     },
     /// A key.
     Key(KeyItem),
-    /// A key of a type that is not held here, passed over: see [`Reader::checking`].
+    /// A skipped module key; see [`Reader::checking`].
     Passed {
         /// Expiry in Unix milliseconds.
         expires: Option<u64>,
     },
-    /// What a module keeps beside the keys, passed over.
+    /// Skipped auxiliary module data.
     ModuleAux {
         /// The name of its type.
         module: String,
@@ -163,7 +163,7 @@ pub enum Item {
     Function(Vec<u8>),
     /// The end; the reader takes no further byte.
     End {
-        /// What is known of the data's soundness.
+        /// The result of checksum verification.
         checksum: Checksum,
     },
 }
@@ -185,24 +185,25 @@ pub struct KeyItem {
     pub value: Loaded,
 }
 
-/// What the checksum said.
+/// The result of checksum verification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Checksum {
-    /// It is right.
+    /// The checksum matches.
     Verified,
     /// There is none: the version has none, or the writer left it out.
     Absent,
 }
 
-/// Whether a file that begins so is in this format, Redis's or Valkey's.
+/// Whether `head` starts with the RDB signature of Redis or Valkey.
 pub fn is_snapshot(head: &[u8]) -> bool {
     head.starts_with(b"REDIS") || head.starts_with(b"VALKEY")
 }
 
-/// Reads an RDB file of any version up to [`NEWEST_READABLE`], or Valkey's 80, cut anywhere.
+/// Decodes an RDB file of any version up to [`NEWEST_READABLE`], or Valkey's 80. Input may be split
+/// at any byte.
 ///
-/// Its memory is bounded by the bytes that have come (twice, while a string grows, and by a small
-/// factor where a collection does), not by the lengths that they announce.
+/// Memory use is bounded by the bytes received (twice that for a growing string, a small multiple
+/// for a collection), not by declared lengths.
 pub struct Reader {
     settings: Settings,
     fields: Fields,
@@ -215,11 +216,11 @@ pub struct Reader {
     idle: Option<u64>,
     freq: Option<u8>,
     failed: Option<Error>,
-    /// What the last byte that says what comes said.
+    /// The last opcode or type byte.
     code: u8,
     /// The key whose value has failed.
     failed_key: Option<Vec<u8>>,
-    /// Types that are not held are no faults.
+    /// Skip module values instead of failing, and reject empty collections.
     passes: bool,
 }
 
@@ -243,13 +244,13 @@ enum State {
     Foreign(u8),
     Value(Vec<u8>, Assembly),
     Function,
-    /// So many lengths of no interest.
+    /// This many lengths to skip.
     Lengths(u64),
-    /// The name of an import of slots, then how many ranges they are: our cluster does not know of
-    /// it, and Valkey gives it up when its source does not come back.
+    /// Valkey's slot import record: a name, then a range count. It is ignored: Holdfast has no such
+    /// state, and Valkey aborts the import if the source does not return.
     Import,
     Ranges,
-    /// What is passed over, of a key if there is one.
+    /// Skipping module data, with its key if it has one.
     Passing(Option<Vec<u8>>, Passage),
     Checksum,
     Done,
@@ -257,21 +258,21 @@ enum State {
 
 /// How a step ended.
 enum Step {
-    /// Before the field was whole.
+    /// The input ran out inside a field.
     Starved,
-    /// Go on with this.
+    /// Continue in this state.
     Next(State),
-    /// As `Next(Opcode)`, with something to tell.
+    /// Emit an item and continue with the next opcode.
     Item(Item),
 }
 
 impl Reader {
-    /// How many streams had a wrong length, which was recomputed, since this was last asked.
+    /// Returns and resets the number of streams whose wrong stored length was recomputed.
     pub fn take_miscounted_streams(&mut self) -> u64 {
         std::mem::take(&mut self.fields.miscounted_streams)
     }
 
-    /// One that has read nothing.
+    /// Creates a reader at the start of a file.
     pub fn new(settings: Settings) -> Self {
         Reader {
             fields: Fields::new(settings.limits),
@@ -291,18 +292,17 @@ impl Reader {
         }
     }
 
-    /// One for who wants to know whether the data is sound: it reads modules' values to
-    /// their ends as well, without telling more than that there is one, and a collection without
-    /// elements is a fault.
+    /// Creates a reader for integrity checks: it skips module values and treats an empty collection
+    /// as an error.
     pub fn checking(settings: Settings) -> Self {
         Reader { passes: true, ..Reader::new(settings) }
     }
 
-    /// The next item, or `None` when all of `input` has been taken first or the end has been
-    /// read. What has been taken is cut off from `input`.
+    /// Decodes the next item and advances `input`. Returns `None` if more input is needed or the
+    /// file has ended.
     ///
     /// # Errors
-    /// When the data is damaged or not supported; the same again when called again.
+    /// If the data is corrupt or unsupported. Later calls return the same error.
     pub fn next(&mut self, input: &mut &[u8]) -> Result<Option<Item>, Error> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -317,10 +317,10 @@ impl Reader {
         })
     }
 
-    /// Reads all of `input`, or as far as the data goes; what has been taken is cut off.
+    /// Decodes items into `batch` until the input or the file ends, advancing `input`.
     ///
     /// # Errors
-    /// As [`Reader::next`]; what came before is in the batch.
+    /// As [`Reader::next`]; earlier items remain in the batch.
     pub fn read(&mut self, input: &mut &[u8], batch: &mut Batch) -> Result<(), Error> {
         loop {
             self.read_small(input, batch);
@@ -329,7 +329,7 @@ impl Reader {
         }
     }
 
-    /// Reads small keys as long as there are such and nothing else.
+    /// Decodes consecutive small keys on the fast path.
     fn read_small(&mut self, input: &mut &[u8], batch: &mut Batch) {
         let begun = self.expires.is_some() || self.idle.is_some() || self.freq.is_some();
         if begun || !matches!(self.state, State::Opcode) || self.limits_strings() {
@@ -344,15 +344,15 @@ impl Reader {
         self.offset += taken as u64;
     }
 
-    /// Whether strings may be refused that are small.
+    /// Whether the string limit is too low for the fast path to ignore.
     fn limits_strings(&self) -> bool {
         self.settings.limits.string < PACKED_MAX
     }
 
-    /// To be called when no more bytes will come.
+    /// Signals the end of input.
     ///
     /// # Errors
-    /// When the end has not been read.
+    /// If the file is truncated or an earlier call failed.
     pub fn finish(&self) -> Result<(), Error> {
         match (&self.failed, &self.state) {
             (Some(error), _) => Err(error.clone()),
@@ -361,12 +361,12 @@ impl Reader {
         }
     }
 
-    /// How many bytes have been taken.
+    /// Returns the number of bytes consumed.
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// Bytes of memory held for a string or a collection of which more is to come.
+    /// Returns the bytes buffered for an incomplete string or collection.
     pub fn held(&self) -> usize {
         let value = if let State::Value(_, value) = &self.state { value.held() } else { 0 };
         self.fields.held() + value
@@ -577,7 +577,7 @@ impl Reader {
         }
     }
 
-    /// An error in a key's value, which names the key if it can.
+    /// Attaches the key to an error in its value.
     fn about(&mut self, key: Vec<u8>, error: ErrorKind) -> ErrorKind {
         self.failed_key = Some(key.clone());
         match error {
@@ -611,7 +611,7 @@ fn operation(code: u8) -> Result<State, ErrorKind> {
     })
 }
 
-/// Redis counts expiries signed: -1 is none, and all before 1970 is long past.
+/// Redis expiries are signed: -1 means none, and other negative times have expired.
 fn expiry(millis: i64) -> Option<u64> {
     (millis != -1).then(|| u64::try_from(millis).unwrap_or(0))
 }

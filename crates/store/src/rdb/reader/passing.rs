@@ -1,16 +1,16 @@
-//! What modules have written, read to its end: what a check of a file needs.
+//! Skips module data, so that an RDB check can continue past it.
 
 use super::super::error::ErrorKind;
 use super::super::format::{code, module};
 use super::fields::Fields;
 use super::{Item, Target};
 
-/// What it consists of.
+/// A field of module data.
 #[derive(Clone, Copy, Debug)]
 enum Part {
     Text,
     Number,
-    /// A number that must say that another one follows.
+    /// An opcode that must announce an unsigned number.
     Unsigned,
     Four,
     Eight,
@@ -19,27 +19,27 @@ enum Part {
 }
 use Part::{Eight, Four, Next, Number, Text, Unsigned};
 
-/// A value being passed over.
+/// State for skipping one module value or auxiliary record.
 #[derive(Debug)]
 pub(super) struct Passage {
-    /// The first number, which is a module's name.
+    /// The first number: the module type ID.
     first: Option<u64>,
-    /// What is known to come.
+    /// The fields expected next.
     parts: &'static [Part],
 }
 
 impl Passage {
-    /// Through a value of this type, if it is one that can be passed over.
+    /// Creates a skipper if this RDB type is a module value.
     pub(super) fn new(number: u8) -> Option<Self> {
         (number == code::MODULE).then_some(Passage { first: None, parts: &[Number, Next] })
     }
 
-    /// Through what a module keeps beside the keys: it says when it is to be read.
+    /// Creates a skipper for auxiliary module data, which starts with a "when" field.
     pub(super) fn beside() -> Self {
         Passage { first: None, parts: &[Number, Unsigned, Number, Next] }
     }
 
-    /// Goes on, until the input ends or the value does.
+    /// Consumes input until it runs out or the value ends.
     pub(super) fn next(
         &mut self,
         fields: &mut Fields,
@@ -63,13 +63,13 @@ impl Passage {
         Ok(Some(()))
     }
 
-    /// What a module kept, once it has been read.
+    /// Returns the item for the skipped auxiliary data.
     pub(super) fn module(&self) -> Item {
         Item::ModuleAux { module: module_name(self.first.unwrap_or_default()) }
     }
 }
 
-/// What comes after a module has announced a field.
+/// Returns the fields that follow a module opcode.
 fn written(number: u64) -> Result<&'static [Part], ErrorKind> {
     Ok(match number {
         module::END => &[],

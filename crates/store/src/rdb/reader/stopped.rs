@@ -1,17 +1,17 @@
-//! What a reader was reading when it stopped.
+//! The reader's location in an RDB file, for error reports.
 
 use super::{ErrorKind, Reader, State, opcode};
 
-/// See [`Reader::stopped`].
+/// What the reader is reading, or was reading when it failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stopped<'a> {
-    /// What it was about.
+    /// The part of the file.
     pub doing: Doing,
-    /// The type of the value, as it is written, from its key on.
+    /// The RDB type byte, while reading a key or value.
     pub code: Option<u8>,
     /// The key of the value.
     pub key: Option<&'a [u8]>,
-    /// How many bytes come before the field that is not whole; all that were taken, if each is.
+    /// Offset of the incomplete field, or the bytes consumed if there is none.
     pub offset: u64,
 }
 
@@ -20,7 +20,7 @@ pub struct Stopped<'a> {
 pub enum Doing {
     /// The signature and the version.
     Start,
-    /// The byte that says what comes next, or what is known of a key's use.
+    /// A type byte or opcode, or LRU/LFU metadata.
     Type,
     /// When a key expires.
     Expiry,
@@ -34,14 +34,14 @@ pub enum Doing {
     Length,
     /// An auxiliary field.
     Aux,
-    /// What a module keeps beside the keys.
+    /// Auxiliary data of a module.
     ModuleAux,
     /// A function library.
     Function,
 }
 
 impl Reader {
-    /// What it is reading, or was when it failed.
+    /// Returns what the reader is reading, or was reading when it failed.
     pub fn stopped(&self) -> Stopped<'_> {
         let key = match &self.state {
             State::Value(key, _) | State::Passing(Some(key), _) => Some(key.as_slice()),

@@ -15,7 +15,7 @@ use super::{Fields, Loaded, Target};
 use crate::stream::{Group, Id, Name, Pending, Stream};
 use std::collections::BTreeMap;
 
-/// See the module's documentation.
+/// A partially decoded stream value.
 pub(super) struct Arriving {
     code: u8,
     stream: Stream,
@@ -24,11 +24,11 @@ pub(super) struct Arriving {
     taken: usize,
     numbers: Vec<u64>,
     texts: Vec<Vec<u8>>,
-    /// What is announced and has not come: nodes or groups, what a group has, a consumer's IDs.
+    /// Remaining counts: nodes or groups; a group's pending entries or consumers; a consumer's IDs.
     left: [u64; 3],
     group: (Name, Group),
     consumer: Name,
-    /// What is pending in the group, and no consumer has named yet: when and how often.
+    /// Group PEL entries not yet matched to a consumer, with delivery time and count.
     unowned: BTreeMap<Id, (u64, u64)>,
 }
 
@@ -94,7 +94,7 @@ impl Arriving {
         self.stream.footprint() + pending * size_of::<(Id, Pending)>()
     }
 
-    /// Goes on, until the input ends or the stream is whole.
+    /// Consumes input until it runs out or the stream is complete.
     pub(super) fn next(
         &mut self,
         fields: &mut Fields,
@@ -132,7 +132,7 @@ impl Arriving {
         }
     }
 
-    /// Takes in a record that is whole.
+    /// Applies a complete record.
     fn take(&mut self) -> Result<(), Fault> {
         let (numbers, log, group) = (&self.numbers, &mut self.stream.log, &mut self.group.1);
         let id = |at: usize| Id { ms: numbers[at], seq: numbers[at + 1] };
@@ -179,7 +179,7 @@ impl Arriving {
         Ok(())
     }
 
-    /// The record after the one at hand.
+    /// Returns the record type that follows the current one.
     fn following(&mut self) -> Result<Option<Record>, Fault> {
         let mut another = |level: usize, record| {
             self.left[level] = self.left[level].checked_sub(1)?;

@@ -1,22 +1,22 @@
-//! Where a string's bytes go.
+//! Destination buffers for decoded RDB strings.
 
 use super::Loaded;
 use super::fields::{STEP, append};
 use crate::value::{Big, INLINE_MAX, PAGE, Pages};
 use std::sync::Arc;
 
-/// What a string is for.
+/// How a decoded string is stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::rdb) enum Target {
-    /// One run of bytes.
+    /// As a byte vector.
     Bytes,
     /// A key's value, in the form that the keyspace holds.
     Value,
-    /// Nothing.
+    /// Discarded.
     Nothing,
 }
 
-/// A string being collected. Values are put at once where they stay.
+/// A partially read string. Values are written directly to their final allocation.
 pub(super) enum Sink {
     Bytes { bytes: Vec<u8>, len: usize },
     Shared { bytes: Arc<[u8]>, filled: usize },
@@ -25,7 +25,7 @@ pub(super) enum Sink {
 }
 
 impl Sink {
-    /// For `len` bytes, of which `arrived` are there.
+    /// Creates a sink for `len` bytes, of which `arrived` are available.
     pub(super) fn new(target: Target, len: usize, arrived: usize) -> Self {
         match target {
             Target::Nothing => Sink::Nothing,
@@ -38,7 +38,7 @@ impl Sink {
         }
     }
 
-    /// Bytes of memory it holds, about.
+    /// Returns the approximate memory usage in bytes.
     pub(super) fn held(&self) -> usize {
         match self {
             Sink::Bytes { bytes, .. } => bytes.capacity(),

@@ -1,7 +1,7 @@
-//! Small keys that the input has as a whole: read in one go, without a step for each field.
+//! Fast path: decodes small keys that are complete in the input without the state machine.
 //!
-//! What is in any way unusual, or wrong, is left to [`Reader::next`](super::Reader::next), which
-//! finds the same and says what is wrong.
+//! Anything unusual or invalid falls back to [`Reader::next`](super::Reader::next), which reports
+//! the error.
 
 use super::super::batch::{Meta, Small, SmallValue};
 use super::super::build::{are_different, is_before};
@@ -21,8 +21,8 @@ enum Text<'a> {
     Compressed { packed: &'a [u8], len: usize },
 }
 
-/// Reads a key with its value, which go to `bytes`, and cuts it off from `input`. `None` where it
-/// is not there as a whole, or none of those for which this is: nothing is taken then.
+/// Decodes a key and value into `bytes` and advances `input`. Returns `None` and consumes nothing
+/// if the key is incomplete or not eligible.
 #[inline]
 pub(super) fn key(
     input: &mut &[u8],
@@ -59,7 +59,7 @@ fn key_of(input: &mut &[u8], db: u32, settings: &Settings, bytes: &mut Vec<u8>) 
     Some(Small { db, hash, meta, key, value })
 }
 
-/// What stands before a key, and its type.
+/// Reads a key's metadata and type byte.
 #[inline]
 fn meta(input: &mut &[u8]) -> Option<(Meta, u8)> {
     let mut meta = Meta::default();
@@ -80,7 +80,7 @@ fn take<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {
     Some(*array)
 }
 
-/// A length that is no encoding, as long as it is not longer than what this is for.
+/// Reads a plain length of up to 32 bits.
 #[inline]
 fn number(input: &mut &[u8]) -> Option<usize> {
     let [first] = take(input)?;
@@ -124,7 +124,7 @@ fn text<'a>(input: &mut &'a [u8]) -> Option<Text<'a>> {
 }
 
 impl Text<'_> {
-    /// Appends it, if it has at most so many bytes; where it lies then.
+    /// Appends the string if it has at most `most` bytes, and returns its range.
     #[inline]
     fn put(self, most: usize, bytes: &mut Vec<u8>) -> Option<(usize, usize)> {
         let from = bytes.len();
@@ -201,7 +201,7 @@ fn packed(
     settings: &Settings,
     bytes: &mut Vec<u8>,
 ) -> Option<SmallValue> {
-    /// A listpack's length, before its count: a pack has only this.
+    /// Size of the listpack's total-length field; a pack starts at the count after it.
     const LENGTH: usize = 4;
     if code == code::LIST_QUICKLIST_2 {
         let one = number(input)? == 1 && number(input)? as u64 == node::PACKED;
@@ -211,7 +211,7 @@ fn packed(
     let (_, count) = pack::from_listpack(&bytes[from..to])?;
     let (from, to) = (from + LENGTH, to - 1);
     let pack = Pack::new(&bytes[from..to]);
-    // A count that says nothing is none of a pack.
+    // A pack cannot represent an unknown count.
     if count == 0 || count != pack.len() || count >= usize::from(u16::MAX) || to - from > PACKED_MAX
     {
         return None;
@@ -236,7 +236,7 @@ fn packed(
     sound.then_some(SmallValue::Packed(packing, from, to))
 }
 
-/// Whether members come as a sorted set has them.
+/// Whether the scores are valid and the members are in sorted-set order.
 fn is_ranking(pack: Pack<'_>) -> bool {
     let (mut elements, mut last) = (pack.iter(), None);
     while let (Some(member), Some(score)) = (elements.next(), elements.next()) {
