@@ -67,8 +67,8 @@ impl fmt::Display for ErrorKind {
             ErrorKind::Version(version) => {
                 write!(
                     f,
-                    "unsupported RDB version {version}; supported versions are 1 to \
-                     {NEWEST_READABLE} and Valkey's {VALKEY}"
+                    "unsupported RDB version {version}; supported: 1 to {NEWEST_READABLE} and \
+                     Valkey's {VALKEY}"
                 )
             }
             ErrorKind::BadLength => write!(f, "invalid or oversized length field"),
@@ -108,7 +108,7 @@ impl fmt::Display for Fault {
             Fault::Empty => "the collection is empty",
             Fault::Summary => "the stored length or last ID does not match the entries",
             Fault::Pending => "the pending entries of a group and its consumers do not match",
-            Fault::Expiring => "hash field expiration is not supported",
+            Fault::Expiring => "field TTLs are not supported",
         })
     }
 }

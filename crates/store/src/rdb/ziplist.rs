@@ -1,4 +1,4 @@
-//! What packed collections were before listpacks: ziplists, and zipmaps before these. Only read.
+//! Read-only support for ziplists and zipmaps, the encodings that preceded listpacks.
 //!
 //! ```text
 //! ziplist: bytes u32, offset of the last entry u32, count u16, entry*, FF     LE

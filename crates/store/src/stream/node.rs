@@ -6,9 +6,9 @@
 //! body:  value*, or (field value)*
 //! ```
 //!
-//! Numbers and elements are those of `varint`; within the base's millisecond `seq` counts from the
-//! base's. That takes less than Redis's listpacks, an entry is passed over in one step, and what is
-//! deleted is gone. But a node ends where Redis's would, since trimming with `~` shows that.
+//! Numbers and elements use the `varint` encoding; within the base's millisecond, `seq` is relative
+//! to the base's. This is smaller than Redis's listpacks, skips an entry in one step and keeps no
+//! tombstones. Node boundaries still match Redis's, because trimming with `~` exposes them.
 
 use super::varint::{self, Elements};
 use super::{Id, NodeLimits};
@@ -27,7 +27,7 @@ pub struct Node {
     /// Where the entries begin.
     start: usize,
     len: u32,
-    /// How many entries Redis's listpack would have, deleted ones too, and how many bytes.
+    /// The entry count (including deleted ones) and byte size that Redis's listpack would have.
     added: u32,
     weight: usize,
 }
@@ -43,7 +43,7 @@ pub struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// Whether its fields are those of its node.
+    /// Whether the entry has its node's master fields.
     pub fn is_usual(&self) -> bool {
         self.fields.is_some()
     }

@@ -110,7 +110,7 @@ fn change_group<R>(
     })
 }
 
-const FOUND: &str = "the same command has found it";
+const FOUND: &str = "this command has already looked up the stream or group";
 
 fn stream_in(large: &mut Large) -> &mut Stream {
     if let Large::Stream(stream) = large { stream } else { unreachable!("{FOUND}") }

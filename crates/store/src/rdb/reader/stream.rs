@@ -1,4 +1,4 @@
-//! A stream on its way in, cut anywhere. Numbers in brackets came with later versions.
+//! Incremental decoding of a stream value. Fields in brackets exist only in later versions.
 //!
 //! ```text
 //! stream:   n, (base ID, listpack) * n, length, last ID, [first ID, greatest deleted ID, added],
