@@ -75,10 +75,7 @@ impl fmt::Display for ErrorKind {
             ErrorKind::BadEncoding(code) => write!(f, "unknown string encoding {code}"),
             ErrorKind::BadLzf => write!(f, "corrupt LZF-compressed string"),
             ErrorKind::Checksum { expected, got } => {
-                write!(
-                    f,
-                    "CRC error: stored checksum {got:016x}, computed {expected:016x}"
-                )
+                write!(f, "CRC error: stored checksum {got:016x}, computed {expected:016x}")
             }
             ErrorKind::UnsupportedType { type_name, key } => {
                 write!(f, "key \"{}\" has an unsupported type: {type_name}", key.escape_ascii())
