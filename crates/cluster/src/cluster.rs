@@ -1,4 +1,5 @@
-//! The machine: what it holds, and what happens at the end of a turn.
+//! The control plane's state machine: its state, its event dispatch, and the work at the end of
+//! each event-loop iteration.
 
 use crate::NodeId;
 use crate::config::{Config, Setup};
@@ -19,10 +20,10 @@ use machine::Chance;
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use wire::bus::flag;
 
-/// How often it looks after its members.
+/// The period of the cluster cron.
 pub(crate) const CRON: Span = Span::millis(100);
 
-/// The control plane of one node. See the crate's documentation.
+/// The cluster control plane of one node.
 #[derive(Debug)]
 pub struct Cluster {
     pub(crate) config: Config,
@@ -39,43 +40,43 @@ pub struct Cluster {
     pub(crate) grants: Grants,
     pub(crate) health: Health,
     pub(crate) clock: Clock,
-    /// What the node says of its data.
+    /// The replication state that the data plane last reported.
     pub(crate) data: Data,
 }
 
-/// Regular work.
+/// Timers for periodic work.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     /// When the cron is due; none before the configuration is read.
     pub(crate) next: Option<Instant>,
-    /// When something is due before that.
+    /// A one-shot wake-up in addition to the cron.
     soon: Option<Instant>,
     pub(crate) iteration: u64,
-    /// When this process began.
+    /// When this process started.
     pub(crate) started: Instant,
-    /// Nodes not to be taken in again by gossip, and until when.
+    /// Nodes removed by CLUSTER FORGET, and until when gossip may not add them back.
     pub(crate) forgotten: alloc::collections::BTreeMap<NodeId, Instant>,
 }
 
 impl Clock {
-    /// Wakes us at this time, too.
+    /// Schedules a wake-up no later than `at`.
     pub(crate) fn arm(&mut self, at: Instant) {
         self.soon = Some(self.soon.map_or(at, |soon| soon.min(at)));
     }
 }
 
-/// The node's own account of its data.
+/// The replication state reported by the data plane.
 #[derive(Debug, Default)]
 pub(crate) struct Data {
     pub(crate) offset: u64,
-    /// How long ago the primary's link carried anything, and when we were told.
+    /// Milliseconds since the last traffic from the primary, as of `told`.
     pub(crate) age: Option<u64>,
     pub(crate) told: Instant,
-    /// When it last said anything.
+    /// When the data plane last reported anything.
     pub(crate) said: Instant,
-    /// Whether it has its primary's stream.
+    /// Whether the replication link is up.
     pub(crate) linked: bool,
-    /// Whether it cannot serve yet.
+    /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
 }
 
@@ -119,12 +120,12 @@ impl Cluster {
         }
     }
 
-    /// Sends a letter to the node.
+    /// Sends a message to the data plane.
     pub(crate) fn tell(&mut self, letter: ToNode, out: &mut Out) {
         out.mail(self.node, Box::new(letter));
     }
 
-    /// The configuration is read: listens and begins.
+    /// Starts the bus listener and the cron once nodes.conf is loaded.
     pub(crate) fn begin(&mut self, now: Now, out: &mut Out) {
         self.clock.next = Some(now.mono + CRON);
         self.health.first = now.mono;
@@ -139,7 +140,8 @@ impl Cluster {
         self.settle(now, out);
     }
 
-    /// Brings to an end what the turn has begun: state, picture, file, words that waited.
+    /// Ends an event-loop iteration: updates the cluster state, publishes the topology, saves
+    /// nodes.conf and runs deferred actions.
     pub(crate) fn settle(&mut self, now: Now, out: &mut Out) {
         if self.clock.next.is_none() {
             return;
@@ -215,8 +217,8 @@ impl Cluster {
         }
     }
 
-    /// Whether we are a replica that cannot serve. Others send no clients to such a one, so they
-    /// hear of it at once.
+    /// Records whether this replica is loading. A change is broadcast at once, because peers send
+    /// no clients to a loading replica.
     fn loads(&mut self, now: Now, loading: bool, out: &mut Out) {
         if core::mem::replace(&mut self.data.loading, loading) != loading {
             self.picture.dirty = true;
@@ -224,7 +226,7 @@ impl Cluster {
         }
     }
 
-    /// Goes on with other settings; ports and files stay.
+    /// Applies changed directives. The bind address, ports and config file stay as they are.
     fn obey(&mut self, config: Config, out: &mut Out) {
         let old = core::mem::take(&mut self.config);
         self.config = Config {

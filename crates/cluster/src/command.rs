@@ -1,4 +1,4 @@
-//! The CLUSTER subcommands that change something.
+//! The CLUSTER subcommands that the control plane executes.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -15,10 +15,10 @@ use machine::{Level, Now, Out, Span};
 use wire::number::{parse_i64, parse_u64};
 use wire::slot::SLOTS;
 
-/// How long a forgotten node stays so, whatever others say, in seconds.
+/// How long gossip cannot add a forgotten node back, in seconds.
 pub(crate) const FORGET_SECONDS: u64 = 60;
 
-/// What is said in return: RESP without the line's end, or the text of an error.
+/// A RESP reply without its final CRLF, or an error text.
 pub(crate) type Answer = Result<String, String>;
 
 pub(crate) fn ok() -> Answer {
@@ -29,21 +29,21 @@ pub(crate) fn lossy(word: &[u8]) -> String {
     String::from_utf8_lossy(word).replace(['\r', '\n'], " ")
 }
 
-/// Whether a command's answer says only that something has begun: a failover.
+/// Whether the command only starts a failover, so that its reply need not wait for a save.
 fn only_begins(words: &[Vec<u8>]) -> bool {
     let is = |at: usize, name| words.get(at).is_some_and(|word| word.eq_ignore_ascii_case(name));
     is(0, b"failover") && !is(1, b"takeover")
 }
 
-/// A slot as clients write it.
+/// Parses a slot number.
 pub(crate) fn slot_number(word: &[u8]) -> Result<u16, String> {
     let slot = parse_u64(word).filter(|slot| *slot < SLOTS as u64);
     slot.map(|slot| slot as u16).ok_or("Invalid or out of range slot".into())
 }
 
 impl Cluster {
-    /// Runs a command. The reply leaves once the node serves by it and the file holds it; `kept`:
-    /// a replica has it, so that it does not depend on the file.
+    /// Runs a command. The reply waits until the data plane has applied the change and nodes.conf
+    /// is saved. `kept`: a replica has the change, so it does not depend on the file.
     pub(crate) fn command(&mut self, now: Now, command: &Command, kept: bool, out: &mut Out) {
         let Command { number, words, held } = command;
         let durable = match self.fate_of(command) {
@@ -58,7 +58,7 @@ impl Cluster {
         }
     }
 
-    /// Does several commands. Nothing of the bus comes in between.
+    /// Runs several commands with no bus packet processed in between.
     pub(crate) fn transaction(
         &mut self,
         now: Now,
@@ -216,7 +216,7 @@ impl Cluster {
     fn forget(&mut self, now: Now, id: &[u8], out: &mut Out) -> Answer {
         let until = NodeId::parse(id).and_then(|id| self.clock.forgotten.get(&id));
         if until.is_some_and(|until| now.mono < *until) && self.named(id).is_err() {
-            // Another node was told before, and has told us.
+            // CLUSTER FORGET on another node has already propagated here.
             return ok();
         }
         let key = self.named(id)?;

@@ -1,4 +1,4 @@
-//! What a deployment decides.
+//! The cluster's configuration directives.
 
 use crate::members::Place;
 use alloc::string::String;
@@ -10,13 +10,13 @@ use machine::{Address, Span};
 pub struct Config {
     /// Address that the bus listens on.
     pub bind: IpAddr,
-    /// `bind-source-addr`: where links to peers come from; none: as the system likes.
+    /// `bind-source-addr`: the source address of outbound links. `None` lets the OS choose.
     pub source: Option<IpAddr>,
-    /// Clients' port, as announced.
+    /// Client port.
     pub port: u16,
     /// Bus port.
     pub bus_port: u16,
-    /// What we want to be known by.
+    /// The address and names announced to peers.
     pub announce: Announce,
     /// `cluster-node-timeout` in milliseconds.
     pub node_timeout: u64,
@@ -31,13 +31,14 @@ pub struct Config {
     /// `cluster-fast-failover`: a primary whose process is gone is replaced without waiting for
     /// node-timeout.
     pub fast_failover: bool,
-    /// `cluster-busy-timeout` in milliseconds: a data plane that has said nothing for so long makes
-    /// the whole node silent. Zero: four times `node_timeout`.
+    /// `cluster-busy-timeout` in milliseconds: if the data plane stalls for this long, the node
+    /// stops sending bus packets. Zero: four times `node_timeout`.
     pub busy_timeout: u64,
     /// `repl-ping-replica-period` in seconds.
     pub replica_ping_period: u64,
-    /// `cluster-migration-barrier`: how many working replicas a primary keeps at the least when one
-    /// of them moves to a primary without any. None: `cluster-allow-replica-migration` forbids it.
+    /// `cluster-migration-barrier`: the minimum number of working replicas that a primary keeps
+    /// when one migrates to an orphaned primary. `None` if `cluster-allow-replica-migration` is
+    /// off.
     pub migration_barrier: Option<u64>,
     /// `cluster-link-sendbuf-limit`, in bytes; 0 if it is not set.
     pub link_limit: u64,
@@ -46,15 +47,15 @@ pub struct Config {
 /// `cluster-announce-*`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Announce {
-    /// Address; without it peers take the one we connect from.
+    /// IP address. If unset, peers use the source address of this node's links.
     pub ip: Option<String>,
-    /// Clients' port; zero: the one we listen on.
+    /// Client port; zero means the listening port.
     pub port: u16,
-    /// Bus port; zero: the one we listen on.
+    /// Bus port; zero means the listening port.
     pub bus_port: u16,
     /// Host name; may be empty.
     pub hostname: String,
-    /// A name for people; may be empty.
+    /// Human-readable node name; may be empty.
     pub human_name: String,
 }
 
@@ -87,7 +88,7 @@ impl Config {
         if self.link_limit == 0 { 1 << 30 } else { self.link_limit }
     }
 
-    /// Where peers are told that we are. The address may be empty.
+    /// The address announced to peers. Its IP may be empty.
     pub(crate) fn place(&self) -> Place {
         let or = |announced: u16, own: u16| if announced == 0 { own } else { announced };
         Place {
@@ -103,7 +104,7 @@ impl Config {
         Span::millis(self.node_timeout)
     }
 
-    /// For how long the data plane may say nothing.
+    /// How long the data plane may stall.
     pub(crate) fn busy_timeout(&self) -> Span {
         match self.busy_timeout {
             0 => Span::millis(self.node_timeout * 4),
@@ -117,13 +118,13 @@ impl Config {
     }
 }
 
-/// What a control plane is made from.
+/// The arguments of [`Cluster::new`](crate::Cluster::new).
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// The directives.
     pub config: Config,
-    /// Where chance comes from. Must differ from start to start.
+    /// The RNG seed. Must differ on every start.
     pub seed: u64,
-    /// The data plane, for mail.
+    /// The data plane's mailbox address.
     pub node: Address,
 }

@@ -1,4 +1,4 @@
-//! How a replica takes over from a primary that is dead.
+//! The candidate's side of a failover election: how a replica replaces a failed primary.
 
 use crate::cluster::Cluster;
 use crate::mail::ToNode;
@@ -9,18 +9,18 @@ use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, Touch, flag, own_flag, packet_flag};
 
-/// Gives FAIL time to get around.
+/// Milliseconds for the FAIL message to propagate.
 const DELAY: u64 = 500;
-/// Keeps elections of several shards apart, and siblings with the same data. Redis draws from 500,
-/// which is silence in every failover, where a vote takes milliseconds.
+/// Jitter that separates the elections of different shards, and of siblings with equal offsets.
+/// Redis uses 500 ms, which adds downtime to every failover although a vote takes milliseconds.
 const RANDOM_DELAY: u64 = 200;
-/// For every sibling that has more of the data.
+/// Added for each sibling with a higher replication offset.
 const RANK_DELAY: u64 = 1000;
-/// The same for a primary whose process is gone: nobody has to hear of its death first.
+/// The same in a fast failover, where no FAIL message has to propagate first.
 const FAST_RANK_DELAY: u64 = 100;
-/// For every shard whose primary is gone, too, and that comes before ours.
+/// Added for each earlier shard whose primary has also exited.
 const SHARD_DELAY: u64 = 150;
-/// Gives siblings' positions time to arrive.
+/// Time for the siblings' replication offsets to arrive.
 const EXCHANGE: u64 = 30;
 /// The end of a dead primary's replication stream is not waited for once the link has been silent
 /// for this long: its last packets may have been lost.
@@ -41,40 +41,40 @@ enum Stage {
     /// No election.
     #[default]
     Idle,
-    /// The primary's process is gone: the node reads its stream to the end, so that siblings can be
-    /// told how far we are.
+    /// The primary's process has exited. The data plane drains the replication stream, so that
+    /// siblings can be sent the final offset.
     Draining,
-    /// It begins at this time.
+    /// The election starts at this time.
     Delayed(Instant),
-    /// The node stops the stream.
+    /// The data plane is pausing the replication stream.
     Freezing,
     /// The epoch is being saved.
     Saving,
-    /// Votes were asked for at this time.
+    /// Votes were requested at this time.
     Voting(Instant),
 }
 
-/// What it rests on.
+/// Why the primary is considered failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Basis {
-    /// The primary is silent.
+    /// The primary timed out.
     #[default]
     Silence,
-    /// Its process is gone: its stream is read to its end.
+    /// Its process has exited, so its replication stream is drained first.
     Evidence,
-    /// The same, but that end did not come in time, and is not waited for again.
+    /// Its process has exited, but draining timed out and is not retried.
     Endless,
 }
 
-/// Our candidacy.
+/// The state of this replica's election.
 #[derive(Debug, Default)]
 pub(crate) struct Election {
-    /// Something happened that it may have waited for.
+    /// The election has to be re-evaluated at the end of this event-loop iteration.
     pub(crate) due: bool,
     stage: Stage,
     rank: u64,
     per_rank: u64,
-    /// How many shards elect before ours; none in an ordinary election.
+    /// How many shards elect before this one; zero in an ordinary election.
     turn: u64,
     basis: Basis,
     epoch: u64,
@@ -85,18 +85,18 @@ pub(crate) struct Election {
     since: Instant,
     /// The longest time a vote has taken.
     slowest: Span,
-    /// Why there is none was logged.
+    /// The reason why no election can start has been logged.
     told_why: bool,
-    /// The node was told to freeze.
+    /// The data plane was asked to pause the replication stream.
     frozen: bool,
-    /// The epoch of a victory that the node has yet to hear of.
+    /// The epoch of a won election that the data plane has not been notified of.
     won: Option<u64>,
-    /// Whoever asked for a vote before we held evidence that its primary is gone.
+    /// A vote request that arrived before this node had evidence of the primary's exit.
     pub(crate) parked: Option<(Instant, Key, Header)>,
 }
 
 impl Election {
-    /// Forgets everything of it, because the primary is another now.
+    /// Resets the election because the primary has changed.
     pub(crate) fn reset(&mut self) {
         *self = Election { slowest: self.slowest, ..Election::default() };
     }
@@ -112,19 +112,19 @@ impl Cluster {
         let manual = self.manual.is_ready();
         let dead = |(key, primary): (Key, &Member)| {
             let over = primary.is(flag::FAIL) || self.is_surely_gone(now, key);
-            // Who is only about to get its first slot has keys of it already.
+            // A shard that is importing its first slot already has keys.
             let counts = primary.slots() > 0 || self.slots.open.has_come();
             counts && (over && !self.config.replica_no_failover || manual)
         };
         self.members.me().is_replica() && self.members.my_primary().is_some_and(dead)
     }
 
-    /// Whether the process of our primary has ended.
+    /// Whether this replica's primary is confirmed to have exited.
     fn follows_the_gone(&self, now: Now) -> bool {
         self.members.my_primary().is_some_and(|(key, _)| self.is_surely_gone(now, key))
     }
 
-    /// Goes on with the election as far as it can.
+    /// Advances the election as far as possible.
     pub(crate) fn elect(&mut self, now: Now, out: &mut Out) {
         if !self.may_elect(now) {
             if self.election.stage != Stage::Idle || self.election.frozen {
@@ -132,19 +132,19 @@ impl Cluster {
                 self.thaw(out);
                 self.election.reset();
                 if had_votes {
-                    // Its voters withhold the primary's lease until they know.
+                    // Voters withhold the primary's lease until they learn of the withdrawal.
                     self.broadcast_pong(now, out);
                 }
             }
             return;
         }
-        // It may have spoken since, and died again.
+        // The primary may have come back since, and failed again.
         let held = |(_, primary): (Key, &Member)| primary.gone.is_held();
         if !self.members.my_primary().is_some_and(held) {
             self.election.basis = Basis::Silence;
         }
         if self.follows_the_gone(now) && self.election.basis == Basis::Silence {
-            // What was planned before rested on less, and the stream has to be read to its end.
+            // Exit evidence supersedes a timeout-based election: drain the stream first.
             self.thaw(out);
             self.election.stage = Stage::Idle;
             self.election.failures = 0;
@@ -260,7 +260,7 @@ impl Cluster {
             return self.delay(now, 0, 0, out);
         }
         if self.follows_the_gone(now) {
-            // These report their offsets only when asked.
+            // Redis and Valkey siblings report their offsets only when pinged.
             for conn in self.slow_siblings().filter_map(Member::conn).collect::<Vec<_>>() {
                 self.touch(now, conn, Touch::Ping, 0, out);
             }
@@ -271,7 +271,7 @@ impl Cluster {
         self.delay(now, delay, RANK_DELAY, out);
     }
 
-    /// Begins an election after a delay that grows with our rank among our siblings.
+    /// Schedules the election after a delay that grows with this replica's rank.
     fn delay(&mut self, now: Now, delay: u64, per_rank: u64, out: &mut Out) {
         let rank = self.rank();
         let delay = delay + rank * per_rank;
@@ -296,7 +296,7 @@ impl Cluster {
         let fast = self.election.per_rank == FAST_RANK_DELAY;
         let mut at = at;
         if fast && turn > self.election.turn {
-            // We had not heard of all deaths.
+            // More primaries have exited than was known when the delay was chosen.
             at = at + Span::millis((turn - self.election.turn) * SHARD_DELAY);
             self.election.turn = turn;
             self.election.stage = Stage::Delayed(at);
@@ -318,7 +318,7 @@ impl Cluster {
     fn freeze(&mut self, now: Now, out: &mut Out) {
         self.election.stage = Stage::Freezing;
         self.election.votes.clear();
-        // What came since we thawed may not be read yet.
+        // Data received since the stream was resumed may still be unread.
         let to_the_end = self.election.basis == Basis::Evidence && self.follows_the_gone(now);
         self.ask_freeze(now, to_the_end, out);
     }
@@ -331,7 +331,7 @@ impl Cluster {
         self.tell(ToNode::Freeze { epoch, to_the_end }, out);
     }
 
-    /// The node has stopped the stream: asks for votes once the epoch is saved.
+    /// Handles the data plane's pause of the stream. Requests votes once the epoch is saved.
     pub(crate) fn frozen(&mut self, now: Now, epoch: u64, out: &mut Out) {
         if self.election.epoch != epoch {
             return;
@@ -354,7 +354,7 @@ impl Cluster {
             self.log_start(out);
             return self.request_votes(now, epoch, out);
         }
-        // Others may have moved on meanwhile; the freeze holds for a newer epoch as well.
+        // The current epoch may have risen meanwhile; the pause also covers a newer epoch.
         let epoch = self.store.epochs.current.max(epoch - 1) + 1;
         self.store.epochs.current = epoch;
         self.election.epoch = epoch;
@@ -376,7 +376,8 @@ impl Cluster {
         let mut packet = self.packet(Body::AuthRequest);
         let manual = self.manual.is_ready();
         if manual || self.follows_the_gone(now) {
-            // Voters of other makes vote without FAIL then; those of ours look at their evidence.
+            // With this flag Redis and Valkey vote without FAIL. Holdfast voters check their own
+            // exit evidence.
             packet.header.packet_flags[0] |= packet_flag::FORCE_ACK;
             if let Some(own) = packet.header.own.as_mut().filter(|_| !manual) {
                 own.flags |= own_flag::GONE;
@@ -385,7 +386,7 @@ impl Cluster {
         self.broadcast(&packet, out);
     }
 
-    /// A vote came.
+    /// Counts a received vote.
     pub(crate) fn vote_in(&mut self, now: Now, from: Key, header: &Header) {
         let Stage::Voting(asked) = self.election.stage else { return };
         let voter = self.members.get(from).is_some_and(|member| member.is_voter());
@@ -401,7 +402,7 @@ impl Cluster {
         }
     }
 
-    /// Takes our primary's place in this epoch.
+    /// Replaces the primary, with `epoch` as the config epoch.
     pub(crate) fn win(&mut self, now: Now, epoch: u64) {
         let Some((old, _)) = self.members.my_primary() else { return };
         let slots = self.heritage(old);
@@ -423,7 +424,7 @@ impl Cluster {
         self.grants.start_over(now.mono);
     }
 
-    /// Tells the node and the log of a victory.
+    /// Logs a won election and promotes the data plane.
     pub(crate) fn take_over(&mut self, now: Now, out: &mut Out) {
         let Some(epoch) = self.election.won.take() else { return };
         out.log(Level::Warning, format_args!("Failover election won: I'm the new master."));
@@ -443,7 +444,7 @@ impl Cluster {
         }
     }
 
-    /// This attempt has failed; the next comes with a new epoch.
+    /// Abandons this attempt. The next one uses a new epoch.
     fn give_up(&mut self, now: Now, out: &mut Out) {
         self.thaw(out);
         let unread = matches!(self.election.stage, Stage::Draining | Stage::Freezing);

@@ -1,4 +1,4 @@
-//! Who is dead: suspicion by silence, death by the word of a majority.
+//! Failure detection and the cluster cron: PFAIL after a timeout, FAIL once a majority agrees.
 
 use crate::cluster::Cluster;
 use crate::members::{Key, Member, Place, Way};
@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Touch, flag};
 
-/// A report counts for this many node-timeouts.
+/// A failure report is valid for this many node timeouts.
 const REPORT_LIFE: u64 = 2;
-/// So many members can be looked at thoroughly in every cron.
+/// How many members one cron run can check in full.
 const MEMBERS_A_CRON: u64 = 20;
-/// A dead primary that nobody replaced may come back after this many.
+/// Node timeouts after which FAIL is cleared on a reachable primary that was not replaced.
 const UNDO_AFTER: u64 = 2;
 
 impl Cluster {
-    /// Looks after all members; ten times a second.
+    /// The cluster cron; runs ten times a second.
     pub(crate) fn cron(&mut self, now: Now, out: &mut Out) {
         self.clock.iteration += 1;
         self.look_at_data(now, out);
@@ -56,8 +56,8 @@ impl Cluster {
         self.picture.dirty |= all;
     }
 
-    /// In how many crons once all members are drawn anew for what only time has changed, and
-    /// looked at for orphans: with hundreds of them that takes a while, and once a second will do.
+    /// The number of cron runs between topology refreshes and orphan checks. These are slow with
+    /// hundreds of members, and once a second is enough.
     fn round(&self) -> u64 {
         (self.members.len() as u64 / MEMBERS_A_CRON).clamp(1, 10)
     }
@@ -75,14 +75,14 @@ impl Cluster {
                     Level::Warning,
                     format_args!(
                         "Cannot reach the node at {ip}:{port} on its cluster bus, port {bus_port}: \
-                         does it listen there, and does a firewall let us through?"
+                         check that it listens on that port and that no firewall blocks it"
                     ),
                 );
             }
             self.drop_member(key, out);
             return;
         }
-        // A lost SYN is tried again by the kernel ever more rarely; we do not wait for that.
+        // The kernel retransmits a lost SYN with exponential backoff; reconnect sooner.
         let give_up = Span(patience.0 / 2);
         let call = match member.way {
             Way::None => true,
@@ -94,7 +94,7 @@ impl Cluster {
         }
     }
 
-    /// PINGs whoever of five was not heard for longest.
+    /// Pings the member with the oldest PONG among five random ones.
     fn ping_at_random(&mut self, now: Now, out: &mut Out) {
         let keys = self.members.keys();
         let mut oldest = None;
@@ -115,8 +115,8 @@ impl Cluster {
         }
     }
 
-    /// A former primary of another make says that it is a replica only when it is asked anything;
-    /// until then we withhold the lease from its successor.
+    /// Pings replaced Redis or Valkey primaries. They announce their new role only when pinged, and
+    /// until then the successor's lease is withheld.
     fn ask_to_concede(&mut self, now: Now, out: &mut Out) {
         if !self.grants.successors {
             return;
@@ -158,9 +158,9 @@ impl Cluster {
             let quiet = now.mono.since(member.times.pong).0 > timeout.0 / share;
             // A replica may be a voter before long.
             let unheard = leasing && !self.grants.has_acknowledged(key);
-            // Linked again, it may be back: see `answered`.
+            // A reconnected node may have recovered: see `answered`.
             let returned = member.is(flag::FAIL);
-            // Gossip makes a voter seem heard, but renews no lease.
+            // Gossip refreshes a voter's PONG time, but renews no lease.
             let renews =
                 || self.grants.is_missing(key) || self.grants.is_due(key, timeout, now.mono);
             if quiet || unheard || returned || voter && renews() {
@@ -173,8 +173,8 @@ impl Cluster {
             return;
         }
         let Some(asked) = asked else { return };
-        // Whoever is silent for a node-timeout has been asked in its first half at the latest:
-        // to wait longer for the answer to that would tell us nothing.
+        // A node that is silent for a whole node timeout was pinged in its first half at the
+        // latest, so waiting longer for the PONG adds nothing.
         let half = Span(timeout.0 / 2);
         if silence > timeout && asked > half && !member.is(flag::PFAIL | flag::FAIL) {
             self.suspect(now, key, out);
@@ -189,11 +189,11 @@ impl Cluster {
         self.health.dirty = true;
         self.picture.dirty = true;
         self.mark_if_majority(now, key, out);
-        // Suspicion travels at once, not with the next PING that happens to be due.
+        // Broadcast PFAIL now instead of with the next scheduled PING.
         self.broadcast_pong(now, out);
     }
 
-    /// A primary says whether it takes a member for dead.
+    /// Adds (`ill`) or removes the failure report of primary `from` about a member.
     pub(crate) fn report(&mut self, now: Now, from: Key, about: Key, ill: bool, out: &mut Out) {
         let name = |key| self.members.get(key).map(Member::id);
         let (Some(from_id), Some(id)) = (name(from), name(about)) else { return };
@@ -214,7 +214,7 @@ impl Cluster {
         }
     }
 
-    /// How many reports still count.
+    /// Drops expired failure reports and counts the rest.
     pub(crate) fn count_reports(&mut self, now: Now, about: Key) -> usize {
         let life = Span(self.config.timeout().0 * REPORT_LIFE);
         let Some(member) = self.members.get_mut(about) else { return 0 };
@@ -240,7 +240,7 @@ impl Cluster {
         self.broadcast(&packet, out);
     }
 
-    /// Takes a member for dead.
+    /// Flags a member as FAIL.
     pub(crate) fn mark(&mut self, now: Now, key: Key) {
         if let Some(member) = self.members.get_mut(key) {
             member.set(flag::PFAIL, false);
@@ -250,8 +250,8 @@ impl Cluster {
         self.election.due = true;
     }
 
-    /// A member says itself that it has taken slots over: what was said of its death is older. Our
-    /// own file may have kept that from before we started.
+    /// Clears FAIL on a member that announces that it has taken over slots. The flag is older than
+    /// that, and may come from nodes.conf.
     pub(crate) fn alive_again(&mut self, key: Key, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         if member.is(flag::FAIL) {
@@ -264,21 +264,21 @@ impl Cluster {
         }
     }
 
-    /// Whether nobody is elected whom the voters of our make refuse. They vote for no replica of a
-    /// primary that they have heard from lately, nor does that one itself.
+    /// Whether Holdfast voters alone can block an election against `primary`. They refuse to vote
+    /// while they have heard from it recently, as does that primary itself.
     pub(crate) fn can_refuse(&self, primary: Key) -> bool {
         let voters = self.members.iter().filter(|(_, member)| member.is_voter());
         let refusing = voters.filter(|(key, member)| *key == primary || member.boot.is_some());
         refusing.count() + self.quorum() > self.members.voters()
     }
 
-    /// A member answered us: it may not be dead after all. `leased`: when we asked it, if it says
-    /// that it holds a lease.
+    /// Handles a PONG from a member, which may clear PFAIL or FAIL. `leased` is the time of the
+    /// PING if the member says that it holds a lease.
     ///
-    /// Redis leaves a dead primary with slots to its replicas for a while. Where our voters can
-    /// refuse them that helps nobody: it would neither be replaced nor be back, and where all slots
-    /// must be covered everything stood still. Its own replicas may be the only ones who hear it;
-    /// they believe it once a majority does.
+    /// Redis keeps FAIL on a primary with slots for a while, so that its replicas can take over. If
+    /// Holdfast voters would refuse those replicas, the primary would be neither replaced nor
+    /// restored, and a cluster that requires full coverage would stay down. Its own replicas may be
+    /// the only nodes that reach it, so they clear FAIL only once it holds a lease from a majority.
     pub(crate) fn answered(&mut self, now: Now, key: Key, leased: Option<Instant>, out: &mut Out) {
         let patience = Span(self.config.timeout().0 * UNDO_AFTER);
         let follows = self.members.my_primary().is_some_and(|(primary, _)| primary == key);

@@ -1,13 +1,13 @@
-//! Evidence that a primary's process is gone, which is better than its silence.
+//! Fast failure detection: evidence that a primary's process has exited.
 //!
-//! Silence needs node-timeout to mean anything. A process that ended leaves traces at once: both
-//! bus links between it and us are closed by its system, and the system refuses new ones. Evidence
-//! is held while any of these is so, and nothing has come from that process since:
-//! - both links ended by FIN or reset, three calls of its bus port within 60 to 200 ms and one of
-//!   its clients' port were refused (time running out or "unreachable" proves nothing), and a
-//!   majority of voters was heard within the last second, so that it is not we who are cut off;
-//! - both links ended, and another node answers at its address;
-//! - it says itself that it has started anew and does not know whether its data is the shard's
+//! Silence means nothing before the node timeout. An exit shows at once: the OS closes both bus
+//! links and refuses new connections. This node holds *exit evidence* while nothing has arrived
+//! from the process since one of these:
+//! - Both links ended with FIN or RST; three connections to its bus port within 60 to 200 ms and
+//!   one to its client port were refused (a timeout or "unreachable" proves nothing); and a
+//!   majority of voters was heard from within the last second, so this node is not partitioned.
+//! - Both links ended, and a different node answers at its address.
+//! - It announces that it has restarted and that its data may be stale
 //!   ([`own_flag::RECOVERING`](wire::bus::own_flag::RECOVERING)).
 
 use crate::cluster::Cluster;
@@ -17,49 +17,49 @@ use alloc::collections::BTreeMap;
 use machine::{CloseReason, Instant, Level, NetError, Now, Out, Span};
 use wire::bus::{Touch, flag};
 
-/// Between two calls.
+/// The interval between probes.
 const STEP: Span = Span::millis(40);
-/// The three refusals that count came no closer together than this,
+/// The minimum time spanned by the three refused probes.
 const NARROW: Span = Span::millis(60);
-/// and no further apart.
+/// The maximum time spanned by them.
 const WIDE: Span = Span::millis(200);
-/// How long it is looked for evidence, and how old word from the voters may be.
+/// How long probing lasts, and how recently the voters must have been heard from.
 const SEARCH: Span = Span::millis(1000);
-/// Confirmations of others count for node-timeout, and at least for so long; who holds evidence
-/// repeats it in every packet.
+/// The minimum validity of a peer's confirmation, which otherwise lasts for the node timeout. A
+/// node that holds evidence repeats it in every packet.
 const CONFIRMED: Span = Span::millis(5000);
-/// How long FAIL waits for a replica that can take over without: FAIL stops other shards, too.
+/// How long FAIL is postponed for a fast failover, because FAIL also stops other shards.
 const GRACE: Span = Span::millis(1000);
 
-/// How far our own evidence is.
+/// The state of this node's own evidence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Stage {
     #[default]
     None,
-    /// Both links ended at this time; calls go out.
+    /// Both links ended at this time; probing is in progress.
     Search(Instant),
-    /// Since then.
+    /// Evidence has been held since this time.
     Held(Instant),
 }
 
-/// What speaks for the process of a member being gone.
+/// The evidence that a member's process has exited.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gone {
     stage: Stage,
-    /// The links that its system closed: ours to it, its to us.
+    /// Whether the peer closed the outbound link, and the inbound link.
     ended: [bool; 2],
-    /// When the last three calls were refused.
+    /// When the last three probes were refused.
     refusals: [Option<Instant>; 3],
-    /// The clients' port refused a call, too.
+    /// The client port refused a probe too.
     shut: bool,
-    /// When the next call is due.
+    /// When the next probe is due.
     next: Option<Instant>,
-    /// Who else holds evidence, and when they said so.
+    /// The peers that hold evidence, and when they last said so.
     confirmed: BTreeMap<Key, Instant>,
 }
 
 impl Gone {
-    /// Whether we hold evidence ourselves.
+    /// Whether this node holds evidence itself.
     pub(crate) fn is_held(&self) -> bool {
         matches!(self.stage, Stage::Held(_))
     }
@@ -71,9 +71,9 @@ impl Gone {
     }
 }
 
-/// Gathering it.
+/// Collecting exit evidence.
 impl Cluster {
-    /// A link with a member ended; `ours`: we had made it.
+    /// Handles a closed link; `ours` means outbound. Starts probing once the peer has closed both.
     pub(crate) fn link_ended(
         &mut self,
         now: Now,
@@ -94,7 +94,7 @@ impl Cluster {
             member.gone.stage = Stage::Search(now.mono);
             member.gone.next = Some(now.mono);
             self.clock.arm(now.mono);
-            // Are we among the living ourselves?
+            // Check that this node is not the one that is partitioned.
             self.ping_voters(now, out);
         }
     }
@@ -108,7 +108,7 @@ impl Cluster {
         }
     }
 
-    /// Calls whoever is due to be called.
+    /// Sends the probes that are due.
     pub(crate) fn search(&mut self, now: Now, out: &mut Out) {
         for key in self.members.keys() {
             let Some(member) = self.members.get_mut(key) else { continue };
@@ -116,7 +116,7 @@ impl Cluster {
                 continue;
             };
             if now.mono.since(since) > SEARCH {
-                // Links that end later begin it anew.
+                // Probing restarts if links end again.
                 member.gone = Gone::default();
                 continue;
             }
@@ -137,7 +137,7 @@ impl Cluster {
         }
     }
 
-    /// A call ended without a connection.
+    /// Handles a probe that failed to connect.
     pub(crate) fn probe_failed(
         &mut self,
         now: Now,
@@ -166,7 +166,7 @@ impl Cluster {
         }
     }
 
-    /// Someone answers there. If it is the process itself, it will say so.
+    /// Handles a probe that connected. If the process is alive, its packets will show that.
     pub(crate) fn probe_answered(&mut self, key: Key) {
         if let Some(member) = self.members.get_mut(key)
             && !member.gone.is_held()
@@ -176,7 +176,7 @@ impl Cluster {
         }
     }
 
-    /// Another node answers where this one was.
+    /// Handles a different node answering at this member's address.
     pub(crate) fn displaced(&mut self, now: Now, key: Key, out: &mut Out) {
         let searched = |member: &Member| matches!(member.gone.stage, Stage::Search(_));
         if self.members.get(key).is_some_and(searched) {
@@ -195,7 +195,7 @@ impl Cluster {
         }
     }
 
-    /// It says itself that it is another process than the one that held the lease.
+    /// Handles a member's RECOVERING flag: the process that held the lease has exited.
     pub(crate) fn said_recovering(&mut self, now: Now, key: Key, out: &mut Out) {
         if self.members.is_replaceable(key) && self.config.fast_failover {
             self.hold(now, key, out);
@@ -221,7 +221,7 @@ impl Cluster {
         self.reconsider_vote(now, key, out);
     }
 
-    /// Something came from the process itself.
+    /// Discards the evidence because a packet arrived from the process.
     pub(crate) fn not_gone(&mut self, key: Key) {
         if let Some(member) = self.members.get_mut(key)
             && (member.gone.stage != Stage::None || member.gone.ended != [false; 2])
@@ -229,13 +229,13 @@ impl Cluster {
             let held = member.gone.is_held();
             member.gone = Gone::default();
             if held && member.is(flag::PFAIL) {
-                // Whoever speaks is alive.
+                // The packet also shows that the node is reachable.
                 member.set(flag::PFAIL, false);
             }
         }
     }
 
-    /// A node that tells of evidence says whether it holds any about this one.
+    /// Records whether Holdfast node `by` holds exit evidence about a member.
     pub(crate) fn confirm(&mut self, now: Now, by: Key, about: Key, holds: bool) {
         let Some(member) = self.members.get_mut(about) else { return };
         if holds {
@@ -247,9 +247,10 @@ impl Cluster {
     }
 }
 
-/// Using it.
+/// Acting on exit evidence.
 impl Cluster {
-    /// Whether we hold evidence, and enough of the other nodes that can tell do, too.
+    /// Whether this node holds evidence, and at least half of the reachable Holdfast peers (one or
+    /// more) confirm it.
     pub(crate) fn is_surely_gone(&self, now: Now, key: Key) -> bool {
         let Some(member) = self.members.get(key).filter(|member| member.gone.is_held()) else {
             return false;
@@ -272,8 +273,7 @@ impl Cluster {
         with >= 1 && 2 * with >= all
     }
 
-    /// Whether to leave others a moment to replace it, or itself to decide, before it is called
-    /// dead.
+    /// Whether to postpone FAIL, to leave time for a fast failover or a restart.
     pub(crate) fn postpones_fail(&self, now: Now, key: Key) -> bool {
         self.members.get(key).is_some_and(|member| {
             matches!(member.gone.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
@@ -288,8 +288,8 @@ impl Cluster {
         member.trust.leaving && member.times.heard.is_some_and(recent)
     }
 
-    /// How many primaries that are gone come before this one: their shards elect one after the
-    /// other, because a voter has one vote an epoch.
+    /// How many exited primaries have a smaller ID. Their shards elect one after another, because a
+    /// voter has one vote per epoch.
     pub(crate) fn shard_rank(&self, key: Key) -> u64 {
         let Some(id) = self.members.get(key).map(Member::id) else { return 0 };
         let before = |m: &Member| m.is_voter() && m.gone.is_held() && m.id() < id;

@@ -1,4 +1,4 @@
-//! What nodes say of third ones.
+//! The gossip section of PING, PONG and MEET packets.
 
 use crate::cluster::Cluster;
 use crate::members::{Key, Member, Place};
@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 use machine::{Level, Now, Out, Span, UnixMicros};
 use wire::bus::{Gossip, flag, gossip_flag};
 
-/// A PONG may seem to come from the future by this much, in seconds' rounding and clocks.
+/// How far a gossiped PONG time may lie in the future (rounding, clock skew), in microseconds.
 const TOLERANCE: u64 = 500_000;
 
 impl Cluster {
-    /// The gossip section of a packet: a few members at random, and all suspects.
+    /// Builds a gossip section: a few random members, and all that are PFAIL or have exited.
     pub(crate) fn gossip(&mut self, to: Option<Key>) -> Vec<Gossip> {
         let fit = |member: &Member| {
             !member.is(flag::HANDSHAKE | flag::NO_ADDRESS | flag::PFAIL)
@@ -40,7 +40,7 @@ impl Cluster {
         keys.iter().filter_map(|key| self.members.get(*key)).map(entry).collect()
     }
 
-    /// Takes in what a known sender says of others.
+    /// Processes the gossip section of a known sender.
     pub(crate) fn take_gossip(&mut self, now: Now, sender: Key, all: &[Gossip], out: &mut Out) {
         for about in all {
             let id = NodeId(about.name);
@@ -86,14 +86,14 @@ impl Cluster {
         if about.flags & (flag::NO_ADDRESS | flag::HANDSHAKE) != 0 || forgotten {
             return;
         }
-        // Suspicion is the speaker's; only the role is taken over.
+        // Adopt only the role: failure flags are the sender's own view.
         let flags = about.flags & (flag::PRIMARY | flag::REPLICA | flag::NO_FAILOVER);
         let mut member = Member::new(id, flags, now.mono);
         member.set_place(place(about));
         self.members.add(member);
     }
 
-    /// A PING came from elsewhere than we believed the node to be.
+    /// Updates a member's address if it has changed, and reconnects.
     pub(crate) fn update_place(&mut self, key: Key, place: Place, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         if *member.place() == place || place.ip.is_empty() {

@@ -42,7 +42,7 @@ const INTERNAL: u64 = 1 << 63;
 pub(crate) const MAY_BE_REPLACED: &str =
     "My replicas do not answer, and may have taken over. Try again in a moment.";
 
-/// See the module's documentation.
+/// The slot handoffs in progress on this node.
 #[derive(Debug, Default)]
 pub(crate) struct Handoffs {
     waiting: Vec<Waiting>,
@@ -67,14 +67,14 @@ struct Waiting {
 struct Source {
     slot: u16,
     key: Key,
-    /// Its process when the command came. A later one may have forgotten the migration.
+    /// The source's boot ID when the command arrived. A restart may lose the migration.
     boot: Option<u64>,
     request_at: Instant,
     /// It has answered that a third node has the slot.
     moved_elsewhere: bool,
 }
 
-/// What becomes of a waiting command.
+/// What to do with a waiting command.
 enum Verdict {
     Run,
     Wait,
@@ -83,7 +83,7 @@ enum Verdict {
 
 /// The target, and the conditions for any SETSLOT.
 impl Cluster {
-    /// A command came from the data plane.
+    /// Handles a command from the data plane.
     pub(crate) fn command_in(&mut self, now: Now, command: Command, out: &mut Out) {
         let source = self.fate_of(&command).and_then(|(slot, fate)| self.source_for(slot, fate));
         self.advance(now, Waiting { command, since: now.mono, source }, out);
@@ -264,7 +264,7 @@ impl Cluster {
         }
     }
 
-    /// This node has given a slot to `target`, which has to hear of it.
+    /// Records that this node has released a slot, to be announced to `target`.
     pub(crate) fn mark_released(&mut self, slot: u16, target: Key) {
         self.slots.open.released.insert(slot, target);
         self.slots.open.handoffs.announce_at = Instant(0);

@@ -1,4 +1,4 @@
-//! How nodes come to know one another, and part.
+//! Adding nodes by handshake (CLUSTER MEET), and removing them.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -7,11 +7,11 @@ use core::net::IpAddr;
 use machine::{ConnId, Level, Now, Out};
 use wire::bus::{Header, Touch, flag};
 
-/// How many nodes that asked us to may be greeted at a time.
+/// The maximum number of concurrent handshakes started by incoming MEET packets.
 const GREETINGS: usize = 128;
 
 impl Cluster {
-    /// Begins to greet a node at an address, unless that is going on.
+    /// Starts a handshake with an address, unless one is in progress.
     pub(crate) fn greet(&mut self, now: Now, ip: IpAddr, port: u16, bus_port: u16) {
         let place = Place { ip: alloc::format!("{ip}"), port, bus_port, plain_port: 0 };
         self.add_stranger(now, place, flag::MEET);
@@ -31,7 +31,7 @@ impl Cluster {
         self.members.add(member);
     }
 
-    /// A stranger wants us in its cluster: greet it in turn, to learn that it is where it says.
+    /// Handles a MEET from an unknown node: starts a handshake to verify its address.
     pub(crate) fn met_by(&mut self, now: Now, conn: ConnId, header: &Header) {
         let greeted = |member: &Member| member.is(flag::HANDSHAKE) && !member.is(flag::MEET);
         if self.members.others().filter(|(_, member)| greeted(member)).count() >= GREETINGS {
@@ -41,7 +41,7 @@ impl Cluster {
         self.add_stranger(now, place, 0);
     }
 
-    /// Others know which address of ours they reach us by.
+    /// Learns this node's IP from the local address of an inbound link.
     pub(crate) fn learn_own_address(&mut self, conn: ConnId, touch: Touch, out: &mut Out) {
         let local = self.links.get(conn).and_then(|link| link.local);
         let me = self.members.me_mut();
@@ -58,7 +58,8 @@ impl Cluster {
         }
     }
 
-    /// The end of our link says its name. Whether the packet is to be worked on.
+    /// Checks the sender's ID on an outbound link, and completes a handshake. Returns whether to
+    /// process the packet.
     pub(crate) fn introduce(
         &mut self,
         now: Now,
@@ -73,7 +74,7 @@ impl Cluster {
         let Some(member) = self.members.get_mut(key) else { return false };
         if member.is(flag::HANDSHAKE) {
             if sender.is_some() || ourselves {
-                // We know it already (or it is we ourselves).
+                // The node is already known, or is this node.
                 let place = self.place_of(conn, header);
                 self.drop_member(key, out);
                 if let Some(known) = sender {
@@ -108,7 +109,7 @@ impl Cluster {
         self.store.epochs.current = self.store.epochs.current.max(header.current_epoch);
     }
 
-    /// Forgets a member altogether.
+    /// Removes a member with its link and slots.
     pub(crate) fn drop_member(&mut self, key: Key, out: &mut Out) {
         self.hang_up(key, out);
         self.slots.clear(key, &mut self.members);

@@ -1,4 +1,4 @@
-//! Whether the cluster is up, as we see it.
+//! This node's view of `cluster_state`, and detection of a stalled data plane.
 
 use crate::cluster::Cluster;
 use crate::recovery::Recovery;
@@ -6,41 +6,41 @@ use crate::version::Version;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::flag;
 
-/// A primary that starts waits this long before it says that all is well.
+/// How long a primary waits after startup before it reports `cluster_state:ok`.
 const WRITABLE_DELAY: Span = Span::millis(2000);
 const MIN_REJOIN: u64 = 500;
 const MAX_REJOIN: u64 = 5000;
 
-/// A data plane is told to be busy after this long.
+/// How long the data plane may stall before it is announced as busy.
 const BUSY_AFTER: Span = Span::millis(1000);
 
-/// Whether the data plane is in a long turn, to judge by its mail.
+/// Whether the data plane is stalled, judging by its last report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Busy {
     #[default]
     No,
-    /// Peers are told.
+    /// Stalled briefly; packets carry the BUSY flag.
     Yes,
-    /// For so long that the node is as good as dead: we are silent, so that it is replaced.
+    /// Stalled beyond `cluster-busy-timeout`; no packets are sent, so that a replica takes over.
     Stuck,
 }
 
-/// See the module's documentation.
+/// The cluster state and the inputs that it was computed from.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     pub(crate) ok: bool,
     /// Primaries with slots.
     pub(crate) size: usize,
-    /// The configuration that this was judged by.
+    /// The configuration version that the state was computed from.
     as_of: Version,
-    /// It is to be judged anew though that is the same.
+    /// Forces recomputation even if that version is unchanged.
     pub(crate) dirty: bool,
     pub(crate) busy: Busy,
-    /// Whether we keep silent after a start.
+    /// The recovery of a restarted primary.
     pub(crate) recovery: Recovery,
-    /// When we began to look.
+    /// When nodes.conf was loaded.
     pub(crate) first: Instant,
-    /// When we were last among a minority.
+    /// When this node was last in a minority partition.
     pub(crate) minority: Option<Instant>,
     /// Some member may be stepping down: see [`crate::stepdown`].
     pub(crate) stepdowns: bool,
@@ -49,7 +49,7 @@ pub(crate) struct Health {
 }
 
 impl Cluster {
-    /// Looks how long the data plane has said nothing.
+    /// Checks how long ago the data plane last reported.
     pub(crate) fn look_at_data(&mut self, now: Now, out: &mut Out) {
         let quiet = now.mono.since(self.data.said);
         let busy = if quiet > self.config.busy_timeout() {
@@ -64,10 +64,13 @@ impl Cluster {
             let ms = quiet.as_millis();
             out.log(
                 Level::Warning,
-                format_args!("Commands have not run for {ms} ms: silent until they do"),
+                format_args!(
+                    "Command processing stalled for {ms} ms (cluster-busy-timeout); suspending \
+                     cluster heartbeats"
+                ),
             );
         } else if before == Busy::Stuck && busy != before {
-            out.log(Level::Notice, format_args!("Commands run again"));
+            out.log(Level::Notice, format_args!("Command processing and heartbeats resumed"));
         }
     }
 
@@ -76,14 +79,14 @@ impl Cluster {
         self.members.voters() / 2 + 1
     }
 
-    /// Redis gives a newer claim time to arrive before a primary serves again. Where all voters are
-    /// of our make, a lease says that there is none.
+    /// Whether no newer claim can exist. Redis waits for one before a primary serves again; if all
+    /// voters are Holdfast nodes, holding a lease rules it out.
     fn is_unrivalled(&self, now: Now) -> bool {
         let mut voters = self.members.iter().filter(|(_, member)| member.is_voter());
         self.grants.has_lease(now.mono) && voters.all(|(_, member)| member.boot.is_some())
     }
 
-    /// Whether to look anew if the cluster is up.
+    /// Whether the cluster state has to be recomputed.
     pub(crate) fn state_is_old(&self) -> bool {
         self.health.dirty || self.health.as_of != self.version()
     }
@@ -107,7 +110,7 @@ impl Cluster {
             .filter(|(_, member)| !member.is(flag::PFAIL) || self.may_be_restarting(now, member))
             .count();
         let majority = reachable >= self.quorum();
-        // Those whose processes are gone are not cut off from us, and know nothing newer.
+        // Voters that have exited are not behind a partition, and know nothing newer.
         let gone = members.iter().filter(|(_, m)| m.is_voter() && m.gone.is_held()).count();
         if reachable + gone < self.quorum() {
             self.health.minority = Some(now.mono);

@@ -1,8 +1,8 @@
-//! What nodes tell of themselves in extensions of PING, PONG and MEET: host name, a name for
-//! people, the shard's name, nodes that were forgotten.
+//! The extensions of PING, PONG and MEET: hostname, human-readable name, shard ID and forgotten
+//! nodes.
 //!
-//! Nodes of 7.0 know the host name only and log whatever else they are sent, in every packet; so
-//! the rest goes to those alone that have shown that they know it.
+//! Redis 7.0 knows only the hostname and logs every other extension in every packet, so the others
+//! are sent only to nodes that have shown support for them.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -12,7 +12,7 @@ use machine::{Now, Out, Span};
 use wire::bus::{Extension, Header, packet_flag};
 
 impl Cluster {
-    /// The extensions of a packet to this member; none: we do not know to whom it goes.
+    /// Builds the extensions of a packet to `to`, which is `None` for an unknown receiver.
     pub(crate) fn extensions(&self, now: Now, to: Option<Key>) -> Vec<Extension> {
         let label = self.members.me().label();
         let mut all = Vec::new();
@@ -35,7 +35,7 @@ impl Cluster {
         all
     }
 
-    /// A known sender told this of itself.
+    /// Processes the extensions of a known sender.
     pub(crate) fn extensions_in(
         &mut self,
         now: Now,
@@ -76,7 +76,7 @@ impl Cluster {
         }
     }
 
-    /// A replica is of its primary's shard.
+    /// Makes this replica adopt its primary's shard ID.
     pub(crate) fn share_shard(&mut self) {
         let Some((_, primary)) = self.members.my_primary() else { return };
         let shard = primary.label().shard;
@@ -91,7 +91,7 @@ impl Cluster {
         if key == self.members.my_key() || ours {
             return;
         }
-        // Nobody forgets for longer than CLUSTER FORGET does.
+        // Cap the time at that of CLUSTER FORGET.
         let span = Span::secs(seconds.min(crate::command::FORGET_SECONDS));
         self.clock.forgotten.insert(id, now.mono + span);
         self.drop_member(key, out);

@@ -1,25 +1,25 @@
-//! Until when we may write.
+//! The write lease: until when this primary may accept writes.
 //!
-//! A voter's PONG to a PING of ours is ground for a lease of node-timeout, counted from when the
-//! PING was *sent*. Three rules keep the leases of an old and a new owner apart:
-//! 1. A voter withholds ground from whoever claims slots that it knows to be another's, and from
-//!    whoever claims slots that it has said to be its own.
-//! 2. A voter that learns of a takeover withholds ground from the new owner until it has not heard
-//!    from the old one for node-timeout, or the old one has conceded.
-//! 3. Our own voice counts only once our claim is *acknowledged*: so many other voters have granted
-//!    it a lease that a rival for our seat, who would count its own voice too, can find no majority
+//! A voter's PONG is a *grant* of a lease of one node timeout, counted from when the PING was
+//! *sent*. Three rules keep the leases of an old and a new owner from overlapping:
+//! 1. A voter withholds its grant from a node that claims slots which the voter knows to be another
+//!    node's, or has announced as its own.
+//! 2. A voter that learns of a failover withholds its grant from the new owner until the old one
+//!    has been silent for the node timeout, or has conceded.
+//! 3. A primary's own grant counts only once its claim is *acknowledged*: so many other voters have
+//!    granted it a lease that a rival for its slots, also counting itself, cannot find a majority
 //!    among the rest. Fewer voters suffice if each of them saw the slots pass directly from a
 //!    primary whose claim was acknowledged and which has saved its concession: then there is no
 //!    rival. nodes.conf records an acknowledged claim, so it holds after a restart.
 //!
-//! A primary without slots has no voice. It gets its lease from the voters alone, and needs it to
+//! A primary without slots is not a voter. It gets its lease from the voters alone, and needs it to
 //! import its first slot.
 //!
-//! An acknowledgement counts for as long as we live, and for as long as that voter has not given it
-//! to a rival: it must not forget. So a voter that has yet to save our claim withholds the ground;
-//! with a ground alone that it may forget, the third rule would not hold.
+//! An acknowledgement counts for the life of this process, as long as that voter has not given it
+//! to a rival, so the voter must not forget it. A voter therefore withholds its grant until it has
+//! saved the claim; otherwise rule 3 would not hold.
 //!
-//! Our own voice obeys the second rule as well: it is the only one where nobody else has slots.
+//! A primary's own grant also obeys rule 2: it is the only grant if no other node has slots.
 
 use crate::cluster::{CRON, Cluster};
 use crate::mail::ToNode;
@@ -33,16 +33,16 @@ use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Now, Out, Span};
 use wire::bus::{Header, SlotSet, Touch, own_flag};
 
-/// Taken off the lease for what clocks and turns may be apart.
+/// Subtracted from the lease to allow for clock drift and event-loop latency.
 const MARGIN: Span = Span::millis(10);
 
-/// A lease is renewed by PINGs that leave every so often at the least; with a node-timeout of less
-/// than two rounds one late answer ends it, and the margin is a good part of what is left.
+/// The shortest usable node timeout. The cron sends the renewing PINGs, so below two cron periods
+/// one late PONG ends the lease, and the margin takes much of what is left.
 const SHORTEST: Span = Span(CRON.0 * 2);
 
-/// For how long a new primary without a lease asks for it
+/// How long a new primary without a lease keeps requesting one at a high rate.
 const EAGER: Span = Span::millis(3000);
-/// as often as this.
+/// The interval between those requests.
 const AGAIN: Span = Span::millis(10);
 
 /// A voter's answer to a PING.
@@ -54,40 +54,40 @@ pub(crate) enum Answer {
     GrantedToHeir,
 }
 
-/// What others have granted us.
+/// The lease grants that this node has received.
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
-    /// PINGs sent before our claim was said are no ground.
+    /// When this node's claim was announced. Earlier PINGs earn no grant.
     pub(crate) since: Instant,
-    /// When the last PING was sent that each has answered over a link that still stands.
+    /// Per voter, the send time of the last granted PING on a link that is still up.
     granted: BTreeMap<Key, Instant>,
-    /// Who has acknowledged our claim.
+    /// The nodes that have acknowledged this node's claim.
     acknowledged: BTreeSet<Key>,
-    /// Who has answered [`Answer::GrantedToHeir`].
+    /// The nodes that have answered [`Answer::GrantedToHeir`].
     inherited: BTreeSet<Key>,
     /// Our claim has slots and is not acknowledged yet.
     unconfirmed: bool,
     /// When to log that there is still no lease, unless that has been logged.
     warn_at: Option<Instant>,
-    /// Whose last answer was no ground.
+    /// The nodes whose last PONG was not a grant.
     refused: BTreeSet<Key>,
-    /// When the PINGs were sent that each connection has yet to answer.
+    /// Per connection, the send times of unanswered PINGs.
     flights: BTreeMap<ConnId, VecDeque<Instant>>,
     /// Links whose voter has announced its exit.
     leaving: BTreeSet<ConnId>,
     last: Lease,
-    /// Something has changed that the lease depends on, time apart.
+    /// An input of the lease other than time has changed.
     pub(crate) moved: bool,
-    /// Members whose word counts.
+    /// The primaries with slots.
     voters: Vec<Key>,
-    /// The configuration that these are from.
+    /// The configuration version that `voters` was computed from.
     as_of: Version,
     /// Some member may have taken over from one that has not conceded yet.
     pub(crate) successors: bool,
 }
 
 impl Grants {
-    /// A PING or MEET left.
+    /// Records that a PING or MEET was sent.
     pub(crate) fn asked(&mut self, conn: ConnId, now: Instant) {
         self.flights.entry(conn).or_default().push_back(now);
     }
@@ -97,7 +97,7 @@ impl Grants {
         self.flights.get(&conn).is_some_and(|sent| !sent.is_empty())
     }
 
-    /// A PONG came. Returns when the PING was sent.
+    /// Records a PONG. Returns when its PING was sent.
     pub(crate) fn answered(&mut self, conn: ConnId, from: Key, answer: Answer) -> Option<Instant> {
         let sent = self.flights.get_mut(&conn).and_then(VecDeque::pop_front)?;
         self.moved = true;
@@ -118,7 +118,7 @@ impl Grants {
         self.leaving.insert(conn);
     }
 
-    /// A link is over, and what came over it with it.
+    /// Handles a closed link, which voids the grant received on it.
     pub(crate) fn unlinked(&mut self, conn: ConnId, to: Key) {
         self.moved = true;
         self.flights.remove(&conn);
@@ -136,23 +136,23 @@ impl Grants {
         self.warn_at = Some(now + EAGER);
     }
 
-    /// Whether the node may write, as it was last told.
+    /// Whether the lease last sent to the data plane is still valid.
     pub(crate) fn has_lease(&self, now: Instant) -> bool {
         self.last.allows(now)
     }
 
-    /// Whether this one has acknowledged our claim.
+    /// Whether `who` has acknowledged this node's claim.
     pub(crate) fn has_acknowledged(&self, who: Key) -> bool {
         self.acknowledged.contains(&who)
     }
 
-    /// Whether half of the lease is over and this voter has not been asked since it began.
+    /// Whether less than half of the lease is left and this voter's grant needs renewing.
     pub(crate) fn is_due(&self, voter: Key, timeout: Span, now: Instant) -> bool {
         let old = |sent: &Instant| now.since(*sent).0 > timeout.0 / 4;
         !self.last.allows(now + Span(timeout.0 / 2)) && self.granted.get(&voter).is_none_or(old)
     }
 
-    /// Whether to ask this one again soon.
+    /// Whether this voter's grant is missing, so that it should be pinged again soon.
     pub(crate) fn is_missing(&self, from: Key) -> bool {
         self.refused.contains(&from)
             || !self.granted.contains_key(&from)
@@ -161,16 +161,16 @@ impl Grants {
 }
 
 impl Cluster {
-    /// Warns of a node-timeout with which no lease can last.
+    /// Warns if the node timeout is too short to sustain a lease.
     pub(crate) fn warn_of_timeout(&self, out: &mut Out) {
         let (timeout, shortest) = (self.config.timeout(), SHORTEST.as_millis());
         if timeout < SHORTEST {
             out.log(
                 Level::Warning,
                 format_args!(
-                    "WARNING: cluster-node-timeout is {} milliseconds. With less than {shortest} \
-                     primaries will refuse writes again and again: they write under a lease that \
-                     ends {} milliseconds before that time is over, and renew it every {}.",
+                    "WARNING: cluster-node-timeout is {} milliseconds. Below {shortest} ms, \
+                     primaries reject writes intermittently: the write lease ends {} ms before \
+                     the timeout and is renewed every {} ms. Raise cluster-node-timeout.",
                     timeout.as_millis(),
                     MARGIN.as_millis(),
                     CRON.as_millis()
@@ -191,7 +191,7 @@ impl Cluster {
         }
     }
 
-    /// Tells the node that it may write no more.
+    /// Revokes the data plane's write lease.
     pub(crate) fn revoke_lease(&mut self, out: &mut Out) {
         if self.grants.last != Lease(None) {
             self.grants.last = Lease(None);
@@ -221,7 +221,7 @@ impl Cluster {
                 || voters(&self.grants.inherited) >= quorum - 1)
     }
 
-    /// Works out the lease, and mails it when it has moved.
+    /// Recomputes the lease, and sends it to the data plane if it has changed.
     pub(crate) fn renew_lease(&mut self, now: Now, out: &mut Out) {
         let version = self.version();
         if core::mem::replace(&mut self.grants.as_of, version) != version {
@@ -235,7 +235,7 @@ impl Cluster {
         self.grants.moved = false;
         let lease = Lease(self.lease(now.mono));
         let missed = lease == Lease(None) && self.members.me().is_voter();
-        // It never moves back while its links stand, but a link may have died.
+        // The lease only grows while the links stay up, but a link may have closed.
         if lease != self.grants.last {
             self.grants.last = lease;
             self.grants.warn_at = Some(now.mono + EAGER);
@@ -263,7 +263,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a replica may have been elected in our place without our hearing of it.
+    /// Whether a replica may have replaced this primary without its knowledge.
     pub(crate) fn may_have_successor(&self, now: Now) -> bool {
         let lately = |at| now.mono.since(at) < self.config.timeout();
         let in_touch =
@@ -271,8 +271,8 @@ impl Cluster {
         !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
     }
 
-    /// Whether the lease is what it was, without working it out. A lone primary's grows with time,
-    /// and what we have promised to others comes to an end.
+    /// Whether the lease is known to be unchanged without recomputing it. A sole primary's lease
+    /// grows with time, and votes and withheld grants expire.
     fn keeps_lease(&self, now: Instant) -> bool {
         let trust = &self.members.me().trust;
         let free = trust.voted.is_none() && trust.withheld_until.is_none();
@@ -296,7 +296,7 @@ impl Cluster {
         format!("quorum is {quorum}, {refused} of {others} other primaries refused renewal{claim}")
     }
 
-    /// A new primary asks those who have not acknowledged its claim: they were saving it.
+    /// On a new primary, pings the nodes whose grant is missing: they were still saving its claim.
     pub(crate) fn ask_missing(&mut self, now: Now, out: &mut Out) {
         if self.grants.last != Lease(None) || now.mono.since(self.grants.since) >= EAGER {
             return;
@@ -323,7 +323,7 @@ impl Cluster {
         let granted = granted.iter().filter(|(key, _)| voter(key));
         let mut grounds: Vec<Instant> = granted.map(|(_, sent)| *sent).collect();
         if self.store.epochs.acknowledged.is_some() && self.grants_itself(now) {
-            // Rounded, so that a lone primary's lease does not move at every turn.
+            // Rounded, so that a sole primary's lease does not change in every iteration.
             grounds.push(if size == 1 { Instant(now.0 / TICK * TICK) } else { now });
         }
         if grounds.len() < quorum {
@@ -335,20 +335,20 @@ impl Cluster {
         (until > now).then_some(until)
     }
 
-    /// Whether our own voice is ground for our lease.
+    /// Whether this node's own grant counts towards its lease.
     fn grants_itself(&self, now: Instant) -> bool {
         let trust = &self.members.me().trust;
         !self.may_be_replaced(trust, now) && trust.withheld_until.is_none_or(|until| now >= until)
     }
 
-    /// A replica that we voted for applies no more of its primary's stream, and may be elected
-    /// already: what that primary acknowledged from now on would be lost with the claim.
+    /// Whether this node has voted for a replica of that primary. The replica has stopped applying
+    /// the stream and may already be elected, so writes acknowledged now would be lost.
     fn may_be_replaced(&self, trust: &Trust, now: Instant) -> bool {
         let elected_until = |at| at + self.config.auth_timeout();
         trust.voted.is_some_and(|(at, _)| now < elected_until(at))
     }
 
-    /// Whether our PONG to this sender is ground for its lease.
+    /// Whether this node's PONG grants `sender` a lease.
     pub(crate) fn grants_lease(&self, now: Now, sender: Key, header: &Header) -> bool {
         let Some(member) = self.members.get(sender) else { return false };
         let waits = member.trust.withheld_until.is_some_and(|until| now.mono < until);
@@ -363,8 +363,8 @@ impl Cluster {
             && self.owns_all(sender, &header.slots)
     }
 
-    /// Whether all that `owner` claims is his. What we have just been given he cannot know to be
-    /// ours before we say it; and of what we are importing we do not follow whose it is.
+    /// Whether `owner` owns every slot that it claims. Exempt are slots that this node has not yet
+    /// announced as its own, and slots that it is importing, whose owner it does not track.
     fn owns_all(&self, owner: Key, claimed: &SlotSet) -> bool {
         if self.slots.are(owner, claimed) {
             return true;
@@ -402,7 +402,7 @@ impl Cluster {
     pub(crate) fn withhold_from(&mut self, now: Now, sender: Key, owner: Option<Key>) {
         let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
         let heard = old.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
-        // While the old owner had to wait for the one before, we were no ground for its own lease.
+        // While the old owner waited for its own predecessor, this node granted it nothing.
         let inherited = old.trust.withheld_until.filter(|until| now.mono < *until);
         let (until, of) = match inherited {
             Some(until) => (until, old.trust.successor_of),
@@ -438,7 +438,7 @@ impl Cluster {
         outlived.collect::<Vec<Key>>().into_iter().for_each(|old| self.conceded(old));
     }
 
-    /// A former primary says that it is a replica: its successors need not wait.
+    /// Handles a former primary's concession: its successors no longer wait for its lease.
     pub(crate) fn conceded(&mut self, old: Key) {
         if !self.grants.successors {
             return;
@@ -458,5 +458,5 @@ impl Cluster {
     }
 }
 
-/// How often a lone primary's lease moves, in nanoseconds.
+/// The granularity of a sole primary's lease, in nanoseconds.
 const TICK: u64 = 50_000_000;

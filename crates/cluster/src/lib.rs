@@ -1,8 +1,8 @@
-//! Who owns each slot, who is dead, who takes over.
+//! The Redis Cluster control plane: slot ownership, failure detection and failover.
 //!
-//! The cluster's control plane is a machine beside the data plane: it speaks the bus protocol with
-//! its peers, keeps nodes.conf, and tells its own node by mail what to serve. [`topology`] is what
-//! it tells, [`mail`] how the two talk. It never sees a key or a client.
+//! It is a state machine that runs alongside the data plane. It speaks the cluster bus protocol,
+//! maintains nodes.conf, and sends the data plane the [`topology`] to serve. [`mail`] defines the
+//! messages between the two planes. The control plane never sees a key or a client.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;

@@ -1,4 +1,4 @@
-//! Connections to and from other nodes.
+//! Cluster bus connections: listening, connecting, framing and sending.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -17,42 +17,42 @@ use wire::bus::{
     Body, BusError, Packet, Touch, decode, encode, flag, frame, is_light, packet_flag, packet_type,
 };
 
-/// Tokens of the control plane are at least this; it begins with the listener's.
+/// The first token of the control plane, which is that of the bus listener.
 pub const TOKENS: u64 = 1 << 40;
 const LISTENER: Token = Token(TOKENS);
 const BACKLOG: u32 = 511;
-/// The longest packet we take, in bytes: one with a message to subscribers.
+/// The maximum packet size in bytes; only Pub/Sub messages get this large.
 const PACKET: usize = 64 << 20;
-/// The same from somebody we do not know: header and a gossip section of thousands.
+/// The maximum packet size from an unknown node: a header and thousands of gossip entries.
 const STRANGERS_PACKET: usize = 512 << 10;
-/// How many connections may be open of which we do not know whose they are.
+/// The maximum number of open connections from unknown nodes.
 const STRANGERS: usize = 256;
 
-/// One connection.
+/// A bus connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
-    /// Whom we called; none: they called us.
+    /// The peer of an outbound link; `None` for an inbound link.
     pub(crate) to: Option<Key>,
-    /// Who called us, by what they say.
+    /// The ID that the peer of an inbound link has announced.
     pub(crate) from: Option<NodeId>,
     pub(crate) remote: Option<IpAddr>,
     pub(crate) local: Option<IpAddr>,
-    /// When it came to stand.
+    /// When it was established, in wall-clock time.
     pub(crate) since: UnixMicros,
-    /// The same, to count from.
+    /// The same in monotonic time.
     stands: Instant,
-    /// A packet that is none was logged: the next ones are not.
+    /// An invalid packet has been logged; later ones are not.
     complained: bool,
 }
 
-/// Which port of a member is called to see whether its process is gone.
+/// Which port of a member is probed to check whether its process has exited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Probe {
     Bus,
     Clients,
 }
 
-/// What a call is for.
+/// A connection attempt in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Call {
     to: Key,
@@ -67,7 +67,7 @@ pub(crate) struct Links {
     count: u64,
     pub(crate) traffic: Traffic,
     pub(crate) flow: crate::messages::Flow,
-    /// What DEBUG wants to be dropped.
+    /// The packets that DEBUG has asked to drop.
     pub(crate) filter: Filter,
 }
 
@@ -76,7 +76,7 @@ impl Links {
         self.open.get(&conn)
     }
 
-    /// All links that stand.
+    /// Iterates over the open links.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (ConnId, &Link)> {
         self.open.iter().map(|(conn, link)| (*conn, link))
     }
@@ -86,12 +86,12 @@ impl Links {
         self.open.values().any(|link| link.from == Some(id))
     }
 
-    /// Whether its bus port is being called.
+    /// Whether a connection attempt to the member's bus port is in progress.
     pub(crate) fn is_probed(&self, key: Key) -> bool {
         self.calls.values().any(|call| *call == Call { to: key, port: Probe::Bus })
     }
 
-    /// Notes who is at the other end of a link to us; whether that is news.
+    /// Records the peer ID of an inbound link. Returns whether it has changed.
     fn said_by(&mut self, conn: ConnId, id: NodeId) -> bool {
         let link = self.open.get_mut(&conn).filter(|link| link.to.is_none());
         link.is_some_and(|link| link.from.replace(id) != Some(id))
@@ -105,14 +105,14 @@ impl Links {
     }
 }
 
-/// For composing it with a data plane in one machine.
+/// Event routing for a state machine that contains both planes.
 impl Cluster {
     /// Whether events of this connection are the control plane's.
     pub fn owns_conn(&self, conn: ConnId) -> bool {
         self.links.open.contains_key(&conn)
     }
 
-    /// Whether events of this listener or attempt to connect are.
+    /// Whether a listener or connection attempt belongs to the control plane.
     pub fn owns_token(token: Token) -> bool {
         token.0 >= TOKENS
     }
@@ -153,9 +153,9 @@ impl Cluster {
         self.links.open.insert(conn, link(now, None, peer));
     }
 
-    /// Someone names himself over a link to us. A member keeps the youngest: an older one is what a
-    /// crash of its host has left, and would hide that the member's links have ended. A MEET may
-    /// come over a second one that its sender closes itself.
+    /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they
+    /// are left over from a host crash, and would hide that its links have ended. A MEET may arrive
+    /// on a second link, which its sender closes.
     pub(crate) fn said_by(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
         let ping = matches!(body, Body::Touch { touch: Touch::Ping, .. });
         if !self.links.said_by(conn, id) || !ping {
@@ -172,14 +172,14 @@ impl Cluster {
         }
     }
 
-    /// Whether a connection is from nobody we know.
+    /// Whether a connection is an inbound link from an unknown node.
     fn is_stranger(&self, conn: ConnId) -> bool {
         let Some(link) = self.links.get(conn) else { return true };
         let known = |id| self.members.key(id).is_some();
         link.to.is_none() && !link.from.is_some_and(known)
     }
 
-    /// Closes connections over which nothing sensible has come for too long.
+    /// Closes inbound links whose peer has not identified itself as a member in time.
     pub(crate) fn dismiss_silent(&mut self, now: Now, out: &mut Out) {
         let patience = self.config.timeout().max(Span::millis(1000));
         let old = |link: &Link| now.mono.since(link.stands) > patience;
@@ -202,7 +202,7 @@ impl Cluster {
     ) {
         let call = self.links.calls.remove(&token);
         let Some(Call { to: key, port: Probe::Bus }) = call else {
-            // A call that was given up, or that has shown that someone is there.
+            // An abandoned attempt, or a successful probe of the client port.
             if Self::owns_token(token) {
                 out.close(conn);
             }
@@ -219,7 +219,7 @@ impl Cluster {
         if let Some(member) = self.members.get_mut(key)
             && pending.0.is_some()
         {
-            // A PING that a former link lost goes on counting.
+            // Keep the time of a PING that was lost with the previous link.
             (member.times.ping_sent, member.times.ping_wall) = pending;
         }
         self.picture.dirty = true;
@@ -262,7 +262,7 @@ impl Cluster {
         }
     }
 
-    /// Gives up our link to a member; the cron makes a new one.
+    /// Closes the outbound link to a member; the cron reconnects.
     pub(crate) fn unlink(&mut self, key: Key, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         if let Some(conn) = member.conn() {
@@ -273,7 +273,7 @@ impl Cluster {
         }
     }
 
-    /// Ends our link to a member, its link to us, or both.
+    /// Closes a member's outbound link (`to`), inbound link (`from`), or both.
     pub(crate) fn cut(&mut self, now: Now, id: NodeId, (to, from): (bool, bool), out: &mut Out) {
         let Some(key) = self.members.key(id) else { return };
         let cut = |(_, link): &(ConnId, &Link)| {
@@ -283,7 +283,7 @@ impl Cluster {
         conns.into_iter().for_each(|conn| self.drop_conn(now, conn, out));
     }
 
-    /// Calls a member.
+    /// Starts connecting to a member's bus port.
     pub(crate) fn connect(&mut self, now: Now, key: Key, out: &mut Out) {
         self.links.calls.retain(|_, call| *call != Call { to: key, port: Probe::Bus });
         if !self.probe(key, Probe::Bus, out) {
@@ -291,7 +291,7 @@ impl Cluster {
         }
         if let Some(member) = self.members.get_mut(key) {
             member.way = Way::Connecting(now.mono);
-            // Whoever cannot be called is silent.
+            // Count the attempt as a PING, so that an unreachable node times out.
             if member.times.ping_sent.is_none() {
                 member.times.ping_sent = Some(now.mono);
                 member.times.ping_wall = now.wall;
@@ -299,7 +299,7 @@ impl Cluster {
         }
     }
 
-    /// Calls one of a member's ports; whether its address allows that.
+    /// Starts connecting to one of a member's ports. Returns false if it has no valid address.
     pub(crate) fn probe(&mut self, key: Key, port: Probe, out: &mut Out) -> bool {
         let Some(place) = self.members.get(key).map(Member::place) else { return false };
         let Ok(ip) = place.ip.parse::<IpAddr>() else { return false };
@@ -309,7 +309,7 @@ impl Cluster {
         true
     }
 
-    /// Forgets calls to a member that is no more, and its link.
+    /// Closes the link to a removed member and cancels its connection attempts.
     pub(crate) fn hang_up(&mut self, key: Key, out: &mut Out) {
         self.unlink(key, out);
         self.links.calls.retain(|_, call| call.to != key);
@@ -352,7 +352,7 @@ impl Cluster {
         out.consumed(at);
     }
 
-    /// DEBUG wants this packet not to have come.
+    /// Drops a packet that matches the DEBUG filter.
     fn drop_packet(&mut self, now: Now, conn: ConnId, kind: u16, out: &mut Out) {
         out.log(Level::Warning, format_args!("Packet that matches debug drop filter"));
         if self.links.filter.closes {
@@ -362,7 +362,7 @@ impl Cluster {
         }
     }
 
-    /// Once a connection: whoever sends one packet that is none may send a million.
+    /// Logs an invalid packet, once per connection to avoid flooding the log.
     pub(crate) fn complain(&mut self, conn: ConnId, error: BusError, out: &mut Out) {
         let Some(link) = self.links.open.get_mut(&conn) else { return };
         if !core::mem::replace(&mut link.complained, true) {
@@ -382,7 +382,7 @@ impl Cluster {
         self.send_encoded(conn, &bytes, out);
     }
 
-    /// Queues the bytes of one.
+    /// Queues an encoded packet.
     pub(crate) fn send_encoded(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
         if self.health.busy == Busy::Stuck {
             return;
@@ -393,7 +393,8 @@ impl Cluster {
             out.log(
                 Level::Warning,
                 format_args!(
-                    "Freeing outbound cluster link: {waiting} bytes wait, the limit is {limit}"
+                    "Freeing outbound cluster link: {waiting} bytes are queued, the limit is \
+                     {limit} bytes (cluster-link-sendbuf-limit)"
                 ),
             );
             self.links.traffic.overfull();
@@ -406,7 +407,7 @@ impl Cluster {
         out.queue(conn, bytes);
     }
 
-    /// Sends a packet without a body of note to every node we are linked with.
+    /// Sends a packet to every connected node that has completed its handshake.
     pub(crate) fn broadcast(&mut self, packet: &Packet, out: &mut Out) {
         let conns: Vec<ConnId> = self
             .members
@@ -445,13 +446,13 @@ impl Cluster {
         let extensions = self.extensions(now, known);
         let body = Body::Touch { touch, gossip, extensions };
         let mut header = self.header(own_flags);
-        // Also without any: it says that we understand them.
+        // Set even without extensions, to announce support for them.
         header.packet_flags[0] |= packet_flag::EXTENSIONS;
         let packet = Packet { header, body };
         self.send(conn, &packet, out);
     }
 
-    /// Tells everyone how things stand with us.
+    /// Sends a PONG with this node's current state to every connected node.
     pub(crate) fn broadcast_pong(&mut self, now: Now, out: &mut Out) {
         let conns: Vec<ConnId> =
             self.members.others().filter_map(|(_, member)| member.conn()).collect();

@@ -1,4 +1,4 @@
-//! CLUSTER LINKS: the connections of the bus, as a reply.
+//! The reply to CLUSTER LINKS.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use machine::{ConnId, Out};
 
 impl Cluster {
-    /// A map a link, the links of a node together: first ours to it, then its to us. Links of
-    /// whoever has not said its name are left out.
+    /// Encodes one map per link, grouped by node, outbound before inbound. Links from unidentified
+    /// peers are omitted.
     pub(crate) fn describe_links(&self, version: &[u8], out: &Out) -> String {
         let map = if version == b"3" { "%6" } else { "*12" };
         let mut links: Vec<(NodeId, bool, ConnId, &Link)> = Vec::new();

@@ -1,9 +1,9 @@
-//! How the control plane and the data plane of one server talk: by messages only.
+//! The messages between the control plane and the data plane of one server.
 //!
-//! Rules that hold whether a message takes no time or long (see ARCHITECTURE.md):
-//! authority ends by itself (a lease runs out, late mail can only refuse); what is announced to
-//! peers has been applied by the node before ([`ToCluster::Applied`]); what depends on data is
-//! asked for under a fence ([`ToNode::Freeze`]), not remembered.
+//! Three rules make any message delay safe (see ARCHITECTURE.md). Authority expires by itself: a
+//! lease runs out, so a late message can only cause a rejection. A change is announced to peers
+//! only after the data plane has applied it ([`ToCluster::Applied`]). Facts about the data are
+//! requested behind a fence ([`ToNode::Freeze`]), never cached.
 
 use crate::Config;
 use crate::topology::{Lease, NodeId, Topology};
@@ -15,9 +15,9 @@ use alloc::vec::Vec;
 /// From the control plane to the data plane.
 #[derive(Clone, Debug)]
 pub enum ToNode {
-    /// The picture to serve by from now on; answered by [`ToCluster::Applied`].
+    /// The topology to serve from now on; answered by [`ToCluster::Applied`].
     Topology(Arc<Topology>),
-    /// A primary may write until then. Sent whenever it moves.
+    /// Until when this primary may write. Sent on every change.
     Lease(Lease),
     /// Drain the link to the primary, apply nothing more from it, and answer
     /// [`ToCluster::Frozen`]. Holds until the next [`ToNode::Follow`] or [`ToNode::Promote`], or
@@ -25,44 +25,44 @@ pub enum ToNode {
     Freeze {
         /// The election it is for.
         epoch: u64,
-        /// The primary's process is gone: answer when its stream has ended, and not before.
+        /// The primary's process has exited: answer only once its stream has ended.
         to_the_end: bool,
     },
-    /// The election is over without us: apply the primary's stream again.
+    /// The election was not won: resume applying the replication stream.
     Thaw,
-    /// Hold back whatever writes, expiry and heartbeats too, and answer [`ToCluster::PausedAt`].
+    /// Pause all writes, including expiry and replication PINGs, and answer
+    /// [`ToCluster::PausedAt`].
     PauseWrites,
-    /// Let writers go on.
+    /// Resume writes.
     ResumeWrites,
     /// Send a [`ToCluster::State`] now.
     Tell,
-    /// Replicate from there. The slots' owner is another node.
+    /// Replicate from this primary, which owns the shard's slots.
     Follow {
         /// The primary.
         id: NodeId,
         /// Its address.
         ip: String,
-        /// Its clients' port.
+        /// Its client port.
         port: u16,
     },
     /// A recovering primary is to copy lost writes from its best replica.
     CopyFromReplica,
     /// Replicas from which a copy has failed may be tried again.
     RetryCopies,
-    /// Stop replicating: we are a primary.
+    /// Stop replicating and become a primary.
     Promote,
-    /// We have left the cluster as a replica: stop replicating, and drop the data, which is our
-    /// former primary's.
+    /// This replica has left the cluster: stop replicating and discard the former primary's data.
     Leave,
-    /// Put this into the stream, for our replicas' control planes, and answer [`ToCluster::Noted`]
-    /// when they have it.
+    /// Append a slot migration note to the replication stream for the replicas' control planes, and
+    /// answer [`ToCluster::Noted`] when they have it.
     Note {
-        /// Of the command that waits for it; zero: none does.
+        /// The command that waits for the note, or zero.
         number: u64,
-        /// What is noted.
+        /// The note.
         text: String,
     },
-    /// Clients of another node have published this.
+    /// A Pub/Sub message published on another node.
     Message(Message),
     /// Progress with [`ToCluster::Messages`], reported in steps of [`REPORT_STEP`].
     Forwarded {
@@ -71,10 +71,10 @@ pub enum ToNode {
         /// The memory that the send buffers of all links take, at most.
         queued: u64,
     },
-    /// The answer to [`ToCluster::Command`], RESP-encoded (protocol 2 and 3 agree on it, but for
-    /// LINKS, whose second word is the version of the protocol).
+    /// The RESP-encoded reply to [`ToCluster::Command`]. It is the same in RESP2 and RESP3 except
+    /// for LINKS, whose second argument is the protocol version.
     Reply {
-        /// The question's number.
+        /// The request ID.
         number: u64,
         /// Encoded reply.
         reply: Vec<u8>,
@@ -84,7 +84,7 @@ pub enum ToNode {
 /// From the data plane to the control plane.
 #[derive(Clone, Debug)]
 pub enum ToCluster {
-    /// The picture of this generation is being served.
+    /// The data plane serves the topology of this generation.
     Applied {
         /// [`Topology::generation`].
         generation: u64,
@@ -93,7 +93,7 @@ pub enum ToCluster {
     Frozen {
         /// The election it is for.
         epoch: u64,
-        /// Position up to which the stream has been applied.
+        /// The replication offset applied so far.
         offset: u64,
         /// How long ago the link to the primary last carried anything, in milliseconds; `None`
         /// when this node never had the primary's data.
@@ -101,20 +101,20 @@ pub enum ToCluster {
     },
     /// The answer to [`ToNode::PauseWrites`].
     PausedAt {
-        /// Position of the stream, which nothing moves any more.
+        /// The replication offset at which writes stopped.
         offset: u64,
     },
     /// Sent instead of [`ToCluster::State`] while data is being loaded.
     Loading,
     /// Sent ten times a second, and when the link goes up or down.
     State {
-        /// Position of the stream, made or applied.
+        /// The replication offset, produced or applied.
         offset: u64,
-        /// Whether the link to the primary stands (true on a primary).
+        /// Whether the replication link is up (true on a primary).
         linked: bool,
         /// How long ago the link last carried anything, in milliseconds.
         data_age_ms: Option<u64>,
-        /// Whether it is a replica that clients get nothing from yet.
+        /// Whether this is a replica that cannot serve clients yet.
         loading: bool,
     },
     /// Follows each [`ToCluster::State`] of a recovering primary.
@@ -127,36 +127,36 @@ pub enum ToCluster {
     /// DELSLOTSRANGE, FLUSHSLOTS, SETSLOT, REPLICATE, FORGET, RESET, SET-CONFIG-EPOCH, BUMPEPOCH,
     /// SAVECONFIG, COUNT-FAILURE-REPORTS; and LINKS. Answered by [`ToNode::Reply`] once it is done.
     Command {
-        /// Number to answer with.
+        /// The request ID.
         number: u64,
-        /// The words after CLUSTER.
+        /// The arguments after CLUSTER.
         words: Vec<Vec<u8>>,
-        /// What the node holds, asked under the command.
+        /// The data plane's state when it sent the command.
         held: Held,
     },
     /// The outcome of the note that a command waits for.
     Noted {
-        /// Of that command.
+        /// That command's request ID.
         number: u64,
         /// The replicas that are in sync have it. Otherwise one of them is silent and the lease has
         /// expired.
         committed: bool,
-        /// Somebody has it: it outlives us whether or not our file holds it.
+        /// A replica has it, so it survives this node even if nodes.conf lacks it.
         kept: bool,
     },
-    /// A note in the stream of our primary.
+    /// A slot migration note from the primary's replication stream.
     Note {
-        /// What it says.
+        /// The note.
         text: String,
     },
-    /// Our clients have published these.
+    /// Pub/Sub messages published on this node.
     Messages(Vec<Message>),
     /// Progress with [`ToNode::Message`], reported in steps of [`REPORT_STEP`].
     Delivered {
         /// The size of the messages that were delivered since the last report.
         bytes: u64,
     },
-    /// The links to a node, from it or both are to end.
+    /// Close the links to a node, from it, or both.
     Unlink {
         /// The node.
         id: NodeId,
@@ -165,19 +165,19 @@ pub enum ToCluster {
         /// Its link to us.
         from: bool,
     },
-    /// Packets of the bus are to be dropped.
+    /// Sets the DEBUG filter for bus packets.
     Filter(Filter),
-    /// Nothing but a question: answered by [`ToNode::Reply`], with OK, once the node serves by what
-    /// was said before. It does not wait for the disk.
+    /// A barrier: answered with OK by [`ToNode::Reply`] once the data plane has applied all earlier
+    /// changes. It does not wait for the disk.
     Fence {
-        /// Number to answer with.
+        /// The request ID.
         number: u64,
     },
-    /// Several of them in one go, as a transaction has them; their replies come as an array.
+    /// The CLUSTER subcommands of a transaction, run together and answered with one array.
     Transaction {
-        /// Number to answer with.
+        /// The request ID.
         number: u64,
-        /// The words after CLUSTER of each, and what the node holds.
+        /// Each command's arguments after CLUSTER, and the data plane's state.
         commands: Vec<(Vec<Vec<u8>>, Held)>,
     },
 }
@@ -197,14 +197,14 @@ pub struct RecoveryReport {
     pub failed: bool,
 }
 
-/// What a client has published.
+/// A Pub/Sub message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
     /// Whether the channel belongs to a slot.
     pub sharded: bool,
     /// Channel.
     pub channel: Vec<u8>,
-    /// What was said on it.
+    /// Payload.
     pub message: Vec<u8>,
 }
 
@@ -218,22 +218,22 @@ impl Message {
 /// Progress with messages is reported after so many bytes.
 pub const REPORT_STEP: u64 = 256 << 10;
 
-/// Which packets are dropped as they come, so that tests can see what becomes of it.
+/// Which received packets to drop, for tests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Filter {
-    /// Those of this type; none: nothing is dropped.
+    /// The packet type to drop, if any.
     pub packet_type: Option<u16>,
-    /// The connection that one came over is closed.
+    /// Whether to also close the link that the packet arrived on.
     pub closes: bool,
 }
 
-/// What the data plane holds as it hands over a command.
+/// The data plane's state at the time it sends a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Held {
-    /// No key at all.
+    /// The keyspace is empty.
     pub nothing: bool,
-    /// Keys in the slot that SETSLOT NODE is about: until the reply no client's write adds to it.
+    /// The number of keys in the slot of a SETSLOT NODE. Clients cannot add any until the reply.
     pub in_slot: u64,
-    /// No replica is connected or expected, so none has to hear of a command before it is done.
+    /// No replica is connected or expected, so the command need not be replicated first.
     pub alone: bool,
 }

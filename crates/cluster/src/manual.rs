@@ -1,16 +1,16 @@
-//! CLUSTER FAILOVER: a replica takes its primary's place because an operator wants it.
+//! Manual failover (CLUSTER FAILOVER).
 //!
-//! The replica asks its primary (MFSTART); that one stops its writers, and says at which position
-//! in a PING with the PAUSED flag. Once the replica has applied the stream up to there, it stands
-//! for election with the flag that lets voters vote although the primary is up. FORCE leaves the
-//! primary out, TAKEOVER the voters as well.
+//! The replica sends MFSTART. Its primary pauses writes and reports its replication offset in a
+//! PING with the PAUSED flag. Once the replica has reached that offset, it starts an election with
+//! the flag that lets voters vote although the primary is up. FORCE skips the primary; TAKEOVER
+//! also skips the voters.
 //!
-//! Clients wait from MFSTART to the new primary's lease, and three times for a disk: for the votes,
-//! for the claim, and for voters who keep it (see [`crate::lease`]). The replica keeps the epoch of
-//! its election before it asks the primary to stop, so that nobody has to wait for that.
+//! Clients wait from MFSTART until the new primary has a lease. That includes three saves: the
+//! votes, the claim, and the voters' copies of the claim (see [`crate::lease`]). The replica saves
+//! the election epoch before it sends MFSTART, so clients do not wait for that.
 //!
-//! The primary holds its writers back for twice as long as the replica may try. When that time is
-//! over it also gives up its lease and asks for a new one: who has voted grants it none.
+//! The primary pauses for twice as long as the replica may try. Then it also drops its lease and
+//! requests a new one, which nodes that have voted will refuse.
 
 use crate::cluster::Cluster;
 use crate::mail::ToNode;
@@ -19,38 +19,38 @@ use crate::voice::Then;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, Touch, flag, packet_flag};
 
-/// For how long a replica tries.
+/// How long the replica tries.
 const TIMEOUT: Span = Span::millis(5000);
-/// For how long a primary holds its writers back.
+/// How long the primary pauses writes.
 const PAUSE: Span = Span::millis(10_000);
 
-/// How often the node is asked for its position.
+/// How often the data plane is polled for its replication offset.
 const STEP: Span = Span::millis(2);
 
-/// What a primary does for a replica that wants its place.
+/// The primary's side of a manual failover.
 #[derive(Debug)]
 struct Pausing {
     until: Instant,
     replica: Key,
-    /// The position at which writes stopped, once the node has said so.
+    /// The replication offset at which writes stopped, once the data plane has reported it.
     offset: Option<u64>,
 }
 
-/// What a replica that wants its primary's place has reached.
+/// The replica's side of a manual failover.
 #[derive(Debug)]
 struct Wish {
     until: Instant,
-    /// Where its primary has stopped.
+    /// The offset at which the primary paused.
     offset: Option<u64>,
-    /// Nothing more is to be waited for.
+    /// The election can start.
     ready: bool,
-    /// The primary was asked to stop its writers.
+    /// MFSTART has been sent.
     asked: bool,
-    /// The epoch of the election to come.
+    /// The epoch reserved for the election.
     epoch: Option<u64>,
 }
 
-/// See the module's documentation.
+/// The state of a manual failover, as replica or as primary.
 #[derive(Debug, Default)]
 pub(crate) struct Manual {
     wish: Option<Wish>,
@@ -58,17 +58,17 @@ pub(crate) struct Manual {
 }
 
 impl Manual {
-    /// Whether we may stand for election although nobody is dead.
+    /// Whether this replica may start an election although its primary has not failed.
     pub(crate) fn is_ready(&self) -> bool {
         self.wish.as_ref().is_some_and(|wish| wish.ready)
     }
 
-    /// Whether this epoch is kept for an election to come.
+    /// Whether `epoch` is reserved for the coming election.
     pub(crate) fn keeps(&self, epoch: u64) -> bool {
         self.wish.as_ref().is_some_and(|wish| wish.epoch == Some(epoch))
     }
 
-    /// Flags of our packets.
+    /// The flags for outgoing packets.
     pub(crate) fn flags(&self) -> u8 {
         let paused = self.pausing.as_ref().is_some_and(|pausing| pausing.offset.is_some());
         if paused { packet_flag::PAUSED } else { 0 }
@@ -124,7 +124,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Keeps an epoch for the election.
+    /// Reserves and saves an epoch for the election.
     fn prepare(&mut self) {
         self.store.epochs.current += 1;
         let epoch = self.store.epochs.current;
@@ -134,17 +134,15 @@ impl Cluster {
         self.after_save(Then::Prepared);
     }
 
-    /// The epoch that was kept for the election, unless there is a newer one by now. For one
-    /// attempt: it is not to be had again.
+    /// Takes the reserved epoch, unless a newer one exists. It serves for one attempt only.
     pub(crate) fn prepared_epoch(&mut self) -> Option<u64> {
         let epoch = self.manual.wish.as_mut()?.epoch.take()?;
         let newest = epoch == self.store.epochs.current && epoch == self.store.durable_epoch;
         newest.then_some(epoch)
     }
 
-    /// Asks our primary to stop its writers, unless they would wait in vain: while we do not have
-    /// its data, or the epoch of the election is not kept. From then on there is as much time as if
-    /// it had been asked at once.
+    /// Sends MFSTART once the replication link is up and the epoch is saved; before that, writers
+    /// would wait for nothing. The timeout restarts at this point.
     pub(crate) fn ask_to_pause(&mut self, now: Now, out: &mut Out) {
         let Some((_, primary)) = self.members.my_primary() else { return };
         let Some(conn) = primary.conn().filter(|_| self.data.linked) else { return };
@@ -157,7 +155,7 @@ impl Cluster {
         self.send(conn, &packet, out);
     }
 
-    /// A node wants our place.
+    /// Handles MFSTART from a replica.
     pub(crate) fn asked_to_pause(&mut self, now: Now, from: Key, out: &mut Out) {
         let me = self.members.me();
         let mine = |id| me.is_primary() && id == Some(me.id());
@@ -172,7 +170,7 @@ impl Cluster {
         self.tell(ToNode::PauseWrites, out);
     }
 
-    /// The node has stopped its writers.
+    /// Handles the data plane's confirmation that writes are paused.
     pub(crate) fn paused_at(&mut self, now: Now, offset: u64, out: &mut Out) {
         let Some(pausing) = &mut self.manual.pausing else { return };
         pausing.offset = Some(offset);
@@ -184,12 +182,12 @@ impl Cluster {
         }
     }
 
-    /// A packet of our primary may say where it has stopped.
+    /// Takes the primary's final offset from a packet with the PAUSED flag.
     pub(crate) fn pause_seen(&mut self, now: Now, from: Key, header: &Header, out: &mut Out) {
         let ours = self.members.my_primary().is_some_and(|(key, _)| key == from);
         let paused = header.packet_flags[0] & packet_flag::PAUSED != 0;
         let Some(wish) = self.manual.wish.as_mut().filter(|_| ours && paused) else { return };
-        // It may have stopped for somebody else, and go on any moment.
+        // Before our MFSTART, the pause is for another replica and may end at any time.
         if wish.asked && wish.offset.is_none() {
             let offset = header.offset;
             wish.offset = Some(offset);
@@ -203,7 +201,7 @@ impl Cluster {
         }
     }
 
-    /// Looks whether we have applied all there is.
+    /// Starts the election once this replica has reached the primary's offset.
     pub(crate) fn advance_manual(&mut self, now: Now, out: &mut Out) {
         self.ask_to_pause(now, out);
         let Some(wish) = self.manual.wish.as_mut().filter(|wish| !wish.ready) else { return };
@@ -218,13 +216,13 @@ impl Cluster {
                     ),
                 );
             }
-            // The node tells its position ten times a second; that is too rarely now.
+            // The regular report, ten times a second, is too slow here.
             Some(_) => self.clock.arm(now.mono + STEP),
             None => {}
         }
     }
 
-    /// Asks the node how far it is, while that is waited for.
+    /// Polls the data plane's replication offset while the failover waits for it.
     pub(crate) fn ask_position(&mut self, out: &mut Out) {
         let waits = |wish: &Wish| !wish.ready && wish.offset.is_some();
         if self.manual.wish.as_ref().is_some_and(waits) {
@@ -232,7 +230,7 @@ impl Cluster {
         }
     }
 
-    /// What is due by time.
+    /// Ends a manual failover that has timed out.
     pub(crate) fn tick_manual(&mut self, now: Now, out: &mut Out) {
         let wish = self.manual.wish.as_ref().map(|wish| wish.until);
         let pausing = self.manual.pausing.as_ref().map(|pausing| pausing.until);
@@ -242,12 +240,12 @@ impl Cluster {
         }
     }
 
-    /// Ends it, however it went.
+    /// Ends a manual failover, whatever its outcome.
     pub(crate) fn end_manual(&mut self, now: Now, out: &mut Out) {
         self.manual.wish = None;
         if self.manual.pausing.take().is_some() {
             if self.members.me().is_primary() {
-                // Someone may have been elected meanwhile: what was granted before says nothing.
+                // A replica may have been elected meanwhile, so earlier grants are void.
                 self.grants.start_over(now.mono);
                 self.revoke_lease(out);
                 self.ping_voters(now, out);

@@ -1,4 +1,4 @@
-//! The nodes we know, ourselves included.
+//! The table of known nodes, including this one.
 
 mod member;
 
@@ -9,25 +9,24 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Names a member inside this process; unlike its id it never changes.
+/// A process-local handle for a member. Unlike the node ID, it never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Key(pub(crate) u32);
 
-/// All members. We are always among them.
+/// All known nodes. This node is always one of them.
 #[derive(Debug)]
 pub(crate) struct Members {
     me: Key,
-    /// By key, rising: who comes is the last. Every packet and every cron looks at many of them.
+    /// Sorted by key, so new members are appended. Scanned for every packet and cron run.
     all: Vec<(Key, Box<Member>)>,
     ids: BTreeMap<NodeId, Key>,
     next: u32,
-    /// Rises whenever there are others than before.
+    /// Incremented when a member is added, removed or renamed.
     comings: u64,
-    /// How often a member has changed; what the one that is lent has changed since then comes on
-    /// top.
+    /// The number of changes to members, excluding those still counted in the `lent` member.
     changes: u64,
-    /// The place of the member that was handed out last to be changed. There is only one at a time,
-    /// so that nobody has to look through all for changes.
+    /// The index of the last member borrowed mutably. Only that one can have uncounted changes, so
+    /// finding them needs no scan.
     lent: usize,
 }
 
@@ -46,14 +45,12 @@ impl Members {
         members
     }
 
-    /// Rises whenever there are other members than before, or something changes in one of them that
-    /// nodes.conf holds or others are told.
+    /// A counter that rises with the membership, and with any saved or announced field of a member.
     pub(crate) fn version(&self) -> u64 {
         self.comings + self.changes + self.all[self.lent].1.changes()
     }
 
-    /// Rises whenever there are others than before: who they are and in which order they come
-    /// depends on nothing else.
+    /// A counter that rises whenever the set of members, and so their order, changes.
     pub(crate) fn comings(&self) -> u64 {
         self.comings
     }
@@ -78,7 +75,7 @@ impl Members {
         self.me
     }
 
-    /// Makes another member ourselves, while the configuration is read.
+    /// Makes `key` this node, while nodes.conf is loaded.
     pub(crate) fn set_me(&mut self, key: Key) {
         self.remove(self.me);
         self.me = key;
@@ -125,7 +122,7 @@ impl Members {
         }
     }
 
-    /// Takes a member out. Its slots and links are the caller's business.
+    /// Removes a member. The caller clears its slots and links.
     pub(crate) fn remove(&mut self, key: Key) -> Option<Member> {
         let (_, mut gone) = self.all.remove(self.place(key)?);
         self.lent = 0;
@@ -150,7 +147,7 @@ impl Members {
         self.all.iter().map(|(key, _)| *key).collect()
     }
 
-    /// All but ourselves.
+    /// Iterates over all members except this node.
     pub(crate) fn others(&self) -> impl Iterator<Item = (Key, &Member)> {
         let me = self.me;
         self.iter().filter(move |(key, _)| *key != me)
@@ -160,7 +157,7 @@ impl Members {
         self.all.iter().map(|(key, member)| (*key, &**member))
     }
 
-    /// The primary we are a replica of, if we know it.
+    /// This replica's primary, if it is known.
     pub(crate) fn my_primary(&self) -> Option<(Key, &Member)> {
         let key = self.key(self.me().primary()?)?;
         Some((key, self.get(key)?))
@@ -199,12 +196,12 @@ impl Members {
         member.slots() > 0 || self.iter().any(|(_, other)| other.primary() == Some(member.id()))
     }
 
-    /// Members whose word counts.
+    /// The number of voters: primaries with slots.
     pub(crate) fn voters(&self) -> usize {
         self.iter().filter(|(_, member)| member.is_voter()).count()
     }
 
-    /// The largest epoch anyone claims slots with.
+    /// The highest config epoch of any member.
     pub(crate) fn max_epoch(&self) -> u64 {
         self.iter().map(|(_, member)| member.config_epoch()).max().unwrap_or(0)
     }

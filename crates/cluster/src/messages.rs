@@ -1,7 +1,7 @@
-//! Messages to subscribers, on their way between nodes.
+//! Pub/Sub messages on the cluster bus.
 //!
-//! One goes to all nodes, one of a shard channel to those of our shard. Nobody asks whether they
-//! came: who is not linked with us misses them, as a subscriber does who is not connected.
+//! PUBLISH goes to all nodes, SPUBLISH to those of this shard. Delivery is not acknowledged: a
+//! disconnected node misses messages, as a disconnected subscriber does.
 
 use crate::cluster::Cluster;
 use crate::mail::{Message, REPORT_STEP, ToNode};
@@ -33,7 +33,7 @@ const MAX_UNDELIVERED: u64 = 1 << 30;
 const PERIOD: Span = Span::millis(200);
 
 impl Cluster {
-    /// What clients of our node have published.
+    /// Forwards messages published on this node to its peers.
     pub(crate) fn spread(&mut self, messages: Vec<Message>, out: &mut Out) {
         self.links.flow.forwarded += messages.iter().map(Message::size).sum::<u64>();
         let all = self.listeners(false);
@@ -52,7 +52,7 @@ impl Cluster {
         }
     }
 
-    /// The links to those who are to hear, and whether they take messages without a header.
+    /// The links to forward on, and whether each peer supports light packets.
     fn listeners(&self, shard: bool) -> Vec<(ConnId, bool)> {
         let me = self.members.me();
         let ours = me.primary().unwrap_or(me.id());
@@ -63,7 +63,7 @@ impl Cluster {
         others.filter_map(|(_, member)| Some((member.conn()?, member.light))).collect()
     }
 
-    /// What clients of another node have published.
+    /// Passes a message published on another node to the data plane.
     pub(crate) fn heard_message(&mut self, message: Message, out: &mut Out) {
         let flow = &mut self.links.flow;
         if flow.undelivered <= MAX_UNDELIVERED {

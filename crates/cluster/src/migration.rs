@@ -1,9 +1,9 @@
-//! A replica moves from a primary that has more of them than it needs to one that has none.
+//! Replica migration: a spare replica moves to an orphaned primary.
 //!
-//! A primary is an orphan when it owns slots, has had replicas (or got its slots from one that had,
-//! see [`flag::MIGRATE_TO`]) and none of them works. Of the replicas of the primary with the most
-//! of them, the one with the smallest id moves, if its primary keeps more than
-//! `cluster-migration-barrier`. The orphan gets five seconds to solve it by itself.
+//! A primary is orphaned if it owns slots, has had replicas (or got its slots from a primary that
+//! had, see [`flag::MIGRATE_TO`]) and none of them works. Among the replicas of the primaries with
+//! the most replicas, the one with the smallest ID moves, if its primary has more than
+//! `cluster-migration-barrier`. The orphan first gets five seconds to recover a replica.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -23,7 +23,7 @@ fn works(member: &Member) -> bool {
 type Replicas = BTreeMap<NodeId, usize>;
 
 impl Cluster {
-    /// How many working replicas each primary has; who has none is left out.
+    /// Counts the working replicas of each primary that has any.
     fn working_replicas(&self) -> Replicas {
         let mut counts = Replicas::new();
         let working = self.members.iter().filter(|(_, member)| works(member));
@@ -33,7 +33,7 @@ impl Cluster {
         counts
     }
 
-    /// Notes who is an orphan, and moves to one if it is our turn.
+    /// Updates the orphaned primaries, and migrates to one if this replica is the candidate.
     pub(crate) fn migrate(&mut self, now: Now, out: &mut Out) {
         let counts = self.working_replicas();
         let most = self.note_orphans(now, &counts);
@@ -62,12 +62,12 @@ impl Cluster {
         }
     }
 
-    /// The largest number of working replicas that a primary has.
+    /// Updates each primary's orphan time. Returns the highest count of working replicas.
     fn note_orphans(&mut self, now: Now, counts: &Replicas) -> usize {
         let mut most = 0;
         for key in self.members.keys() {
             let Some(member) = self.members.get(key).filter(|member| member.is_voter()) else {
-                // Whoever has been replaced needs nobody any more.
+                // A replaced primary needs no replica.
                 self.members.get_mut(key).into_iter().for_each(|m| m.times.orphaned = None);
                 continue;
             };
@@ -84,7 +84,7 @@ impl Cluster {
         most
     }
 
-    /// Whether we have the smallest id of all working replicas whose primaries have so many.
+    /// Whether this node has the smallest ID among the working replicas of primaries with `most`.
     fn is_first_of_donors(&self, most: usize, counts: &Replicas) -> bool {
         let donor = |member: &Member| {
             let primary = member.primary().and_then(|id| self.members.by_id(id));

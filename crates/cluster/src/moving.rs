@@ -1,8 +1,9 @@
-//! Slots on their way from one primary to another: CLUSTER SETSLOT.
+//! Slot migration: CLUSTER SETSLOT.
 //!
-//! Who moves a slot opens it at both ends, has the keys moved, and then says to all whose it is.
-//! The two ends know that a slot is open, and so do their replicas ([`notes`](crate::notes)): who
-//! takes over goes on with it, and the other end turns to the successor.
+//! A tool opens the slot on the source and the target, migrates the keys, and then assigns the slot
+//! on all nodes. The replicas of both ends also know that the slot is open
+//! ([`notes`](crate::notes)), so a promoted replica continues the migration and the other end
+//! switches to it.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -14,7 +15,7 @@ use alloc::vec::Vec;
 use machine::{Level, Now, Out};
 use wire::bus::{SlotSet, flag};
 
-/// What SETSLOT makes of a slot.
+/// The action of a SETSLOT.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fate {
     Migrating(Key),
@@ -42,8 +43,8 @@ impl Cluster {
         }
     }
 
-    /// CLUSTER SETSLOT. `keys`: how many the node holds in the slot, which it keeps closed until
-    /// our answer.
+    /// CLUSTER SETSLOT. `keys` is the number of keys in the slot; the data plane blocks the slot
+    /// until the reply.
     pub(crate) fn set_slot(
         &mut self,
         now: Now,
@@ -56,7 +57,7 @@ impl Cluster {
         }
         let (slot, fate) = self.read_set_slot(words, keys)?;
         let open = &mut self.slots.open;
-        // Whoever gave it to us may have it back.
+        // The previous owner may claim it again.
         open.taken.remove(slot);
         if !matches!(fate, Fate::Node(key) if open.released.get(&slot) == Some(&key)) {
             open.released.remove(slot);
@@ -83,7 +84,7 @@ impl Cluster {
             && self.read_fate(words).is_ok_and(repeats)
     }
 
-    /// Reads the words of a SETSLOT; an error if it cannot be done now.
+    /// Parses the arguments of a SETSLOT and checks that it can run now.
     pub(crate) fn read_set_slot(
         &self,
         words: &[Vec<u8>],
@@ -93,7 +94,7 @@ impl Cluster {
             return Err("Please use SETSLOT only with masters.".into());
         }
         if self.is_recovering() {
-            // What keys are here says nothing.
+            // The local keys may be stale.
             return Err("I have just started and do not know yet whether a replica has newer \
                         data. Try again in a moment."
                 .into());
@@ -110,14 +111,14 @@ impl Cluster {
         }
     }
 
-    /// The same, of words that another node has found good.
+    /// Parses the arguments of a SETSLOT without the checks of role and keys, as for a note.
     pub(crate) fn read_fate(&self, words: &[Vec<u8>]) -> Result<(u16, Fate), String> {
         let [slot, how, rest @ ..] = words else { return Err("wrong number of arguments".into()) };
         let slot = slot_number(slot)?;
         let mine = || self.slots.owner(slot) == Some(self.members.my_key());
         let unknown = "I don't know about node";
         let fate = match (how.to_ascii_lowercase().as_slice(), rest) {
-            // Whose the slot is, is looked at before the other end is.
+            // Ownership is checked before the node ID.
             (b"migrating", [_]) if self.members.me().is_primary() && !mine() => {
                 return Err(format!("I'm not the owner of hash slot {slot}"));
             }
@@ -182,7 +183,7 @@ impl Cluster {
         if let Some(from) = from {
             self.slots.open.taken.insert(slot, from);
         }
-        // So that our claim counts for more than that of the owner before, whoever that was.
+        // This node's claim must win over that of any previous owner.
         if (from.is_some() || !was_mine) && self.raise_epoch(out) {
             out.log(
                 Level::Warning,
@@ -191,7 +192,7 @@ impl Cluster {
         }
     }
 
-    /// Gives us the highest epoch of all, without asking anybody; whether we had it not yet.
+    /// Gives this node the highest config epoch without consensus. Returns false if it had it.
     pub(crate) fn raise_epoch(&mut self, out: &mut Out) -> bool {
         let mine = self.members.me().config_epoch();
         let has_it = |member: &Member| member.is_primary() && member.config_epoch() == mine;
@@ -207,13 +208,13 @@ impl Cluster {
         true
     }
 
-    /// Whether `sender` may not claim a slot because we are taking it over: that is for SETSLOT
-    /// alone to end. Who succeeds the primary that gives it away takes its place.
+    /// Whether to ignore `sender`'s claim to a slot that this node is importing: only SETSLOT ends
+    /// an import. A successor of the source becomes the new source.
     pub(crate) fn keeps_importing(&mut self, slot: u16, sender: Key) -> bool {
         let from = self.slots.open.from.get(&slot).copied();
-        // A replica only keeps in mind what its primary takes over.
+        // A replica only records its primary's imports.
         let Some(from) = from.filter(|_| self.members.me().is_primary()) else { return false };
-        // Or whoever has it once that one does not claim it any more.
+        // So does any claimant, once the source no longer claims the slot.
         let succeeds = self.slots.claimant(slot).is_none() || self.stands_for(sender, from);
         if succeeds {
             self.slots.open.from.insert(slot, sender);
@@ -221,15 +222,15 @@ impl Cluster {
         !succeeds
     }
 
-    /// Whether `sender` claims a slot that it, or whom it succeeds, has given to us.
+    /// Whether `sender` or its predecessor has migrated this slot to this node.
     pub(crate) fn has_given(&self, slot: u16, sender: Key) -> bool {
         let from = self.slots.open.taken.get(&slot).copied();
         let ours = self.slots.owner(slot) == Some(self.members.my_key());
         ours && from.is_some_and(|from| from == sender || self.stands_for(sender, from))
     }
 
-    /// A primary has said which slots it claims: of those that it gave to us and leaves out it
-    /// needs no convincing any more, and those that were released to it have arrived.
+    /// Ends the migrations that a primary's claim shows to be complete: it no longer claims the
+    /// slots that it gave to this node, or now claims those released to it.
     pub(crate) fn given_up_by(&mut self, sender: Key, claimed: &SlotSet) {
         self.slots.open.released.retain(|slot, to| to != sender || !claimed.contains(slot));
         if !self.slots.open.taken.is_empty() && self.members.me().is_primary() {
@@ -245,14 +246,14 @@ impl Cluster {
         self.members.succeeds(new, old) || followed.is_some() && followed == name
     }
 
-    /// The other ends of open slots may have been succeeded.
+    /// Redirects open slots to the successors of peers that have been replaced.
     pub(crate) fn turn_to_successors(&mut self) {
         if self.slots.open.is_empty() {
             return;
         }
         let (mut open, me) = (core::mem::take(&mut self.slots.open), self.members.my_key());
         for ends in open.all_ends() {
-            // What has come to be ours on both sides is not on its way.
+            // If this node is now both ends, the migration is over.
             ends.update(|_, end| match self.heir(end) {
                 Some(heir) => Some(heir).filter(|heir| *heir != me),
                 None => Some(end),
@@ -272,15 +273,15 @@ impl Cluster {
         heir.map(|(key, _)| key)
     }
 
-    /// What a successor of `old` takes over: what that one claimed to the last, what was given to
-    /// it just before, and what it had given away if nobody may have heard.
+    /// The slots that a successor of `old` takes over: those that `old` still claimed, those just
+    /// imported, and those released to a target that may not know yet.
     pub(crate) fn heritage(&self, old: Key) -> SlotSet {
         let open = &self.slots.open;
         let kept = |slot: &u16| self.slots.claimant(*slot).is_some() || open.to.contains_key(slot);
         self.slots.of(old).iter().filter(kept).chain(open.taken.keys().copied()).collect()
     }
 
-    /// We have taken over: what is open now concerns our own slots.
+    /// After a promotion, keeps only the open slots that agree with this node's ownership.
     pub(crate) fn inherit_open(&mut self) {
         let me = self.members.my_key();
         let mut open = core::mem::take(&mut self.slots.open);

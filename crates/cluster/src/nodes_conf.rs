@@ -1,4 +1,4 @@
-//! nodes.conf as text: the lines of CLUSTER NODES, and the epochs.
+//! The nodes.conf format: the lines of CLUSTER NODES, followed by the epochs.
 
 use crate::NodeId;
 use crate::members::{Key, Label, Member, Members, Place, Way};
@@ -24,9 +24,8 @@ const FLAGS: [(u16, &str); 8] = [
     (flag::NO_FAILOVER, "nofailover"),
 ];
 
-/// Writes the file so that redis-server 7.0, 7.2 and Valkey read it. What 7.2 has behind the host
-/// name, 7.0 takes for a part of it; variables of a name that they do not know are passed over by
-/// all.
+/// Renders a file that Redis 7.0, 7.2 and Valkey can read. Redis 7.0 would take 7.2's auxiliary
+/// fields as part of the hostname, so they are written as `vars`, where all skip unknown names.
 pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String {
     let mut text = String::new();
     for (key, member) in members.iter().filter(|(_, member)| !member.is(flag::HANDSHAKE)) {
@@ -54,8 +53,8 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String
     text
 }
 
-/// What stands behind the address: the host name, and in files of 7.2 and of commit
-/// 83e50db other facts by name.
+/// Parses what follows the address: the hostname, and the `name=value` fields that Redis 7.2 and
+/// early Holdfast versions write.
 fn read_auxiliary(words: &str) -> Option<Label> {
     let mut words = words.split(',');
     let mut label = Label { hostname: words.next()?.into(), ..Label::default() };
@@ -63,7 +62,7 @@ fn read_auxiliary(words: &str) -> Option<Label> {
         match word.split_once('=')? {
             ("shard-id", id) => label.shard = Some(NodeId::parse(id.as_bytes())?),
             ("nodename", name) => label.human_name = name.into(),
-            // A newer program's; it is not ours to judge.
+            // Ignore fields of newer versions.
             _ => {}
         }
     }
@@ -98,7 +97,7 @@ fn line(text: &mut String, key: Key, member: &Member, members: &Members, slots: 
     text.push('\n');
 }
 
-/// What a file holds.
+/// The contents of nodes.conf.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) members: Members,
@@ -106,7 +105,7 @@ pub(crate) struct Loaded {
     pub(crate) epochs: Epochs,
 }
 
-/// Reads the file; on damage the number of the line, from one.
+/// Parses the file. The error is the number of the invalid line, counting from one.
 pub(crate) fn parse(text: &[u8], me: &Member, now: Instant) -> Result<Loaded, usize> {
     let mut loaded = Loaded {
         members: Members::new(me.clone()),
@@ -133,7 +132,7 @@ pub(crate) fn parse(text: &[u8], me: &Member, now: Instant) -> Result<Loaded, us
     if !found {
         return Err(count);
     }
-    // They may speak of nodes whose lines come later.
+    // Variables may refer to nodes on later lines.
     for (line, words) in variables {
         vars(&words[1..], &mut loaded).ok_or(line)?;
     }
@@ -164,14 +163,14 @@ fn vars(words: &[&str], loaded: &mut Loaded) -> Option<()> {
                     member.set_label(label);
                 }
             }
-            // A newer program's; it is not ours to judge.
+            // Ignore variables of newer versions.
             _ => {}
         }
     }
     Some(())
 }
 
-/// Reads the line of one node; whether it is ourselves.
+/// Parses the line of one node. Returns whether it is this node.
 fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
     let [id, place, flags, primary, _ping, _pong, epoch, _link, ranges @ ..] = words else {
         return None;
@@ -223,7 +222,7 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
     Some(mine)
 }
 
-/// Reads of a slot on its way: `slot->-id]` or `slot-<-id]`.
+/// Parses an open slot: `slot->-id]` or `slot-<-id]`.
 fn reopen(text: &str, mine: bool, loaded: &mut Loaded, now: Instant) -> Option<()> {
     let (slot, rest) = text.strip_suffix(']')?.split_once('-')?;
     let slot: u16 = slot.parse().ok().filter(|slot| usize::from(*slot) < SLOTS)?;
@@ -233,7 +232,7 @@ fn reopen(text: &str, mine: bool, loaded: &mut Loaded, now: Instant) -> Option<(
         _ => return None,
     };
     let key = lookup(NodeId::parse(id.as_bytes())?, &mut loaded.members, now);
-    // Only our own moves are known.
+    // Only this node's own migrations are tracked.
     if mine {
         let open = &mut loaded.slots.open;
         let side = if giving { &mut open.to } else { &mut open.from };

@@ -1,12 +1,13 @@
-//! What replicas are told of slots on their way, in the stream of their primary.
+//! Replication of slot migration state, as *notes* in the replication stream.
 //!
-//! Who takes over must know which slots are open, with whom, and which were given to the shard or
-//! by it a moment ago: else it makes keys anew that lie at the other end, or leaves slots to a
-//! process that comes back without their data. So a SETSLOT is noted first: [`ToNode::Note`] puts
-//! its words into the stream, and it is done when the replicas have them. Where there is none, it
-//! is done at once, and noted afterwards.
+//! A promoted replica must know which slots are open, with which peers, and which ones the shard
+//! has just gained or released. Otherwise it would recreate keys that exist at the other end, or
+//! leave slots to a process that restarts without their data. So [`ToNode::Note`] first appends a
+//! SETSLOT to the stream, and the command runs once the replicas have it. Without replicas it runs
+//! at once and is appended afterwards.
 //!
-//! A note is what follows `CLUSTER SETSLOT`, several with commas between; `none` ends all before.
+//! A note holds the arguments of `CLUSTER SETSLOT`, several separated by commas; `none` clears all
+//! earlier notes.
 
 use crate::cluster::Cluster;
 use crate::command::slot_number;
@@ -63,7 +64,7 @@ impl Cluster {
         self.voice.noted.push(command);
     }
 
-    /// The note of a command is committed, or cannot be.
+    /// Runs or refuses a command once its note is committed or has failed.
     pub(crate) fn noted(
         &mut self,
         now: Now,
@@ -82,8 +83,8 @@ impl Cluster {
                 return self.refuse_command(number, MAY_BE_REPLACED);
             }
             Err(why) if self.members.me().is_primary() => {
-                // Something has changed meanwhile, and it will be refused.
-                out.log(Level::Notice, format_args!("A noted SETSLOT is taken back: {why}"));
+                // The state has changed meanwhile, so the command will be refused.
+                out.log(Level::Notice, format_args!("Reverting a replicated SETSLOT: {why}"));
                 self.note_slot(&command.words[1], out);
             }
             _ => {}
@@ -100,7 +101,7 @@ impl Cluster {
         others.filter(move |member| member.primary() == Some(id))
     }
 
-    /// Commands of a transaction were done at one go: notes follow.
+    /// Replicates the SETSLOTs of a transaction after it has run.
     pub(crate) fn note_done(&mut self, commands: &[(Vec<Vec<u8>>, Held)], out: &mut Out) {
         for (words, _) in commands {
             if let [name, slot, ..] = &words[..]
@@ -111,7 +112,7 @@ impl Cluster {
         }
     }
 
-    /// Notes how a slot stands.
+    /// Replicates the current migration state of a slot.
     fn note_slot(&mut self, word: &[u8], out: &mut Out) {
         let Ok(slot) = slot_number(word) else { return };
         let open = &self.slots.open;
@@ -130,7 +131,7 @@ impl Cluster {
         self.tell(ToNode::Note { number: 0, text }, out);
     }
 
-    /// Our primary has noted this.
+    /// Applies a note from the primary's replication stream.
     pub(crate) fn heed(&mut self, text: &str) {
         if !self.members.me().is_replica() {
             return;
@@ -146,7 +147,7 @@ impl Cluster {
         }
     }
 
-    /// Takes note of what we inherit, should our primary die.
+    /// Records the migration state that this replica inherits if its primary fails.
     fn foresee(&mut self, slot: u16, fate: Fate) {
         let owner = self.slots.owner(slot);
         let primary = self.members.my_primary().map(|(key, _)| key);
@@ -162,9 +163,9 @@ impl Cluster {
                 let from = from.or(owner).unwrap_or(key);
                 open.taken.insert(slot, from);
             }
-            // It has claimed it already.
+            // The new owner has claimed it already.
             Fate::Node(key) if owner == Some(key) => {}
-            // Until the new owner claims it, clients are sent there for what is not here.
+            // Until the new owner claims the slot, redirect requests for missing keys to it.
             Fate::Node(key) => open.to.insert(slot, key),
         }
     }

@@ -1,4 +1,4 @@
-//! Slots on their way: which of ours are open, and with whom.
+//! Open slots: those that are migrating or importing, and the peer of each.
 
 use crate::handoff::Handoffs;
 use crate::members::{Key, Members};
@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use core::ops::Deref;
 use wire::bus::SlotSet;
 
-/// Slots and the other end of each. It counts its changes.
+/// A map from slot to migration peer that counts its changes.
 #[derive(Debug, Default)]
 pub(crate) struct Ends {
     ends: BTreeMap<u16, Key>,
@@ -34,7 +34,7 @@ impl Ends {
         end
     }
 
-    /// Asks for each slot what its end is now; none: it is on its way no more.
+    /// Replaces each slot's peer with the result of `now`; `None` removes the slot.
     pub(crate) fn update(&mut self, mut now: impl FnMut(u16, Key) -> Option<Key>) {
         let changes = &mut self.changes;
         self.ends.retain(|slot, end| {
@@ -50,14 +50,13 @@ impl Ends {
     }
 }
 
-/// Slots that we give away or take over, and with whom.
+/// The slot migrations of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Open {
     pub(crate) to: Ends,
     pub(crate) from: Ends,
-    /// Slots that were given to us and from whom, until that one claims them no more: a successor
-    /// of its may not have heard, and be elected with a newer epoch. A replica keeps those that
-    /// were given to its primary.
+    /// Imported slots and their source, until the source stops claiming them: its successor may not
+    /// know of the migration, and be elected with a newer epoch. A replica tracks its primary's.
     pub(crate) taken: Ends,
     /// Slots that this node has given away and to whom, until that node claims them.
     pub(crate) released: Ends,
@@ -66,7 +65,7 @@ pub(crate) struct Open {
 }
 
 impl Open {
-    /// Rises with every change of what the node is told and nodes.conf holds.
+    /// A counter that rises when the migrating or importing slots change.
     pub(crate) fn version(&self) -> u64 {
         self.to.changes + self.from.changes
     }
@@ -81,24 +80,24 @@ impl Open {
         all.into_iter().flat_map(|ends| ends.keys().copied()).collect()
     }
 
-    /// A member is no more.
+    /// Drops all migrations with a removed member.
     pub(crate) fn forget(&mut self, key: Key) {
         self.all_ends().into_iter().for_each(|ends| ends.retain(|_, other| other != key));
     }
 
-    /// Another owner has claimed a slot: nothing is left of its move.
+    /// Ends the migration of a slot that another owner has claimed.
     pub(crate) fn claimed(&mut self, slot: u16) {
         self.to.remove(slot);
         self.taken.remove(slot);
         self.released.remove(slot);
     }
 
-    /// Whether a slot is on its way to this member.
+    /// Whether a slot is migrating to this member.
     pub(crate) fn gives(&self, slot: u16, to: Key) -> bool {
         self.to.get(&slot) == Some(&to)
     }
 
-    /// Whether there are slots that come, or came a moment ago.
+    /// Whether any slot is being imported, or has just been.
     pub(crate) fn has_come(&self) -> bool {
         !self.from.is_empty() || !self.taken.is_empty()
     }
@@ -107,12 +106,12 @@ impl Open {
         [&self.to, &self.from, &self.taken, &self.released].iter().all(|ends| ends.is_empty())
     }
 
-    /// Closes all.
+    /// Closes all open slots.
     pub(crate) fn clear(&mut self) {
         self.all_ends().into_iter().for_each(|ends| ends.retain(|_, _| false));
     }
 
-    /// What the node has to know.
+    /// The open slots as the data plane sees them; `None` if there are none.
     pub(crate) fn picture(&self, members: &Members) -> Option<Box<Moving>> {
         let name = |(slot, key): (&u16, &Key)| Some((*slot, members.get(*key)?.id()));
         let moving = Moving {

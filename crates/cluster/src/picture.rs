@@ -1,4 +1,4 @@
-//! The picture the node serves by.
+//! Builds the [`Topology`] and publishes it to the data plane.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -12,32 +12,32 @@ use machine::{Now, Out, UnixMicros};
 use wire::bus::flag;
 use wire::slot::SLOTS;
 
-/// What the node was told, and what of that it serves.
+/// Which topology was sent to the data plane, and which one it has applied.
 #[derive(Debug, Default)]
 pub(crate) struct Picture {
     generation: u64,
     pub(crate) applied: u64,
-    /// The configuration that it shows,
+    /// The configuration version of the last topology.
     as_of: Version,
-    /// and the moves of slots.
+    /// The version of its open slots.
     moves: u64,
-    /// It is to be drawn anew though these are the same.
+    /// Forces a new topology even if those versions are unchanged.
     pub(crate) dirty: bool,
-    /// The table of owners as it was drawn last, and the changes of slots and members it shows.
+    /// The cached owner table, with the versions of slots and members that it was built from.
     owners: Option<([u64; 2], Arc<[u16]>)>,
-    /// The primary the node was last told to replicate, and where.
+    /// The primary that the data plane was last told to replicate from.
     pub(crate) followed: Option<(NodeId, Place)>,
 }
 
 impl Picture {
-    /// The generation that the node was told last.
+    /// The generation last sent to the data plane.
     pub(crate) fn sent(&self) -> u64 {
         self.generation
     }
 }
 
 impl Cluster {
-    /// Whether the node has to be told something else than it was.
+    /// Whether a new topology has to be published.
     pub(crate) fn picture_is_old(&self) -> bool {
         let Picture { dirty, as_of, moves, .. } = self.picture;
         dirty || as_of != self.version() || moves != self.slots.open.version()
@@ -48,7 +48,7 @@ impl Cluster {
         self.picture.generation + u64::from(self.picture_is_old())
     }
 
-    /// Draws the present state and sends it to the node.
+    /// Builds the current topology and sends it to the data plane.
     pub(crate) fn publish(&mut self, _now: Now, out: &mut Out) {
         self.picture.dirty = false;
         self.picture.as_of = self.version();
@@ -59,7 +59,7 @@ impl Cluster {
         self.tell(ToNode::Topology(topology), out);
     }
 
-    /// Members in a picture's order: ourselves, then the others by name.
+    /// The members in topology order: this node, then the others by ID.
     fn order(&self) -> Vec<(Key, &Member)> {
         let mut order: Vec<(Key, &Member)> = self.members.others().collect();
         order.sort_by_key(|(_, member)| member.id());
@@ -67,7 +67,7 @@ impl Cluster {
         order
     }
 
-    /// The table of owners. A picture is drawn ten times a second; this seldom changes.
+    /// The owner table. It is cached, because a topology is built ten times a second.
     fn owners(&mut self) -> Arc<[u16]> {
         let changes = [self.slots.version(), self.members.comings()];
         if let Some((shown, owners)) = &self.picture.owners
@@ -130,7 +130,7 @@ impl Cluster {
             pong_received: member.times.pong_wall,
             config_epoch: primary.map_or(member.config_epoch(), |primary| primary.config_epoch()),
             data: if member.is(flag::MYSELF) { mine } else { member.data },
-            // Who does not tell the shard's name has it from its primary.
+            // Without an announced shard ID, use the primary's node ID.
             shard: member.label().shard.unwrap_or(member.primary().unwrap_or(member.id())),
         }
     }

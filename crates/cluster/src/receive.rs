@@ -1,4 +1,4 @@
-//! What a packet changes.
+//! Processing of received bus packets.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ fn says(header: &Header, flag: u16) -> bool {
     header.own.is_some_and(|own| own.flags & flag != 0)
 }
 
-/// An epoch further ahead than this is damage or an attack.
+/// An epoch further ahead than this indicates corruption or an attack.
 const EPOCH_LEAP: u64 = 1 << 32;
 
 impl Cluster {
@@ -30,7 +30,10 @@ impl Cluster {
         if header.current_epoch > self.store.epochs.current.saturating_add(EPOCH_LEAP) {
             let id = NodeId(header.sender);
             let epoch = header.current_epoch;
-            out.log(Level::Warning, format_args!("Refusing epoch {epoch} of node {id}: too far."));
+            out.log(
+                Level::Warning,
+                format_args!("Refusing epoch {epoch} of node {id}: too far ahead, packet ignored"),
+            );
             return;
         }
         self.said_by(conn, NodeId(header.sender), &body, out);
@@ -69,18 +72,18 @@ impl Cluster {
             (Body::Publish { sharded, channel, message }, Some(_)) => {
                 self.heard_message(Message { sharded, channel, message }, out);
             }
-            // Nothing of this is taken from strangers.
+            // Other packets from unknown nodes are ignored.
             _ => {}
         }
     }
 
-    /// A message without a header: the link says whose it is.
+    /// Handles a light packet. It has no full header, so the link identifies the sender.
     pub(crate) fn light_in(&mut self, now: Now, conn: ConnId, packet: &[u8], out: &mut Out) {
         let link = self.links.get(conn);
         let key = link.and_then(|link| link.to.or(link.from.and_then(|id| self.members.key(id))));
         let member = key.and_then(|key| self.members.get_mut(key));
         let Some(member) = member.filter(|member| !member.is(flag::HANDSHAKE)) else {
-            let text = "Closing the link of somebody unknown who sends messages";
+            let text = "Closing a cluster link: Pub/Sub message received from an unknown node";
             out.log(Level::Notice, format_args!("{text}"));
             return self.drop_conn(now, conn, out);
         };
@@ -94,17 +97,18 @@ impl Cluster {
         }
     }
 
-    /// Whether the sender is the member of that name.
+    /// Whether the header's sender ID is that of member `key`.
     fn is_named(&self, key: Key, header: &Header) -> bool {
         self.members.get(key).is_some_and(|member| member.id().0 == header.sender)
     }
 
-    /// Whether nothing newer has come from the sender: its two links keep no common order.
+    /// Whether no newer packet has arrived from the sender; its two links are not ordered.
     fn is_current(&self, key: Key, header: &Header) -> bool {
         self.members.get(key).is_some_and(|member| header.current_epoch >= member.said_epoch)
     }
 
-    /// Whom a packet is from: the end of our link, once it has said its name, else whom it names.
+    /// The sender of a packet: the peer of an outbound link after the handshake, otherwise the
+    /// member that the header names.
     fn sender(&self, conn: ConnId, header: &Header) -> Option<Key> {
         let called = self.links.get(conn).and_then(|link| link.to);
         let named = self.members.key(NodeId(header.sender));
@@ -123,11 +127,11 @@ impl Cluster {
             return;
         }
         if is_recovering(header) {
-            // Only that process has begun, and it does not stand in for the one before.
+            // A recovering process does not count as a sign of life from its predecessor.
             self.said_recovering(now, key, out);
         } else {
             member.times.heard = Some(now.mono);
-            // What it answered while it was recovering did not count: it is asked anew.
+            // PONGs sent during its recovery did not count, so ping it again.
             if member.conn().is_some_and(|conn| !self.grants.awaits(conn)) {
                 member.times.ping_sent = None;
             }
@@ -142,7 +146,7 @@ impl Cluster {
         member.trust.hands_off = says(header, own_flag::HANDOFF);
         member.light = header.flags & flag::LIGHT != 0;
         let offset = header.offset;
-        // Those of other makes have no position then.
+        // Redis and Valkey send offset 0 while loading.
         let loading = header.own.map_or(offset == 0, |own| own.flags & own_flag::LOADING != 0);
         let data = Progress { offset, loading: loading && header.primary.is_some() };
         self.picture.dirty |= member.data.loading != data.loading;
@@ -193,7 +197,8 @@ impl Cluster {
                 self.claims_in(now, key, header, out);
                 self.finish_stepdowns(now);
                 self.follow_successor(now, out);
-                // Its new primary's claim may have come first, when it looked like ours still.
+                // Its new primary's claim may have arrived first, while it still seemed our
+                // primary.
                 self.leave_sub_replica(now, out);
             }
             self.take_gossip(now, key, gossip, out);
@@ -226,7 +231,7 @@ impl Cluster {
         }
     }
 
-    /// Where the sender of a packet says, or seems, to be.
+    /// The sender's address: the announced IP, or else that of the connection.
     pub(crate) fn place_of(&self, conn: ConnId, header: &Header) -> Place {
         let seen = self.links.get(conn).and_then(|link| link.remote);
         let ip = match seen {
@@ -265,7 +270,7 @@ impl Cluster {
         }
     }
 
-    /// What the sender claims, against what we know.
+    /// Reconciles the sender's slot claim with the local slot table.
     fn claims_in(&mut self, now: Now, key: Key, header: &Header, out: &mut Out) {
         let member = self.members.get(key).filter(|member| member.trust.stepping_down.is_none());
         let Some(member) = member else { return };
@@ -281,7 +286,8 @@ impl Cluster {
                 self.slots.claimed_by(key);
             }
         } else {
-            // A recovering node speaks from its file: newer owners may not have claimed yet.
+            // A recovering node's claim comes from nodes.conf; newer owners may not have claimed
+            // yet.
             if primary && !is_recovering(header) {
                 let taken = self.claim(now, key, header.config_epoch, &header.slots, out);
                 if taken {
@@ -296,12 +302,12 @@ impl Cluster {
         }
     }
 
-    /// Two primaries have the same epoch: whether it is for us to take another.
+    /// Whether this node has to take a new epoch to resolve a config epoch collision.
     fn has_to_outbid(&self, now: Now, sender: Key, header: &Header) -> bool {
         let mine = self.members.me();
         let collides = mine.is_primary() && header.config_epoch == mine.config_epoch();
         let me = self.members.my_key();
-        // Who was given a slot raises its epoch without asking, perhaps just as it is replaced.
+        // A migration target bumps its epoch without consensus, possibly just as it is replaced.
         let yields = self.members.succeeds(sender, me)
             || self.members.succeeds(me, sender) && mine.trust.provisional.is_some();
         let our_turn = header.sender > mine.id().0 || self.members.succeeds(me, sender);
@@ -312,7 +318,7 @@ impl Cluster {
         collides && !yields && our_turn && (safe() || disputed())
     }
 
-    /// Tells a sender whose claim is old who has the slots now.
+    /// Sends an UPDATE to a node whose claim is stale.
     fn correct(&mut self, key: Key, header: &Header, out: &mut Out) {
         let newer = self.slots.foreign(key, &header.slots).iter().find_map(|slot| {
             let owner = self.slots.claimant(slot).filter(|owner| *owner != key)?;
@@ -325,7 +331,7 @@ impl Cluster {
         else {
             return;
         };
-        // Of ourselves we say only what the node has applied and the file holds.
+        // This node announces only a claim that is applied and saved.
         let claim = match owner == self.members.my_key() {
             true => self.voice.claim(),
             false => Some((member.config_epoch(), self.slots.of(owner))),

@@ -20,7 +20,7 @@ const MIN_ELECTION: Span = Span::secs(5);
 /// The least time for an election when the newer data cannot be copied, and would be lost.
 const MIN_LAST_ELECTION: Span = Span::secs(10);
 
-/// See the module's documentation.
+/// The state of a restarted primary's recovery.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     active: bool,
@@ -48,7 +48,7 @@ impl Cluster {
             self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
                 Level::Notice,
-                format_args!("Serving nothing until it is clear that no replica has newer data"),
+                format_args!("Rejecting reads and writes until replicas are checked for newer data"),
             );
         }
     }
@@ -201,7 +201,7 @@ impl Cluster {
     fn end_recovery(&mut self, now: Now, why: &str, out: &mut Out) {
         self.health.recovery.active = false;
         self.grants.start_over(now.mono);
-        // Peers take this node for alive again when they receive that.
+        // Peers clear their exit evidence when they receive this PONG.
         self.broadcast_pong(now, out);
         self.ping_voters(now, out);
         out.log(Level::Notice, format_args!("Serving again: {why}"));

@@ -1,4 +1,4 @@
-//! Which member owns which slot, and claims that change it.
+//! The slot table, and how slot claims from other nodes change it.
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -15,16 +15,16 @@ use wire::slot::SLOTS;
 
 const NOBODY: Key = Key(0);
 
-/// The table of owners.
+/// The owner of each slot.
 #[derive(Debug)]
 pub(crate) struct Slots {
     owners: Box<[Key]>,
-    /// The same by owner: every packet is compared with it.
+    /// The slots of each owner, for comparison with every packet's claim.
     sets: BTreeMap<Key, SlotSet>,
-    /// Slots whose owner has stopped to claim them: anyone may have them.
+    /// Slots that their owner no longer claims. Any claim can take them.
     unclaimed: SlotSet,
     pub(crate) open: Open,
-    /// How often a slot has got another owner.
+    /// The number of ownership changes.
     changes: u64,
 }
 
@@ -44,7 +44,7 @@ impl Slots {
         self.changes
     }
 
-    /// Gives all slots of one to another, who does not claim them.
+    /// Moves all slots of `old` to `new`, and marks them as unclaimed.
     pub(crate) fn hand_on(&mut self, old: Key, new: Key, members: &mut Members) {
         let slots = self.of(old);
         self.set_all(&slots, Some(new), members);
@@ -133,17 +133,17 @@ impl Slots {
         self.sets.get(&key).into_iter().flat_map(SlotSet::runs)
     }
 
-    /// The slots that a member does not own, of these.
+    /// The subset of `slots` that a member does not own.
     pub(crate) fn foreign(&self, key: Key, slots: &SlotSet) -> SlotSet {
         self.sets.get(&key).map_or_else(|| slots.clone(), |owned| slots.without(owned))
     }
 
-    /// Whether a member owns exactly these.
+    /// Whether a member owns exactly the `claimed` slots.
     pub(crate) fn are(&self, key: Key, claimed: &SlotSet) -> bool {
         self.sets.get(&key).map_or(claimed.is_empty(), |set| set == claimed)
     }
 
-    /// A member claims all that it owns.
+    /// Marks all slots of a member as claimed.
     pub(crate) fn claimed_by(&mut self, key: Key) {
         if !self.unclaimed.is_empty()
             && let Some(set) = self.sets.get(&key)
@@ -152,7 +152,7 @@ impl Slots {
         }
     }
 
-    /// A member claims none of the slots that it owns.
+    /// Marks all slots of a member as unclaimed.
     pub(crate) fn unclaim_all(&mut self, key: Key) {
         self.unclaim(&self.of(key));
     }
@@ -174,8 +174,8 @@ impl Slots {
 
 /// Claims.
 impl Cluster {
-    /// A primary claims these slots, with this epoch: takes note, and follows if they were ours.
-    /// Whether it got any.
+    /// Applies a primary's claim to slots. If it takes the last slot of this shard, this node
+    /// becomes its replica. Returns whether the sender gained any slot.
     pub(crate) fn claim(
         &mut self,
         now: Now,
@@ -207,7 +207,7 @@ impl Cluster {
                 self.withhold_from(now, sender, owner);
             }
             self.slots.set_run((first, last), Some(sender), &mut self.members);
-            // There is nothing left to give away.
+            // Any migration of this slot is over.
             self.slots.open.claimed(first);
         }
         if let Some((most, _)) = losers.iter().max_by_key(|(_, count)| **count) {
@@ -285,8 +285,8 @@ impl Cluster {
         }
     }
 
-    /// A member has claimed so many slots, some of them ours, or our primary's: if none is left, we
-    /// follow it.
+    /// Becomes a replica of `sender` if its claim took the last slots of this shard. Of the `total`
+    /// slots claimed, `moved` were this shard's.
     fn follow_slots(
         &mut self,
         now: Now,
@@ -316,9 +316,9 @@ impl Cluster {
         }
     }
 
-    /// Whether a claim counts for more than that of the owner. Who was elected counts for more than
-    /// whom it replaces, also for what it has given on to somebody who may not claim it yet; and to
-    /// whom we are giving a slot for more than we do.
+    /// Whether a claim wins over the owner's. An elected node wins over its predecessor, also for
+    /// slots passed on to a node that has not claimed them yet. On equal epochs, a migration target
+    /// wins over this node.
     fn may_take(&self, sender: Key, epoch: u64, slot: u16) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return true };
         let Some(member) = self.members.get(owner) else { return true };
@@ -330,7 +330,7 @@ impl Cluster {
         member.config_epoch() < epoch || member.config_epoch() == epoch && favoured
     }
 
-    /// A replica of a replica goes to the grand primary.
+    /// If this node's primary is itself a replica, replicates from that node's primary.
     pub(crate) fn leave_sub_replica(&mut self, now: Now, out: &mut Out) {
         let grand = self.members.my_primary().and_then(|(_, primary)| primary.primary());
         if let Some(id) = grand
@@ -343,7 +343,7 @@ impl Cluster {
         }
     }
 
-    /// Becomes a replica of `id`. Our slots are gone already.
+    /// Becomes a replica of `id`. This node must own no slots.
     pub(crate) fn follow(&mut self, now: Now, id: NodeId, out: &mut Out) {
         let concedes = self.members.me().is_primary() && self.store.epochs.acknowledged.is_some();
         self.members.me_mut().become_replica(Some(id));
@@ -356,14 +356,14 @@ impl Cluster {
         self.slots.open.clear();
         self.election.reset();
         self.revoke_lease(out);
-        // Slots are closed in the node before it hears whom to follow.
+        // The data plane must stop serving the slots before it starts replicating.
         self.publish(now, out);
         self.send_follow(out);
-        // Writers that were held back go on only now: to where the slots are.
+        // Resume paused writers only now, so that they are redirected to the new owner.
         self.end_manual(now, out);
     }
 
-    /// Tells the node whom to replicate.
+    /// Tells the data plane which primary to replicate from.
     pub(crate) fn send_follow(&mut self, out: &mut Out) {
         let Some((_, primary)) = self.members.my_primary() else { return };
         if primary.place().ip.is_empty() {

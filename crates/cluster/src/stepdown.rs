@@ -16,7 +16,7 @@ use wire::bus::Touch;
 const CLAIM_TIMEOUT: Span = Span::secs(1);
 
 impl Cluster {
-    /// A member says that it is a replica of `primary`.
+    /// Handles a member's announcement that it is a replica of `primary`.
     pub(crate) fn said_replica(&mut self, now: Now, key: Key, primary: NodeId, out: &mut Out) {
         let successor = self.members.by_id(primary).map(Member::conn);
         let Some(member) = self.members.get_mut(key) else { return };
@@ -51,7 +51,7 @@ impl Cluster {
     }
 
     fn make_replica(&mut self, key: Key, primary: NodeId) {
-        // An unknown primary's name is kept back until gossip brings it.
+        // The ID of an unknown primary is not recorded until gossip introduces it.
         let known = self.members.key(primary).is_some();
         self.hand_on_vote(key, primary);
         let Some(member) = self.members.get_mut(key) else { return };
@@ -68,8 +68,8 @@ impl Cluster {
         self.conceded(key);
     }
 
-    /// `old` is a replica of `primary` now: what we voted about has come true, or may yet befall
-    /// its successor. Should it be a primary again, it is a new one.
+    /// Updates the recorded vote when `old` becomes a replica of `primary`. The vote is either
+    /// settled or may still replace the successor. If `old` is promoted again, it starts afresh.
     fn hand_on_vote(&mut self, old: Key, primary: NodeId) {
         let voted = self.members.get_mut(old).and_then(|member| member.trust.voted.take());
         let Some((_, candidate)) = voted else { return };
@@ -81,7 +81,7 @@ impl Cluster {
         }
     }
 
-    /// A candidate that we voted for has come to follow the primary it could have replaced.
+    /// Clears the vote against `primary` once its candidate has become that primary's replica.
     fn no_candidate_against(&mut self, candidate: Key, primary: NodeId) {
         let followed = self.members.key(primary).and_then(|key| self.members.get_mut(key));
         if let Some(followed) = followed {

@@ -1,4 +1,5 @@
-//! Keeping nodes.conf: locked, read at the start, replaced whole, one save at a time.
+//! Persistence of nodes.conf: locked and loaded at startup, replaced atomically, one save at a
+//! time.
 
 use crate::cluster::Cluster;
 use crate::members::{Label, Place};
@@ -11,7 +12,7 @@ use machine::{
     Out, Span, Ticket,
 };
 
-/// Ids of files that the control plane opens are this and the next.
+/// The first of the two file IDs that the control plane uses.
 pub const FILES: u32 = 1 << 24;
 const CONFIG: FileId = FileId(FILES);
 const LOCK: FileId = FileId(FILES + 1);
@@ -36,58 +37,58 @@ enum Step {
     Saving(Ticket, u64, u64),
 }
 
-/// Slots that were moved, and that the file does not hold as it should.
+/// Slot migrations that nodes.conf does not have yet.
 #[derive(Debug)]
 struct Moved {
-    /// Since when the oldest of them waits for this version.
+    /// Since when the oldest of them has waited for version `first`.
     since: Instant,
     first: u64,
     /// The version that holds all of them.
     last: u64,
 }
 
-/// See the module's documentation.
+/// The load and save state of nodes.conf, and the epochs that it holds.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     step: Step,
     pub(crate) epochs: Epochs,
-    /// The configuration that was written last,
+    /// The configuration version last written.
     as_of: Version,
-    /// and the moves of slots.
+    /// The version of the open slots last written.
     moves: u64,
-    /// The file must be written anew though these are the same.
+    /// Forces a save even if those versions are unchanged.
     pub(crate) dirty: bool,
     /// The last save failed.
     pub(crate) failing: bool,
-    /// After a failed save the cron says when to try again.
+    /// Set after a failed save, until the cron allows a retry.
     pub(crate) resting: bool,
-    /// Rises with every save that is begun.
+    /// Incremented when a save starts.
     version: u64,
     /// The version the file holds.
     pub(crate) saved: u64,
-    /// The version that holds the last claim of somebody who was elected.
+    /// The version that includes the latest claim of an elected node.
     pub(crate) claimed: u64,
-    /// Slots have changed hands otherwise.
+    /// Unsaved ownership changes other than failovers.
     moved: Option<Moved>,
-    /// The newest epoch the file holds: none above it is spoken of.
+    /// The highest saved epoch. No higher one is announced.
     pub(crate) durable_epoch: u64,
 }
 
 impl Store {
-    /// Whether the file does not hold yet who was elected, or for longer than `patience` not who
-    /// was given a slot. Slots are moved one after the other, and the file is always a little
-    /// behind; whoever gives one away knows of that, so that not much depends on us.
+    /// Whether nodes.conf lacks a failover, or has lacked a slot migration for more than
+    /// `patience`. The file always lags during a resharding, which is tolerable because the source
+    /// knows what it has released.
     pub(crate) fn is_behind(&self, now: Instant, patience: Span) -> bool {
         let late = |moved: &Moved| now.since(moved.since) > patience;
         self.claimed > self.saved || self.moved.as_ref().is_some_and(late)
     }
 
-    /// The file holds this version.
+    /// Records that `version` is saved.
     fn holds(&mut self, now: Instant, version: u64) {
         self.saved = version;
         self.moved = self.moved.take().and_then(|moved| match moved {
             Moved { last, .. } if last <= version => None,
-            // What has come since then has not waited longer than for this save.
+            // Later migrations have waited no longer than this save took.
             Moved { first, last, .. } if first <= version => {
                 Some(Moved { since: now, first: last, last })
             }
@@ -104,7 +105,7 @@ impl Store {
 }
 
 impl Cluster {
-    /// Whether the end of this file operation is the control plane's to hear.
+    /// Whether a file operation belongs to the control plane.
     pub fn owns_ticket(&self, ticket: Ticket) -> bool {
         self.store.awaits() == Some(ticket)
     }
@@ -151,7 +152,7 @@ impl Cluster {
                 self.store.durable_epoch = self.store.durable_epoch.max(epoch);
             }
             (Step::Saving(..), Err(why)) => {
-                // What waits for it goes on waiting, and the cron tries again within a second.
+                // Deferred actions keep waiting, and the cron retries within a second.
                 let text = "Could not save the cluster config file";
                 out.log(Level::Warning, format_args!("{text}: {why}"));
                 self.store.dirty = true;
@@ -231,7 +232,7 @@ impl Cluster {
         self.store.version + u64::from(self.file_is_old())
     }
 
-    /// Somebody has been given a slot.
+    /// Records a slot migration that has to be saved.
     pub(crate) fn slot_moved(&mut self, now: Now) {
         let last = self.next_save();
         match &mut self.store.moved {

@@ -1,4 +1,4 @@
-//! The cluster as one node sees it: an immutable picture, replaced whole.
+//! One node's view of the cluster: an immutable snapshot that is replaced on every change.
 
 use crate::traffic::Traffic;
 use alloc::boxed::Box;
@@ -12,13 +12,13 @@ use machine::{Instant, UnixMicros};
 use wire::bus::SlotSet;
 use wire::slot::SLOTS;
 
-/// The name of a node: forty hexadecimal digits, for life.
+/// A node ID: 40 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId(pub [u8; 40]);
 
 impl Ord for NodeId {
-    /// As their text. Names are drawn, so that nearly always the first digits tell them apart; and
-    /// every packet looks for dozens of them.
+    /// Orders IDs as text. They are random, so the first eight digits nearly always decide, which
+    /// speeds up the dozens of lookups per packet.
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let head = |id: &Self| id.0.first_chunk().map(|digits| u64::from_be_bytes(*digits));
@@ -34,7 +34,7 @@ impl PartialOrd for NodeId {
 }
 
 impl NodeId {
-    /// From random bits.
+    /// Generates a random ID.
     pub fn random(mut chance: impl FnMut() -> u64) -> Self {
         let mut id = [0; 40];
         for digits in id.chunks_mut(16) {
@@ -47,13 +47,13 @@ impl NodeId {
         NodeId(id)
     }
 
-    /// As clients and nodes.conf write it.
+    /// Parses 40 lowercase hexadecimal digits.
     pub fn parse(text: &[u8]) -> Option<Self> {
         let id: [u8; 40] = text.try_into().ok()?;
         id.iter().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')).then_some(NodeId(id))
     }
 
-    /// Its digits.
+    /// The ID as text.
     pub fn as_str(&self) -> &str {
         core::str::from_utf8(&self.0).unwrap_or_default()
     }
@@ -71,50 +71,50 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// Where a node is, as clients are told.
+/// A node's address, as reported to clients.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Endpoint {
     /// Address; empty while unknown.
     pub ip: String,
     /// Host name; may be empty.
     pub hostname: String,
-    /// Clients' port.
+    /// Client port.
     pub port: u16,
     /// Bus port.
     pub bus_port: u16,
 }
 
-/// How far a node's data has come.
+/// A node's replication progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Progress {
-    /// Position of its replication stream.
+    /// Its replication offset.
     pub offset: u64,
     /// It is a replica that cannot serve yet.
     pub loading: bool,
 }
 
-/// What is known of one node, ourselves included.
+/// One node of the topology.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NodeView {
-    /// Its name.
+    /// Its node ID.
     pub id: NodeId,
-    /// Where it is.
+    /// Its address.
     pub at: Endpoint,
-    /// Ourselves.
+    /// Whether it is this node.
     pub myself: bool,
     /// The primary it is a replica of; `None`: it is a primary.
     pub primary: Option<NodeId>,
-    /// We suspect that it is dead.
+    /// PFAIL: this node cannot reach it.
     pub pfail: bool,
-    /// A majority says that it is dead.
+    /// FAIL: a majority cannot reach it.
     pub fail: bool,
-    /// It is being greeted and has not said its name.
+    /// The handshake is in progress, so its real ID is unknown.
     pub handshake: bool,
     /// Its address is unknown.
     pub no_address: bool,
     /// As a replica it does not stand for election.
     pub no_failover: bool,
-    /// The link to it stands.
+    /// The outbound link to it is up.
     pub linked: bool,
     /// When the pending PING was sent; zero: none is pending.
     pub ping_sent: UnixMicros,
@@ -122,7 +122,7 @@ pub struct NodeView {
     pub pong_received: UnixMicros,
     /// Epoch of its claim to slots (a replica shows its primary's).
     pub config_epoch: u64,
-    /// Its data, as it last said.
+    /// Its last reported replication progress.
     pub data: Progress,
     /// Identifier of its shard.
     pub shard: NodeId,
@@ -131,12 +131,12 @@ pub struct NodeView {
 /// No owner, in [`Topology::owners`].
 pub const NOBODY: u16 = u16::MAX;
 
-/// Slots on their way, and the node at the other end.
+/// The open slots and the peer of each.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Moving {
-    /// Slots of ours that we give away: `MIGRATING`.
+    /// `MIGRATING` slots and their targets.
     pub to: BTreeMap<u16, NodeId>,
-    /// Slots that we take over: `IMPORTING`.
+    /// `IMPORTING` slots and their sources.
     pub from: BTreeMap<u16, NodeId>,
 }
 
@@ -152,23 +152,22 @@ impl fmt::Display for Moving {
     }
 }
 
-/// See the module's documentation.
+/// A snapshot of the nodes, slot owners and cluster state, which the data plane serves from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topology {
-    /// Rises with every picture of this process.
+    /// Incremented for each topology that this process publishes.
     pub generation: u64,
     /// `cluster_current_epoch`.
     pub current_epoch: u64,
-    /// All nodes, ourselves first, the others by id.
+    /// All nodes: this node first, then the others by ID.
     pub nodes: Vec<NodeView>,
     /// The owner of each slot, as an index into `nodes`, or [`NOBODY`].
     pub owners: Arc<[u16]>,
-    /// Slots that move to us or from us; none: no slot is open, as is the rule.
+    /// The migrating and importing slots; `None` if no slot is open.
     pub moving: Option<Box<Moving>>,
     /// `cluster_state:ok`.
     pub ok: bool,
-    /// A primary that has just started and does not know whether its data is still the shard's:
-    /// nobody may copy it.
+    /// This node is a restarted primary whose data may be stale, so no replica may sync from it.
     pub recovering: bool,
     /// `cluster_size`: primaries with slots.
     pub size: usize,
@@ -195,12 +194,12 @@ impl Topology {
         }
     }
 
-    /// Ourselves.
+    /// This node.
     pub fn me(&self) -> &NodeView {
         &self.nodes[0]
     }
 
-    /// A node by its name.
+    /// Looks up a node by ID.
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {
         self.nodes.iter().find(|node| node.id == id)
     }
@@ -216,7 +215,7 @@ impl Topology {
         self.owners[usize::from(slot)] == 0
     }
 
-    /// The slots that we serve, the lease apart, and that are not on their way.
+    /// The slots that this node serves and that are not open. Ignores the lease.
     pub fn plain(&self) -> SlotSet {
         if !self.ok {
             return SlotSet::default();
@@ -236,7 +235,7 @@ impl Topology {
         self.ok && (self.owners.contains(&0) || imports && self.me().primary.is_none())
     }
 
-    /// The runs of slots of a node: first and last of each.
+    /// A node's slots, as inclusive ranges.
     pub fn ranges(&self, id: NodeId) -> Vec<(u16, u16)> {
         let mut ranges: Vec<(u16, u16)> = Vec::new();
         for slot in 0..SLOTS as u16 {

@@ -1,11 +1,11 @@
-//! How many packets of each type have left and come, as CLUSTER INFO tells.
+//! Bus packet counters for CLUSTER INFO.
 
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use wire::bus::packet_type;
 
-/// What the types are called, by their numbers on the bus.
+/// The names of the packet types, indexed by type number.
 const NAMES: [&str; 11] = [
     "ping",
     "pong",
@@ -20,29 +20,29 @@ const NAMES: [&str; 11] = [
     "publishshard",
 ];
 
-/// See the module's documentation.
+/// Packets sent and received by type, and link statistics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Traffic {
     sent: [u64; NAMES.len()],
     received: [u64; NAMES.len()],
-    /// Links that were given up because too much waited for them.
+    /// Links closed for exceeding their send buffer limit.
     overfull: u64,
     /// Connections of the bus that are open.
     pub connections: u64,
 }
 
 impl Traffic {
-    /// A packet left.
+    /// Counts a sent packet.
     pub(crate) fn sent(&mut self, packet: &[u8]) {
         count(&mut self.sent, packet);
     }
 
-    /// A packet came, whatever is in it.
+    /// Counts a received packet, valid or not.
     pub(crate) fn received(&mut self, packet: &[u8]) {
         count(&mut self.received, packet);
     }
 
-    /// More waited for a link than `cluster-link-sendbuf-limit`.
+    /// Counts a link that exceeded `cluster-link-sendbuf-limit`.
     pub(crate) fn overfull(&mut self) {
         self.overfull += 1;
     }

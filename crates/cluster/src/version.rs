@@ -1,14 +1,15 @@
-//! Whether the configuration is another than before.
+//! Change detection for the cluster configuration.
 //!
-//! Whoever changes a member or a slot tells nobody. The node's picture, the file, what we say, our
-//! state and our lease each keep the version that they were made from. At the end of a turn
-//! [`settle`](Cluster::settle) makes anew what is behind.
+//! Code that changes a member or a slot sends no notification. The topology, nodes.conf, the
+//! announced claim, the cluster state and the lease each remember the version that they were built
+//! from. At the end of an event-loop iteration, [`settle`](Cluster::settle) rebuilds the stale
+//! ones.
 
 use crate::cluster::Cluster;
 use crate::store::Epochs;
 
-/// What nodes.conf holds, others are told, or decides our state. Of what is large it has the number
-/// of changes. The default is what there is before the file is read: nothing.
+/// Identifies the state that is saved, announced, or decides `cluster_state`. Large parts are
+/// represented by change counters. The default stands for "nodes.conf is not loaded yet".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Version {
     members: u64,

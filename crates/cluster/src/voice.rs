@@ -1,10 +1,12 @@
-//! What we say of ourselves: only what the node has applied and the file holds.
+//! What this node announces in packet headers, and actions deferred until a change is applied and
+//! saved.
 //!
-//! That we have lost slots is said as soon as the node has applied it: should we forget it in a
-//! crash, whoever knows the new owner gives us no lease for the old claim. So is, for the same
-//! reason, that we are a primary no more: the successor waits for that word, and a slow disk of
-//! ours is not to hold it up. It says that nothing is written under our old lease, which a restart
-//! ends as well. Where the successor is the only voter nobody else knows, and the file must.
+//! A claim is announced only once the data plane has applied it and nodes.conf holds it. Two
+//! changes do not wait for the file. A loss of slots: if a crash undoes it, voters that know the
+//! new owner refuse a lease for the old claim. And, for the same reason, becoming a replica: the
+//! successor waits for that announcement, and a slow disk must not delay it. It promises only that
+//! nothing more is written under the old lease, which a restart also ends. If the successor is the
+//! only voter, no other node knows, so the save comes first.
 
 use crate::cluster::Cluster;
 use crate::health::Busy;
@@ -17,7 +19,7 @@ use alloc::vec::Vec;
 use machine::{Now, Out};
 use wire::bus::{Body, Header, Own, Packet, SlotSet, flag, own_flag};
 
-/// Our part in the cluster, as others may hear of it.
+/// The role, slots and config epoch that this node announces.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Said {
     pub(crate) replica_of: Option<NodeId>,
@@ -26,20 +28,20 @@ pub(crate) struct Said {
     config_epoch: u64,
 }
 
-/// What waits for the node and for the file.
+/// An action deferred until the data plane has applied a change, or nodes.conf is saved.
 #[derive(Debug)]
 pub(crate) enum Then {
-    /// From now on we say this.
+    /// Start announcing this role and claim.
     Say(Said),
-    /// The node serves these slots no more.
+    /// Stop announcing these slots, which the data plane no longer serves.
     Leave(SlotSet),
     /// This node has given up an acknowledged claim for this successor.
     Conceded(NodeId),
-    /// A vote, for this candidate in this epoch.
+    /// Send a vote for this candidate in this epoch.
     Vote(Key, u64),
-    /// Our request for votes in this epoch.
+    /// Request votes in this epoch.
     Request(u64),
-    /// The epoch of an election to come: our primary can be asked to stop its writers.
+    /// The epoch of a manual failover is saved: ask the primary to pause writes.
     Prepared,
     /// A reply to a command.
     Reply(u64, Vec<u8>),
@@ -52,16 +54,16 @@ struct Pending {
     then: Then,
 }
 
-/// See the module's documentation.
+/// The announced claim and the queue of deferred actions.
 #[derive(Debug)]
 pub(crate) struct Voice {
     pub(crate) boot: u64,
-    /// The configuration that our part was last taken from.
+    /// The configuration version that `last` was taken from.
     as_of: Version,
     pub(crate) said: Said,
-    /// What we will say once all that waits is done.
+    /// What will be announced once all deferred actions have run.
     last: Said,
-    /// Slots that we have lost; they are left out of what is said.
+    /// Lost slots, which are omitted from the announced claim.
     lost: SlotSet,
     pending: Vec<Pending>,
     /// Commands that wait until the replicas know of them.
@@ -84,17 +86,17 @@ impl Voice {
         }
     }
 
-    /// The slots that we may say are ours.
+    /// The slots that this node may announce as its own.
     pub(crate) fn slots(&self) -> SlotSet {
         self.said.slots.without(&self.lost)
     }
 
-    /// What we may claim as a primary, and with which epoch.
+    /// The config epoch and slots that this node may announce, if it is announced as a primary.
     pub(crate) fn claim(&self) -> Option<(u64, SlotSet)> {
         self.said.primary.then(|| (self.said.config_epoch, self.slots()))
     }
 
-    /// What the file holds at the start was said before.
+    /// Starts announcing the claim loaded from nodes.conf.
     pub(crate) fn begin(&mut self, members: &Members, slots: &Slots) {
         self.last = Said::of(members, slots);
         self.said = self.last.clone();
@@ -114,26 +116,25 @@ impl Said {
 }
 
 impl Cluster {
-    /// Leaves something to be done once the node has the present picture and the file the present
-    /// state.
+    /// Defers an action until the current state is both applied by the data plane and saved.
     pub(crate) fn after_apply(&mut self, then: Then) {
         let (generation, version) = (self.next_generation(), self.next_save());
         self.voice.pending.push(Pending { generation, version, then });
     }
 
-    /// Leaves something to be done once the node has the present picture.
+    /// Defers an action until the data plane has applied the current topology.
     pub(crate) fn after_apply_only(&mut self, then: Then) {
         let generation = self.next_generation();
         self.voice.pending.push(Pending { generation, version: 0, then });
     }
 
-    /// Leaves something to be done once the file has the present state.
+    /// Defers an action until the current state is saved in nodes.conf.
     pub(crate) fn after_save(&mut self, then: Then) {
         let version = self.next_save();
         self.voice.pending.push(Pending { generation: 0, version, then });
     }
 
-    /// If our part changed, it will be said when the node and the file have it.
+    /// Queues the announcement of a changed role or claim.
     pub(crate) fn speak_later(&mut self) {
         let version = self.version();
         if core::mem::replace(&mut self.voice.as_of, version) == version {
@@ -156,16 +157,16 @@ impl Cluster {
         }
     }
 
-    /// Does what has waited long enough, in order.
+    /// Runs the deferred actions that are ready, in order.
     pub(crate) fn run_pending(&mut self, now: Now, out: &mut Out) {
         let (applied, saved) = (self.picture.applied, self.store.saved);
         let mut blocked = false;
         let mut ready = Vec::new();
         let mut waiting = Vec::new();
         for pending in self.voice.pending.drain(..) {
-            // What we say keeps its order; the rest is independent.
+            // Announcements stay in order; the other actions are independent.
             let say = matches!(pending.then, Then::Say(_));
-            // Mail keeps its order: a reply that is sent behind a picture is read behind it.
+            // Messages are ordered, so a reply sent after a topology is also read after it.
             let shown = match pending.then {
                 Then::Reply(..) => self.picture.sent(),
                 _ => applied,
@@ -188,14 +189,14 @@ impl Cluster {
         match then {
             Then::Say(said) => {
                 let promoted = said.primary && !self.voice.said.primary;
-                // What this leaves out as well need not be left out any more; should we have it
-                // again, a later word says so.
+                // Slots that the new claim omits need no masking. If they are regained, a later
+                // announcement includes them.
                 let settled = self.voice.lost.without(&said.slots);
                 self.voice.lost = self.voice.lost.without(&settled);
                 self.voice.said = said;
                 self.broadcast_pong(now, out);
                 if promoted {
-                    // Only who has heard our claim can be a ground for our lease.
+                    // Only a voter that has seen this claim can grant a lease for it.
                     self.grants.start_over(now.mono);
                     self.ping_voters(now, out);
                 }
@@ -216,7 +217,7 @@ impl Cluster {
         }
     }
 
-    /// The header of a packet, with what may be said now.
+    /// Builds a packet header from the announced state.
     pub(crate) fn header(&self, own_flags: u16) -> Header {
         let me = self.members.me();
         let said = &self.voice.said;
@@ -257,14 +258,14 @@ impl Cluster {
         }
     }
 
-    /// The newest epoch that the file holds. One that is kept for our election is not spoken of
-    /// before: everybody would save it at once, and save the vote only after that.
+    /// The highest saved epoch. One reserved for a manual failover is hidden until the election:
+    /// otherwise every voter would start saving it, which would delay saving the vote.
     fn epoch_to_say(&self) -> u64 {
         let newest = self.store.durable_epoch;
         if self.manual.keeps(newest) { newest - 1 } else { newest }
     }
 
-    /// A packet that needs nothing beyond the header.
+    /// Builds a packet with the default header.
     pub(crate) fn packet(&self, body: Body) -> Packet {
         Packet { header: self.header(0), body }
     }

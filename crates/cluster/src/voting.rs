@@ -1,4 +1,4 @@
-//! How a primary votes for a replica that wants to replace its own primary.
+//! The voter's side of a failover election.
 
 use crate::cluster::Cluster;
 use crate::members::{Key, Member};
@@ -6,18 +6,18 @@ use crate::voice::Then;
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, flag, own_flag, packet_flag};
 
-/// How long a request for a vote waits for our own evidence.
+/// How long a vote request waits for this node's own exit evidence.
 const PARKED: Span = Span::millis(1000);
-/// How long a vote keeps another candidate of the same shard out: time for the winner to be heard
-/// of. Redis keeps all out for twice node-timeout; with candidates that try again every second the
-/// votes of two voters could then stay out of step for ever.
+/// How long a vote excludes other candidates of the same shard: time for the winner's claim to
+/// arrive. Redis uses twice the node timeout; with candidates that retry every second, two voters
+/// could then stay out of step forever.
 const VOTE_STANDS: Span = Span::millis(500);
 
 /// Why a vote waits for evidence.
 const NO_EVIDENCE: &str = "its master is not known to be gone";
 
 impl Cluster {
-    /// Someone asks for our vote.
+    /// Handles a vote request.
     pub(crate) fn consider_vote(&mut self, now: Now, from: Key, header: &Header, out: &mut Out) {
         if !self.members.me().is_voter() || !self.voice.said.primary || self.health.leaving {
             return;
@@ -68,7 +68,7 @@ impl Cluster {
         }
     }
 
-    /// We hold evidence now that this node is gone: perhaps a vote waits for that.
+    /// Retries a vote request that was waiting for exit evidence about this node.
     pub(crate) fn reconsider_vote(&mut self, now: Now, about: Key, out: &mut Out) {
         let id = self.members.get(about).map(Member::id);
         let fits = |(at, from, _): &mut (Instant, Key, Header)| {
@@ -96,7 +96,7 @@ impl Cluster {
         let Some(primary) = primary else { return Err("I don't know its master".into()) };
         let forced = header.packet_flags[0] & packet_flag::FORCE_ACK != 0;
         let gone = header.own.is_some_and(|own| own.flags & own_flag::GONE != 0);
-        // Ourselves, recovering, we hold no lease that anybody would have to wait for.
+        // If the primary is this node and it is recovering, there is no lease to wait for.
         let myself = primary.is(flag::MYSELF) && self.is_recovering();
         let proven = primary.gone.is_held() || myself;
         if !primary.is(flag::FAIL) && gone && !proven {
@@ -105,8 +105,8 @@ impl Cluster {
         if !primary.is(flag::FAIL) && !forced {
             return Err("its master is up".into());
         }
-        // A lease that rests on our PONG must have run out. What we heard before this process
-        // began we do not know.
+        // A lease granted by this node must have expired. Grants made before this process started
+        // are unknown, so count from its start.
         let heard = primary.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
         let manual = forced && !gone;
         if now.mono.since(heard) < timeout && !manual && !proven {
@@ -133,12 +133,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// The vote is saved: it may leave.
+    /// Sends a vote once it is saved.
     pub(crate) fn send_vote(&mut self, candidate: Key, epoch: u64, out: &mut Out) {
         let Some(member) = self.members.get(candidate) else { return };
         let (id, Some(conn)) = (member.id(), member.conn()) else { return };
         let mut packet = self.packet(Body::AuthAck);
-        // We may know of a newer epoch by now, but it is this one that we voted in.
+        // The current epoch may have risen since the vote was cast.
         packet.header.current_epoch = epoch;
         out.log(Level::Warning, format_args!("Failover auth granted to {id} for epoch {epoch}"));
         self.send(conn, &packet, out);

@@ -1,7 +1,7 @@
-//! What we know of one node.
+//! The state of one known node.
 //!
-//! What nodes.conf holds of it, and what others are told, changes by setters alone: they count the
-//! changes, so that nobody has to tell the file, the node and the peers of them.
+//! Fields that are saved in nodes.conf or announced to peers change only through setters. These
+//! count changes, so callers need not trigger a save, a topology update or a broadcast.
 
 use super::Key;
 use crate::gone::Gone;
@@ -12,7 +12,7 @@ use alloc::string::String;
 use machine::{ConnId, Instant, UnixMicros};
 use wire::bus::flag;
 
-/// Where a node is reached.
+/// A node's IP address and ports.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Place {
     pub(crate) ip: String,
@@ -21,19 +21,19 @@ pub(crate) struct Place {
     pub(crate) plain_port: u16,
 }
 
-/// What a node tells of itself in extensions of its packets.
+/// What a node announces in its packet extensions.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Label {
     pub(crate) hostname: String,
     pub(crate) human_name: String,
-    /// The shard's name; none: it has not said.
+    /// The shard ID, if announced.
     pub(crate) shard: Option<NodeId>,
-    /// It knows extensions beyond the host name.
+    /// It supports extensions other than the hostname.
     pub(crate) extends: bool,
 }
 
 impl Label {
-    /// Our own.
+    /// This node's own values, from `cluster-announce-*`.
     pub(crate) fn of(announce: &Announce) -> Self {
         Label {
             hostname: announce.hostname.clone(),
@@ -43,7 +43,7 @@ impl Label {
     }
 }
 
-/// When things happened between a node and us.
+/// Timestamps for a member.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Times {
     pub(crate) created: Instant,
@@ -52,27 +52,27 @@ pub(crate) struct Times {
     pub(crate) ping_wall: UnixMicros,
     pub(crate) pong: Instant,
     pub(crate) pong_wall: UnixMicros,
-    /// When anything last came from it, over whichever link.
+    /// When the last packet arrived from it, on either link.
     pub(crate) heard: Option<Instant>,
     pub(crate) failed: Instant,
-    /// Since when it has had replicas and none that works.
+    /// Since when it has been an orphaned primary.
     pub(crate) orphaned: Option<Instant>,
 }
 
-/// How we deal with a primary that may lose its slots, or a node that just gained them.
+/// Vote, lease and succession state for a node that may lose slots or has just gained them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trust {
     /// When we last voted for one of its replicas, and for which.
     pub(crate) voted: Option<(Instant, Key)>,
     /// The epoch in which we last voted for it, until it has withdrawn.
     pub(crate) has_our_vote: Option<u64>,
-    /// No ground for its lease before this time.
+    /// Its lease is not granted before this time.
     pub(crate) withheld_until: Option<Instant>,
     /// The owner whose lease it waits for, until that one concedes.
     pub(crate) successor_of: Option<Key>,
     /// The primary that it was a replica of, until that one concedes.
     pub(crate) replaces: Option<Key>,
-    /// Of this node itself: it has taken over without votes, and has no epoch of its own yet.
+    /// Set only on this node: it took over without votes and has no epoch of its own yet.
     pub(crate) provisional: Option<crate::takeover::Provisional>,
     /// Its last PONG announced its exit.
     pub(crate) leaving: bool,
@@ -86,12 +86,12 @@ pub(crate) struct Trust {
     pub(crate) stepping_down: Option<(NodeId, Instant)>,
 }
 
-/// Our link to a node.
+/// The state of the outbound link to a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Way {
     #[default]
     None,
-    /// Called at this time.
+    /// Connecting since this time.
     Connecting(Instant),
     Up(ConnId, Instant),
 }
@@ -99,7 +99,7 @@ pub(crate) enum Way {
 /// Flags that nodes.conf does not hold.
 const PASSING: u16 = flag::MEET | flag::MIGRATE_TO;
 
-/// What nodes.conf holds of a node, and others are told.
+/// The fields that are saved in nodes.conf and announced to peers.
 #[derive(Clone, Debug)]
 struct Facts {
     id: NodeId,
@@ -112,25 +112,25 @@ struct Facts {
     slots: usize,
 }
 
-/// What we know of one node.
+/// A known node of the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     facts: Facts,
     /// How often these have changed since [`Member::take_changes`].
     changes: u64,
-    /// The highest current epoch it has said: what says less is older and came late, over another
-    /// stream.
+    /// The highest current epoch that it has announced. A packet with a lower one is stale, and was
+    /// delayed on the other link.
     pub(crate) said_epoch: u64,
     pub(crate) data: Progress,
     pub(crate) boot: Option<u64>,
-    /// It understands messages without a header.
+    /// It supports light packets, which have no full header.
     pub(crate) light: bool,
     pub(crate) times: Times,
     pub(crate) trust: Trust,
-    /// What speaks for its process being gone.
+    /// The evidence that its process has exited.
     pub(crate) gone: Gone,
     pub(crate) way: Way,
-    /// Who says that it is dead, and since when we know.
+    /// Failure reports about it: the reporter and the time of receipt.
     pub(crate) reports: BTreeMap<Key, Instant>,
 }
 
@@ -205,7 +205,7 @@ impl Member {
         self.is(flag::REPLICA)
     }
 
-    /// Whether its word counts: a primary with slots.
+    /// Whether it is a primary with slots.
     pub(crate) fn is_voter(&self) -> bool {
         self.is_primary() && self.facts.slots > 0
     }
@@ -218,10 +218,10 @@ impl Member {
     }
 }
 
-/// Changes that count.
+/// Setters that count changes.
 impl Member {
-    /// For [`Members`](super::Members) alone, which finds members by their names and counts this
-    /// itself. The name before.
+    /// Sets the ID and returns the old one. Only for [`Members`](super::Members), which indexes
+    /// members by ID and counts this change itself.
     pub(super) fn rename(&mut self, id: NodeId) -> NodeId {
         core::mem::replace(&mut self.facts.id, id)
     }
@@ -248,8 +248,8 @@ impl Member {
         self.changes += u64::from((before ^ self.facts.flags) & !PASSING != 0);
     }
 
-    /// Takes it for dead until others say so, too. This does not count: an election may follow, and
-    /// its votes are not to wait while the file is written for a suspicion.
+    /// Sets PFAIL without counting a change: an election may follow, and its votes must not queue
+    /// behind a save of nodes.conf.
     pub(crate) fn suspect(&mut self) {
         self.facts.flags |= flag::PFAIL;
     }
@@ -262,12 +262,12 @@ impl Member {
         change(&mut self.facts.primary, primary, &mut self.changes);
     }
 
-    /// For [`Slots`](crate::slots::Slots) alone, which knows whose each slot is.
+    /// Only for [`Slots`](crate::slots::Slots), which tracks slot ownership.
     pub(crate) fn set_slots(&mut self, slots: usize) {
         change(&mut self.facts.slots, slots, &mut self.changes);
     }
 
-    /// Makes it a primary; whether it was none.
+    /// Makes it a primary. Returns whether its role changed.
     pub(crate) fn become_primary(&mut self) -> bool {
         if self.is_primary() {
             return false;
@@ -289,7 +289,7 @@ impl Member {
         self.changes
     }
 
-    /// How often it has changed since this was asked last.
+    /// Returns and resets the change count.
     pub(super) fn take_changes(&mut self) -> u64 {
         core::mem::take(&mut self.changes)
     }
