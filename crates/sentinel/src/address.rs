@@ -1,8 +1,8 @@
-//! Where servers are: by address, or by a name if the settings allow it.
+//! Server addresses: an IP address, or a hostname if `resolve-hostnames` allows it.
 
 use core::net::IpAddr;
 
-/// The IP address that a host is, with or without brackets; none: it is a name.
+/// Parses an IP address, with or without brackets. Returns `None` for a hostname.
 pub(crate) fn parse_ip(host: &str) -> Option<IpAddr> {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     bare.unwrap_or(host).parse().ok()
@@ -11,9 +11,9 @@ pub(crate) fn parse_ip(host: &str) -> Option<IpAddr> {
 /// A host and its port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Address {
-    /// As it was named: a name or an address.
+    /// The hostname or IP address, as given.
     pub(crate) host: String,
-    /// Its address; empty as long as a name has not been looked up.
+    /// The IP address; empty until a hostname is resolved.
     pub(crate) ip: String,
     pub(crate) port: u16,
 }
@@ -24,7 +24,7 @@ impl Address {
         Address { host: host.into(), ip: ip.into(), port }
     }
 
-    /// One that was told to us, if names mean anything here or it is none.
+    /// Accepts a configured or reported host if it is an IP address, or `names` allows hostnames.
     pub(crate) fn told(host: &str, port: u16, names: bool) -> Option<Self> {
         (names && !host.is_empty() || host.parse::<IpAddr>().is_ok())
             .then(|| Address::new(host, port))
@@ -35,23 +35,23 @@ impl Address {
         parse_ip(&self.host).is_none()
     }
 
-    /// Whether somebody means it by these.
+    /// Whether the port matches, and `host` equals its hostname or IP address.
     pub(crate) fn is(&self, host: &str, port: u16) -> bool {
         let means = |own: &str| !own.is_empty() && own.eq_ignore_ascii_case(host);
         self.port == port && (means(&self.ip) || means(&self.host))
     }
 
-    /// Whether both are the same place.
+    /// Whether both refer to the same host and port.
     pub(crate) fn is_same(&self, other: &Address) -> bool {
         self.is(&other.host, other.port) || self.is(&other.ip, other.port)
     }
 
-    /// The host as others are told: by its name, or by its address.
+    /// The host to announce: the hostname if `names` is set or no IP address is known.
     pub(crate) fn shown(&self, names: bool) -> &str {
         if names || self.ip.is_empty() { &self.host } else { &self.ip }
     }
 
-    /// Host and port as one word.
+    /// Formats it as `host:port`, with brackets around an IPv6 address.
     pub(crate) fn word(&self, names: bool) -> String {
         let host = self.shown(names);
         match host.contains(':') {

@@ -7,7 +7,7 @@ use crate::set::Outcome;
 use front::Awaited;
 use machine::{Action, ConnId, Out, Ticket};
 
-/// One request, and the scripts that are still to be looked for.
+/// A SENTINEL SET and its scripts that remain to be checked.
 struct Check {
     ticket: Ticket,
     conn: ConnId,
@@ -15,7 +15,7 @@ struct Check {
     left: Vec<(&'static str, String)>,
 }
 
-/// Those under way.
+/// The checks in progress.
 #[derive(Default)]
 pub(crate) struct Checks {
     all: Vec<Check>,
@@ -23,7 +23,7 @@ pub(crate) struct Checks {
 }
 
 impl Checks {
-    /// Looks for the scripts that a request names; its client waits.
+    /// Starts checking that a request's scripts exist. The client waits meanwhile.
     pub(crate) fn begin(
         &mut self,
         conn: ConnId,
@@ -41,7 +41,7 @@ impl Checks {
         self.all.push(check);
     }
 
-    /// Whose connection is over hears nothing, and changes nothing.
+    /// Cancels the requests of a closed connection.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         self.monitors.retain(|request| request.conn != conn);
         for check in self.all.iter_mut().filter(|check| check.conn == conn) {
@@ -51,7 +51,7 @@ impl Checks {
 }
 
 impl Sentinel {
-    /// A program has ended, or was looked for: whether it was for a check.
+    /// Handles the result of a script check. Returns false if `ticket` does not belong to one.
     pub(crate) fn looked(&mut self, ticket: Ticket, found: bool, out: &mut Out) -> bool {
         let all = &mut self.checks.all;
         let Some(index) = all.iter().position(|check| check.ticket == ticket) else { return false };

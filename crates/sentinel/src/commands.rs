@@ -23,7 +23,7 @@ fn word(bytes: &[u8]) -> String {
 }
 
 impl Sentinel {
-    /// Runs one.
+    /// Runs a SENTINEL subcommand.
     pub(crate) fn sentinel(
         &mut self,
         id: CommandId,
@@ -84,7 +84,7 @@ impl Sentinel {
         }
     }
 
-    /// Those that name a group first.
+    /// Runs a subcommand whose first argument is a group name.
     fn about_group(
         &mut self,
         id: CommandId,
@@ -103,7 +103,7 @@ impl Sentinel {
                 | CommandId::SentinelReplicas
                 | CommandId::SentinelSentinels
                 | CommandId::SentinelSlaves => NO_GROUP,
-                _ => "ERR This command has no use here: a Sentinel holds no data",
+                _ => "ERR This command is not available: a Sentinel holds no data",
             };
             return reply.error(text);
         };
@@ -154,7 +154,7 @@ impl Sentinel {
         self.state.save();
     }
 
-    /// Forgets a group's servers, and the Sentinels that watched nothing else with us.
+    /// Disconnects from a group's servers, and from peers that share no other group.
     fn leave(&mut self, group: &mut Group, out: &mut Out) {
         self.forget_servers(group, out);
         let fellows: Vec<String> = std::mem::take(&mut group.fellows).into_keys().collect();
@@ -169,8 +169,8 @@ impl Sentinel {
         self.state.save();
     }
 
-    /// What another Sentinel asks: whether a primary is down for us, and, if it names one, whom we
-    /// want to lead.
+    /// SENTINEL IS-MASTER-DOWN-BY-ADDR: replies whether the primary is subjectively down, and votes
+    /// if the request names a candidate.
     fn is_down_by_address(
         &mut self,
         words: &[&[u8]],
@@ -278,7 +278,7 @@ impl Sentinel {
     }
 }
 
-/// Whether a failover could be begun and led now.
+/// SENTINEL CKQUORUM: whether enough Sentinels are up for the quorum and for a majority.
 fn check_quorum(group: &Group, reply: &mut Reply<'_>) {
     let usable = 1 + group.fellows.values().filter(|fellow| fellow.down.now.is_none()).count();
     let mut missing = Vec::new();

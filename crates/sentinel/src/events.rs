@@ -1,4 +1,4 @@
-//! What happens is told in the log and on channels, in Redis's words.
+//! Sentinel events such as `+sdown`, logged and published in Redis's format.
 
 use crate::address::Address;
 use crate::group::{Group, Member};
@@ -6,7 +6,7 @@ use crate::sentinel::Sentinel;
 use front::Topic;
 use machine::{Level, Out};
 
-/// What an event is about.
+/// The subject of an event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum About<'a> {
     Server(&'a Member),
@@ -14,11 +14,11 @@ pub(crate) enum About<'a> {
     Fellow(&'a str, &'a Address),
 }
 
-/// About the group as a whole.
+/// The subject of events about the whole group.
 pub(crate) const PRIMARY: About<'static> = About::Server(&Member::Primary);
 
 impl Group {
-    /// What an event is about, as all events say it.
+    /// Formats an event's subject as Redis's "instance details".
     fn describe(&self, about: About<'_>, names: bool) -> String {
         let place = |address: &Address| format!("{} {}", address.shown(names), address.port);
         let (name, primary) = (&self.name, place(&self.primary.address));
@@ -36,7 +36,7 @@ impl Group {
 }
 
 impl Sentinel {
-    /// Tells of an event.
+    /// Logs an event and publishes it on the channel of its name.
     pub(crate) fn tell(&mut self, level: Level, event: &str, text: &str, out: &mut Out) {
         out.log(level, format_args!("{event} {text}"));
         if level > Level::Debug {
@@ -45,7 +45,7 @@ impl Sentinel {
         }
     }
 
-    /// Tells of an event of a group, and has the script run that the group wants for its warnings.
+    /// Emits an event of a group. A warning also runs the group's notification script.
     pub(crate) fn report(
         &mut self,
         (level, event): (Level, &str),
@@ -60,7 +60,7 @@ impl Sentinel {
         }
     }
 
-    /// The same for an event about something of the group; `more` follows.
+    /// Like `report`, with the subject's instance details and then `more` as the text.
     pub(crate) fn event(
         &mut self,
         event: (Level, &str),

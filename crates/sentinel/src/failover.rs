@@ -1,8 +1,9 @@
-//! A failover: its steps, which replica is chosen, and what becomes of the others.
+//! The failover state machine: leader election, replica selection, promotion, and reconfiguration
+//! of the other replicas.
 //!
 //! ```text
-//! waiting to lead ─► choosing ─► promoting ─► promoted? ─► others follow ─► over
-//!        └───────────────┴────────────┴────────────┴──► given up
+//! wait for votes ─► select ─► promote ─► confirm ─► reconfigure replicas ─► done
+//!        └────────────┴──────────┴──────────┴──► aborted
 //! ```
 
 use crate::address::Address;
@@ -18,7 +19,7 @@ use crate::server::{Reconf, Role, Server};
 use core::cmp::Reverse;
 use machine::{Instant, Level, Out, Span};
 
-/// How far it has come.
+/// The state of a failover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
     WaitStart,
@@ -27,13 +28,13 @@ pub(crate) enum Stage {
     WaitPromotion,
     /// The replica is a primary; whether the old one has come back is being checked.
     Verify,
-    /// From here on it cannot be given up.
+    /// From here on the failover cannot be aborted.
     Reconfigure,
     Over,
 }
 
 impl Stage {
-    /// As Redis calls it.
+    /// The value of `failover-state` in SENTINEL MASTER.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Stage::WaitStart => "wait_start",
@@ -46,21 +47,21 @@ impl Stage {
     }
 }
 
-/// One that is under way.
+/// A failover in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Failover {
     pub(crate) epoch: u64,
     pub(crate) stage: Stage,
-    /// When it began, and since when it is at this stage.
+    /// When the failover started, and when it entered this stage.
     pub(crate) began: Instant,
     pub(crate) since: Instant,
-    /// A person wants it: nobody has to agree.
+    /// Requested by SENTINEL FAILOVER, so no votes are needed.
     pub(crate) forced: bool,
     pub(crate) handover: Handover,
     pub(crate) pause: Pause,
     /// The primary was unreachable when the replica was told to take over, so it may come back.
     pub(crate) primary_unreachable: bool,
-    /// The chosen replica, by its word.
+    /// The chosen replica's key in [`Group::replicas`].
     pub(crate) promoted: Option<String>,
 }
 
@@ -75,8 +76,9 @@ impl Failover {
     }
 }
 
-/// Has a server follow another, or nobody; its clients are to ask anew where to go. Whether it
-/// could be told; whether it obeys shows in its INFO, which is asked for at once.
+/// Sends REPLICAOF (NO ONE for `None`), rewrites the server's configuration file and disconnects
+/// its clients, so that they ask for the primary again. Returns whether the commands were sent; the
+/// INFO that follows them shows the result.
 pub(crate) fn direct(
     terms: &Terms,
     server: &mut Server,
@@ -102,11 +104,11 @@ pub(crate) fn direct(
         && server.link.ask(&[terms.name("INFO")], Asked::Info, out)
 }
 
-/// The replica to promote: the one of the lowest priority, then with the most data, then with the
-/// lowest id, among those that are well and had the primary's data not long ago.
+/// Selects the replica to promote among the healthy ones with recent data: lowest priority value,
+/// then highest replication offset, then lowest run ID.
 pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<String> {
     let down = group.primary.down.now;
-    // Who has never seen the primary alive does not know for how long it has been dead.
+    // If this Sentinel never reached the primary, take the outage's length from the replicas.
     let heard = group.replicas.values().filter(|server| server.refreshed.is_some());
     let replicas = heard.map(|server| server.says.link_down.0).filter(|down| *down != u64::MAX);
     let before = if group.primary.link.has_stood() { 0 } else { replicas.min().unwrap_or(0) };
@@ -121,9 +123,9 @@ pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<S
             && server.refreshed.is_some_and(|at| now.since(at) <= Span(fresh))
             && server.says.link_down <= cut_off
     };
-    // A primary that is well hands over to one that follows it.
+    // While the primary is up, only a connected replica qualifies.
     let is_good = |server: &Server| is_good(server) && (down.is_some() || server.says.link_up);
-    // Whoever comes back with an old file, or none, is not preferred to one that has more.
+    // A replica that restarted with old or no data must not win over one that has more.
     let most = group.replicas.values().filter(|server| is_good(server));
     let most = most.map(|server| server.says.offset).max();
     let is_good = |server: &Server| {
@@ -132,7 +134,7 @@ pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<S
     let good = group.replicas.iter().filter(|(_, server)| is_good(server));
     let best = good.min_by_key(|(_, server)| {
         let says = &server.says;
-        // One that takes itself for a primary has strayed, and the others' data is not its own.
+        // A replica that reports the primary role may have diverged from the others.
         let strayed = server.role == Role::Primary;
         let last_resort = (says.diverged, strayed);
         (
@@ -147,7 +149,7 @@ pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<S
 }
 
 impl Sentinel {
-    /// Begins one. Others that begin at the same time are not to do so again at the same time.
+    /// Starts a failover in a new epoch. Jitter keeps concurrent candidates from retrying together.
     pub(crate) fn start_failover(
         &mut self,
         group: &mut Group,
@@ -173,7 +175,8 @@ impl Sentinel {
         });
     }
 
-    /// Begins one if the primary is down for all, and none was tried lately. Whether it did.
+    /// Starts a failover if the primary is objectively down and the backoff has ended. Returns
+    /// whether it did.
     pub(crate) fn start_failover_if_due(
         &mut self,
         group: &mut Group,
@@ -188,8 +191,8 @@ impl Sentinel {
         true
     }
 
-    /// How long we leave the lead to others. Sentinels see at the same moment that a process has
-    /// ended; if each asked for votes then, nobody would get enough.
+    /// The delay that lets peers with smaller IDs go first. All Sentinels see a process exit at the
+    /// same moment, and simultaneous requests would split the vote.
     fn turn(&self, group: &Group) -> Span {
         let is_first = |(id, fellow): &(&String, &Fellow)| {
             fellow.down.now.is_none() && **id < self.settings.id
@@ -197,7 +200,7 @@ impl Sentinel {
         Span::millis(200 * group.fellows.iter().filter(is_first).count() as u64)
     }
 
-    /// The next step of one that is under way.
+    /// Advances the failover in progress.
     pub(crate) fn advance_failover(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &group.failover else { return };
         match failover.stage {
@@ -286,7 +289,7 @@ impl Sentinel {
         self.event(event, (group, About::Server(&Member::Replica(word))), "", out);
     }
 
-    /// Gives up if the chosen replica does not become the primary in time.
+    /// Aborts if the chosen replica is not promoted within `failover-timeout`.
     fn give_up_late(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
         if now.since(since) > group.terms.failover_timeout {
@@ -298,12 +301,12 @@ impl Sentinel {
         self.event((Level::Warning, why), (group, PRIMARY), "", out);
         group.resume_primary(out);
         if group.failover.take().is_some_and(|failover| failover.forced) {
-            // Whatever happens next is another matter.
+            // An aborted manual failover does not delay the next attempt.
             group.attempt = None;
         }
     }
 
-    /// The chosen replica says that it is the primary: everybody is told.
+    /// Announces the promotion once the chosen replica reports that it is the primary.
     pub(crate) fn promoted(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &mut group.failover else { return };
         failover.enter(Stage::Reconfigure, now);
@@ -324,7 +327,7 @@ impl Sentinel {
         self.begin_demotion(group, now, out);
     }
 
-    /// Has the script run that sends a group's clients elsewhere.
+    /// Schedules the group's `client-reconfig-script`.
     fn send_clients(&mut self, group: &Group, role: &str, from: &Address, to: &Address) {
         let script = &group.terms.reconfig_script;
         if script.is_empty() {
@@ -337,7 +340,7 @@ impl Sentinel {
         self.scripts.push(words);
     }
 
-    /// Has replicas follow the new primary, a few at a time.
+    /// Points the other replicas at the new primary, `parallel-syncs` at a time.
     fn reconfigure(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = group.failover.clone() else { return };
         let late = now.since(failover.since) > group.terms.failover_timeout;
@@ -353,7 +356,7 @@ impl Sentinel {
             if let Reconf::Sent(at) = server.reconf
                 && now.since(at) > self.periods.reconf
             {
-                // Its primary will be seen to be the wrong one, and corrected, later.
+                // Its wrong primary is detected and corrected later.
                 server.reconf = Reconf::Done;
                 let event = (Level::Notice, "-slave-reconf-sent-timeout");
                 self.event(event, (group, About::Server(&member)), "", out);
@@ -373,7 +376,7 @@ impl Sentinel {
         self.end_failover(group, late, now, out);
     }
 
-    /// Ends a failover when all replicas that can be reached follow the new primary, or it is late.
+    /// Ends the failover once all reachable replicas are reconfigured, or on timeout.
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
         // Ending the failover closes all links, with the commands that are queued on them.
@@ -382,7 +385,7 @@ impl Sentinel {
         if is_busy && now.since(since) < Span::millis(100) {
             return;
         }
-        // If the new primary is dead by now, it has to be replaced in its turn.
+        // If the new primary is down by now, it needs a failover of its own.
         let late = late || promoted.down.now.is_some();
         let chosen = group.failover.as_ref().and_then(|failover| failover.promoted.as_ref());
         let is_left = |(word, server): (&String, &Server)| {
@@ -398,7 +401,7 @@ impl Sentinel {
         self.enter(group, Stage::Over, now);
     }
 
-    /// At the end of a failover that we led, the group is one of the new primary.
+    /// Switches the group to the new primary at the end of a failover that this Sentinel led.
     pub(crate) fn take_over_if_due(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         if group.failover.as_ref().is_some_and(|failover| failover.stage == Stage::Over) {
             let to = group.address().clone();
@@ -406,7 +409,7 @@ impl Sentinel {
         }
     }
 
-    /// Another Sentinel has led a failover: we follow, and so do our clients.
+    /// Adopts the result of another Sentinel's failover and runs the `client-reconfig-script`.
     pub(crate) fn follow_switch(
         &mut self,
         group: &mut Group,
@@ -420,7 +423,7 @@ impl Sentinel {
         self.send_clients(group, "observer", &from, &to);
     }
 
-    /// Makes the group one of another primary; the old one is taken for its replica.
+    /// Switches the group to a new primary. The old one is listed as a replica.
     fn switch(&mut self, group: &mut Group, to: Address, now: Instant, out: &mut Out) {
         let names = self.settings.announce_names;
         let old = group.primary.address.clone();
@@ -434,7 +437,7 @@ impl Sentinel {
             group.replicas.values().map(|server| server.address.clone()).collect();
         replicas.push(old);
         replicas.retain(|address| !address.is_same(&to));
-        // Who had keys is remembered: it may be cut off before it says so again.
+        // Remember which servers had keys: they may become unreachable before their next INFO.
         let filled = group.replicas.values().chain([&group.primary]);
         let filled: Vec<Address> = filled
             .filter(|server| server.says.filled)
@@ -454,7 +457,7 @@ impl Sentinel {
         self.state.save();
     }
 
-    /// Closes all links to a group's servers, and forgets what was learnt of them.
+    /// Closes the links to a group's servers, and clears its replicas and failover state.
     pub(crate) fn forget_servers(&mut self, group: &mut Group, out: &mut Out) {
         group.primary.link.close(&mut self.wires, out);
         for server in group.replicas.values_mut() {

@@ -1,4 +1,4 @@
-//! A primary, its replicas, and the other Sentinels that watch it.
+//! A monitored group: a primary, its replicas, and the peer Sentinels that monitor it.
 
 use crate::address::Address;
 use crate::backoff::Attempt;
@@ -10,26 +10,26 @@ use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use wire::request::encode;
 
-/// What holds for all servers of a group.
+/// The settings of a group, from sentinel.conf and SENTINEL SET.
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
-    /// Silence for so long is being down.
+    /// `down-after-milliseconds`.
     pub(crate) down_after: Span,
-    /// The same after the primary's process was another one; zero: it does not matter.
+    /// `master-reboot-down-after-period`; zero ignores restarts of the primary.
     pub(crate) reboot_down_after: Span,
-    /// A primary whose process has ended is down at once.
+    /// `down-when-refused`: a primary whose process has exited is down at once.
     pub(crate) down_when_refused: bool,
-    /// Where plain clients find the primary; 0: nowhere.
+    /// `proxy-port`: the port that forwards clients to the primary; 0 disables it.
     pub(crate) proxy_port: u16,
     pub(crate) failover_timeout: Span,
     pub(crate) parallel_syncs: usize,
-    /// What to log in with; empty: nothing.
+    /// `auth-user` and `auth-pass`; may be empty.
     pub(crate) login: Login,
-    /// Other names of commands, by their own in capitals.
+    /// `rename-command`: new names, keyed by the original name in upper case.
     pub(crate) renamed: BTreeMap<String, String>,
-    /// Called for every event that is a warning.
+    /// Run for every warning-level event.
     pub(crate) notification_script: String,
-    /// Called when clients have to go elsewhere.
+    /// Run when the primary changes.
     pub(crate) reconfig_script: String,
 }
 
@@ -51,13 +51,13 @@ impl Default for Terms {
 }
 
 impl Terms {
-    /// How a command is called at these servers.
+    /// The name of a command after `rename-command`.
     pub(crate) fn name<'a>(&'a self, command: &'a str) -> &'a str {
         self.renamed.get(command).map_or(command, String::as_str)
     }
 }
 
-/// A name and a password, of any bytes.
+/// A username and password, as arbitrary bytes.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Login {
     pub(crate) user: Vec<u8>,
@@ -65,7 +65,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// The command that says them, if there is a password; `auth`: what it is called.
+    /// Encodes an AUTH command, named `auth`. Returns false if there is no password.
     pub(crate) fn encode(&self, auth: &str, into: &mut Vec<u8>) -> bool {
         let words = [auth.as_bytes(), &self.user, &self.password];
         match (self.password.is_empty(), self.user.is_empty()) {
@@ -85,20 +85,20 @@ pub(crate) enum Member {
     Replica(String),
 }
 
-/// Another Sentinel, as far as it is about this group. Its link is shared by all groups.
+/// A peer Sentinel's state for one group. Its link is shared by all groups.
 #[derive(Clone, Debug)]
 pub(crate) struct Fellow {
-    /// Down for us.
+    /// Subjectively down (SDOWN).
     pub(crate) down: Since,
-    /// When we last said hello to it; none: it is time to.
+    /// When the last hello was sent to it; `None` forces one now.
     pub(crate) greeted: Option<Instant>,
-    /// When it was last heard on the channel.
+    /// When its last hello arrived.
     pub(crate) heard: Instant,
-    /// It takes the primary for down.
+    /// It reports the primary as down.
     pub(crate) primary_down: bool,
-    /// When it last said whether it does.
+    /// When it last answered IS-MASTER-DOWN-BY-ADDR.
     pub(crate) answered: Instant,
-    /// Whom it wants to lead, in which epoch.
+    /// The leader that it voted for, and the epoch.
     pub(crate) vote: Option<(String, u64)>,
 }
 
@@ -115,17 +115,17 @@ impl Fellow {
     }
 }
 
-/// See the module's documentation.
+/// A monitored primary with its replicas, peer Sentinels and failover state.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) name: String,
     pub(crate) quorum: usize,
     pub(crate) terms: Terms,
     pub(crate) config_epoch: u64,
-    /// Whom we want to lead, and in which epoch we said so. The leader is not kept over a restart.
+    /// This Sentinel's vote: the leader and the epoch. Only the epoch is saved.
     pub(crate) vote: (Option<String>, u64),
     pub(crate) primary: Server,
-    /// Down for as many Sentinels as the quorum wants.
+    /// Objectively down (ODOWN): a quorum of Sentinels agrees.
     pub(crate) lost: Since,
     pub(crate) replicas: BTreeMap<String, Server>,
     pub(crate) fellows: BTreeMap<String, Fellow>,
@@ -152,14 +152,14 @@ impl Group {
         }
     }
 
-    /// Where clients find the primary: at the promoted replica once that has taken over.
+    /// The primary's address for clients: that of the promoted replica once it has taken over.
     pub(crate) fn address(&self) -> &Address {
         let decided = self.failover.as_ref().is_some_and(Failover::is_decided);
         let promoted = self.promoted().filter(|_| decided);
         promoted.map_or(&self.primary.address, |promoted| &promoted.address)
     }
 
-    /// How many Sentinels there are, with us.
+    /// The number of Sentinels, including this one.
     pub(crate) fn voters(&self) -> usize {
         self.fellows.len() + 1
     }
@@ -175,7 +175,7 @@ impl Group {
         std::iter::once(&self.primary).chain(self.replicas.values())
     }
 
-    /// The same, for changing.
+    /// The primary and the replicas, mutably.
     pub(crate) fn servers_mut(&mut self) -> impl Iterator<Item = &mut Server> {
         std::iter::once(&mut self.primary).chain(self.replicas.values_mut())
     }
@@ -188,7 +188,7 @@ impl Group {
         }
     }
 
-    /// The same for changing, and what holds for it.
+    /// The group's settings and a mutable reference to one of its servers.
     pub(crate) fn parts(&mut self, member: &Member) -> Option<(&Terms, &mut Server)> {
         let server = match member {
             Member::Primary => &mut self.primary,
@@ -197,7 +197,7 @@ impl Group {
         Some((&self.terms, server))
     }
 
-    /// Adds a replica, unless there is one at its address; its key.
+    /// Adds a replica and returns its key, unless there is one at that address.
     pub(crate) fn add_replica(&mut self, address: Address, now: Instant) -> Option<String> {
         if self.replicas.values().any(|server| server.address.is_same(&address)) {
             return None;
@@ -211,12 +211,12 @@ impl Group {
         Some(key)
     }
 
-    /// The replica that is to be the primary, or is it already.
+    /// The replica chosen by the failover in progress.
     pub(crate) fn promoted(&self) -> Option<&Server> {
         self.replicas.get(self.failover.as_ref()?.promoted.as_ref()?)
     }
 
-    /// Whether clients wait for what is done about this group, and it is not known to last.
+    /// Whether an outage or failover stage began recently enough to justify fast polling.
     pub(crate) fn presses(&self, now: Instant) -> bool {
         let since = match &self.failover {
             Some(failover) => Some(failover.since),
@@ -225,8 +225,8 @@ impl Group {
         since.is_some_and(|since| now.since(since) < Span::secs(3))
     }
 
-    /// Whether every Sentinel that is well has said hello since then, and these are a majority.
-    /// Whoever has led a failover, or voted in one, is among them, and would have told us.
+    /// Whether all reachable Sentinels, and a majority, have sent a hello since then. Any failover
+    /// would have been announced by one of them.
     pub(crate) fn all_greeted_since(&self, since: Instant) -> bool {
         let mut well = self.fellows.values().filter(|fellow| fellow.down.now.is_none());
         let count = 1 + well.clone().count();
@@ -247,13 +247,13 @@ impl Group {
         self.replicas.values().any(refuses)
     }
 
-    /// What a server said of itself before this is too old, if clients wait for what it says.
+    /// If clients are waiting on this server's state, the time before which its INFO is stale.
     pub(crate) fn news_since(&self, member: &Member, now: Instant) -> Option<Instant> {
         if self.is_being_demoted(member, now) {
             return Some(now);
         }
         let Some(failover) = &self.failover else {
-            // Whether a primary that came back has everything is seen by its replicas.
+            // The replicas' INFO shows whether a primary that came back has all its data.
             let is_back = now.since(self.primary.link.since()) < Span::secs(5);
             return is_back.then_some(now - Span::millis(200));
         };
@@ -263,14 +263,14 @@ impl Group {
             (Stage::WaitPromotion, Member::Replica(word)) => {
                 (failover.promoted.as_ref() == Some(word)).then_some(now)
             }
-            // Until all follow, whoever asks for the servers is still told of the old primary.
+            // Until all replicas are reconfigured, SENTINEL MASTER still shows the old primary.
             (Stage::Reconfigure, Member::Replica(_)) if self.presses(now) => Some(now),
             _ => None,
         }
     }
 
-    /// Whether replicas are still to say how far they are, since a failover began. That is waited
-    /// for, but not long; longer for those that were never heard, since we have just started.
+    /// Whether to wait briefly for replicas to report their offsets since the failover began. The
+    /// wait is longer for replicas that have never reported, as after a Sentinel restart.
     pub(crate) fn awaits_news(&self, now: Instant) -> bool {
         let Some(failover) = &self.failover else { return false };
         let is_due = |server: &Server| {
@@ -284,24 +284,24 @@ impl Group {
         self.replicas.values().any(|server| is_new(server) || soon && is_due(server))
     }
 
-    /// Whether a server has started without a key, and has not been given any, while others had
-    /// some when they were last heard: they may come back.
+    /// Whether a server restarted empty and has not synced, while others, which may come back, had
+    /// keys when last seen.
     pub(crate) fn is_emptied(&self, says: &Report) -> bool {
         let strayed = says.role == Some(Role::Primary);
-        // What clients have written to it since is no reason to give up the rest.
+        // Writes that it has accepted since do not justify discarding the others' data.
         let emptied = (says.unlinked || strayed) && !says.filled
             || strayed && says.dataset.previous.is_none();
         emptied && self.servers().any(|server| server.says.filled)
     }
 
-    /// Whether this is the new primary of a failover that is not quite over.
+    /// Whether this is the promoted replica of a failover that has not ended yet.
     pub(crate) fn is_promoted(&self, member: &Member) -> bool {
         let decided = self.failover.as_ref().filter(|failover| failover.is_decided());
         let word = decided.and_then(|failover| failover.promoted.as_ref());
         matches!(member, Member::Replica(replica) if Some(replica) == word)
     }
 
-    /// Whether the primary is one, says so, and is well.
+    /// Whether the primary is up and has recently reported the primary role.
     pub(crate) fn is_sane(&self, info: Span, now: Instant) -> bool {
         let primary = &self.primary;
         let heard = primary.refreshed.is_some_and(|at| now.since(at) < Span(info.0 * 2));
@@ -309,7 +309,7 @@ impl Group {
         primary.role == Role::Primary && heard && !down
     }
 
-    /// Has our greeting go to everybody at once.
+    /// Makes a hello due at once for all servers and peers.
     pub(crate) fn hurry_hello(&mut self) {
         self.primary.greeted = None;
         self.replicas.values_mut().for_each(|server| server.greeted = None);

@@ -1,5 +1,5 @@
-//! What Sentinels tell each other of themselves and of the primary, every two seconds: on a channel
-//! of the servers, where they find each other, and directly.
+//! Hello messages, by which Sentinels discover each other and spread the primary's address. They
+//! are sent every two seconds, on the servers' hello channel and directly to peers.
 
 use crate::address::Address;
 use crate::events::{About, PRIMARY};
@@ -11,16 +11,16 @@ use crate::vote::EPOCHS;
 use core::net::IpAddr;
 use machine::{Instant, Level, Out};
 
-/// So many addresses under our own id are told apart.
+/// The maximum number of addresses tracked for this Sentinel's own ID.
 const MOST_NAMES: usize = 64;
 
-/// One such message.
+/// A parsed hello message.
 struct Hello<'a> {
-    /// Who says it, and from where.
+    /// The sender's ID and address.
     id: &'a str,
     at: (&'a str, u16),
     epoch: u64,
-    /// The group, and its primary since an epoch.
+    /// The group's name, its primary and its config epoch.
     group: &'a str,
     primary: (&'a str, u16),
     config_epoch: u64,
@@ -44,7 +44,7 @@ impl<'a> Hello<'a> {
 }
 
 impl Sentinel {
-    /// What we say of a group, to one who sees us at this address.
+    /// Formats the hello for a group. `local` is the local address of the link.
     pub(crate) fn hello(&mut self, group: &Group, local: Option<IpAddr>) -> String {
         let settings = &self.settings;
         let ip = match (settings.announce_ip.as_str(), local) {
@@ -65,7 +65,7 @@ impl Sentinel {
         text
     }
 
-    /// A message of a Sentinel, or our own: we hear ourselves on the channel.
+    /// Handles a hello message. The channel also returns this Sentinel's own.
     pub(crate) fn greeted(&mut self, text: &[u8], now: Instant, out: &mut Out) {
         let text = String::from_utf8_lossy(text);
         let Some(hello) = Hello::read(&text) else { return };
@@ -75,13 +75,13 @@ impl Sentinel {
         self.with(hello.group, |sentinel, group| sentinel.hear(&hello, group, now, out));
     }
 
-    /// Somebody has our id: both count as one, and no majority is what it seems.
+    /// Warns if another Sentinel uses this one's ID: the two would count as one voter.
     fn suspect_copy(&mut self, (ip, port): (&str, u16), out: &mut Out) {
         if self.known_as.len() < MOST_NAMES && self.known_as.insert((ip.into(), port)) {
             let text = format_args!(
-                "The Sentinel at {ip}:{port} has our id: its sentinel.conf is a copy of one that \
-                 was in use. Stop it, take the line 'sentinel myid' out of its file, and start it \
-                 again: until then both count as one"
+                "The Sentinel at {ip}:{port} has the same ID as this one, so both count as one \
+                 voter: its sentinel.conf was copied from a Sentinel in use. Stop it, remove the \
+                 'sentinel myid' line from its file, and restart it"
             );
             out.log(Level::Warning, text);
         }
@@ -115,7 +115,7 @@ impl Sentinel {
         }
     }
 
-    /// Takes over what another Sentinel says of the primary.
+    /// Adopts the primary that another Sentinel announces.
     fn believe(
         &mut self,
         primary: Address,
@@ -124,8 +124,7 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) {
-        // A failover of ours that is not quite over has been followed by another one, which may
-        // have replaced the primary that we have made by the old one.
+        // A later failover has overtaken ours, and may have promoted the old primary again.
         if let Some(failover) = group.failover.as_mut().filter(|ours| ours.is_decided()) {
             failover.stage = Stage::Over;
             self.take_over_if_due(group, now, out);
@@ -136,8 +135,8 @@ impl Sentinel {
         }
     }
 
-    /// Two failovers had the same epoch: one that a person wants needs no votes, and may be led on
-    /// the other side of a cut. The primary with the higher address is the one that counts.
+    /// Resolves two failovers with the same epoch, which can happen because SENTINEL FAILOVER needs
+    /// no votes and may run across a partition. The primary with the higher address wins.
     fn settle_tie(
         &mut self,
         theirs: Address,
@@ -148,21 +147,21 @@ impl Sentinel {
     ) {
         let place = |address: &Address| Some((address.ip.parse::<IpAddr>().ok()?, address.port));
         let (Some(other), Some(own)) = (place(&theirs), place(group.address())) else { return };
-        // Before the first failover there is what people have set, one Sentinel after the other.
+        // In epoch 0 the difference comes from an operator configuring one Sentinel at a time.
         if group.config_epoch == 0 || other == own || theirs.is_same(group.address()) {
             return;
         }
         if other > own {
             return self.believe(theirs, from, group, now, out);
         }
-        // A redis-sentinel gives way to a higher epoch alone.
+        // Redis Sentinel yields only to a higher epoch.
         self.see_epoch(self.settings.epoch + 1, group, out);
         group.config_epoch = self.settings.epoch;
         self.state.save();
         group.hurry_hello();
     }
 
-    /// A Sentinel that we have not known, or not there.
+    /// Records a Sentinel that is new or has changed its address.
     fn meet(&mut self, id: &str, address: Address, group: &mut Group, now: Instant, out: &mut Out) {
         let (host, port) = (address.host.as_str(), address.port);
         let moved = group.fellows.remove(id).is_some();
@@ -173,7 +172,7 @@ impl Sentinel {
             let more = format!(" ip {host} port {port} for {id}");
             self.event((Level::Notice, "+sentinel-address-switch"), (group, PRIMARY), &more, out);
         } else if let Some(other) = self.peers.iter().find_map(there) {
-            // Whoever was there is not any more.
+            // The Sentinel that had this address is gone.
             let about = About::Fellow(&other, &address);
             self.event((Level::Notice, "+sentinel-invalid-addr"), (group, about), "", out);
             group.fellows.remove(&other);
@@ -203,8 +202,8 @@ impl Sentinel {
         self.state.save();
     }
 
-    /// Closes the links to Sentinels that watch no group any more that we watch; `group` is one
-    /// that is being changed.
+    /// Closes the links to those of `ids` that share no group with this Sentinel any more. `group`
+    /// is temporarily outside `self.groups`.
     pub(crate) fn leave_peers(&mut self, ids: &[String], group: &Group, out: &mut Out) {
         for id in ids {
             let watches = |group: &Group| group.fellows.contains_key(id);
@@ -225,7 +224,7 @@ pub(crate) mod tests {
     use crate::settings::{Settings, Words};
     use machine::Stopwatch;
 
-    /// A Sentinel with this file, and nobody to talk to.
+    /// A Sentinel with this configuration and no connections.
     pub(crate) fn sentinel(text: &str) -> Sentinel {
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
@@ -270,7 +269,7 @@ pub(crate) mod tests {
             let db = &sentinel.groups["db"];
             assert_eq!((db.address().host.as_str(), db.config_epoch), (named, epoch));
         }
-        // What people set is not argued about.
+        // Addresses configured by an operator are left alone.
         let mut sentinel = sentinel("monitor db 10.0.0.1 1 2");
         sentinel.greeted(hello("f", "10.0.0.2", 0).as_bytes(), now, &mut out);
         assert_eq!(sentinel.groups["db"].address().host, "10.0.0.1");

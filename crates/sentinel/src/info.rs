@@ -1,24 +1,24 @@
-//! What a server says of itself in INFO.
+//! Parsing of a monitored server's INFO reply.
 
 use crate::address::Address;
 use crate::server::Role;
 use machine::Span;
 
-/// The fields that matter here.
+/// The INFO fields that a Sentinel uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Report {
     pub(crate) run_id: Option<String>,
     pub(crate) role: Option<Role>,
-    /// Of a primary: where its replicas are.
+    /// Of a primary: its replicas' addresses.
     pub(crate) replicas: Vec<(String, u16)>,
-    /// Of a replica: where its primary is.
+    /// Of a replica: its primary's address.
     pub(crate) primary: Option<Address>,
     pub(crate) link_up: bool,
-    /// For how long it has had no link; zero: it has one.
+    /// How long its replication link has been down; zero if it is up.
     pub(crate) link_down: Span,
-    /// It has had none since its process began: its data is of whatever was on its disk.
+    /// It has not synced since its process started, so its data comes from its own disk.
     pub(crate) unlinked: bool,
-    /// It does not take its primary's data, since it has more.
+    /// It refuses to resync from its primary, because it has more data.
     pub(crate) refuses: bool,
     /// It has failed to apply a command of the replication stream.
     pub(crate) diverged: bool,
@@ -72,7 +72,7 @@ impl Default for Report {
     }
 }
 
-/// Reads INFO's text.
+/// Parses an INFO reply.
 pub(crate) fn read(text: &str) -> Report {
     let mut report = Report::default();
     let (mut host, mut port) = (None, 0);
@@ -93,9 +93,9 @@ pub(crate) fn read(text: &str) -> Report {
             "master_port" => port = value.parse().unwrap_or(0),
             "master_link_status" => report.link_up = value == "up",
             "master_link_down_since_seconds" => {
-                // It is negative as long as the process has had none. Its data may be good.
+                // Negative if the process never had a link. Its data may still be good.
                 report.link_down = Span::secs(value.parse().unwrap_or(0));
-                // Others count from the start of the process. Both are whole seconds.
+                // Other servers count from the process start. Both values are whole seconds.
                 let began = uptime.is_some_and(|up| report.link_down.0 + Span::secs(1).0 >= up.0);
                 report.unlinked = value.starts_with('-') || began;
             }

@@ -1,4 +1,5 @@
-//! What is learnt from a server's replies, and done about it.
+//! Handling of replies from servers and peers, and correction of servers with a wrong role or
+//! primary.
 
 use crate::events::About;
 use crate::failover::{Stage, direct};
@@ -10,18 +11,18 @@ use crate::server::{Busy, Role};
 use machine::{Instant, Level, Out, Span};
 use wire::value::Value;
 
-/// Whether a reply to PING is one of a server that is well.
+/// Whether a PING reply counts as healthy.
 fn is_well(reply: &[u8]) -> bool {
     [&b"PONG"[..], b"LOADING", b"MASTERDOWN"].iter().any(|word| reply.starts_with(word))
 }
 
-/// The command whose KILL ends what a server says it is busy with.
+/// The command, SCRIPT or FUNCTION, whose KILL ends this BUSY state.
 fn killer(reply: &[u8]) -> &'static str {
     if String::from_utf8_lossy(reply).contains("FUNCTION KILL") { "FUNCTION" } else { "SCRIPT" }
 }
 
 impl Sentinel {
-    /// A server of a group has answered.
+    /// Handles a reply from a monitored server.
     pub(crate) fn answered(
         &mut self,
         group: &mut Group,
@@ -60,7 +61,7 @@ impl Sentinel {
             (Some(Asked::Login), Value::Error(why)) => {
                 let (place, why) = (server.address.word(true), String::from_utf8_lossy(why));
                 let text = format_args!(
-                    "{place} does not take the password of 'sentinel auth-pass {}': {why}",
+                    "{place} rejected the password of 'sentinel auth-pass {}': {why}",
                     group.name
                 );
                 out.log(Level::Warning, text);
@@ -72,8 +73,8 @@ impl Sentinel {
                 };
                 if replies.iter().any(has_no_file) {
                     let text = format_args!(
-                        "{} has no settings file to keep its role in: started again, it takes up \
-                         its old one, and data can be lost. Start it with a file",
+                        "{} has no configuration file to save its role in: a restart restores its \
+                         old role, which can lose data. Start it with a configuration file",
                         server.address.word(true)
                     );
                     out.log(Level::Warning, text);
@@ -85,7 +86,7 @@ impl Sentinel {
         }
     }
 
-    /// A server's INFO.
+    /// Processes a server's INFO reply.
     fn learn(
         &mut self,
         group: &mut Group,
@@ -96,7 +97,7 @@ impl Sentinel {
     ) {
         let mut report = info::read(&text);
         if *member != Member::Primary && group.is_emptied(&report) {
-            // It is no replica to promote: all others would have to give up what they have.
+            // Never promote it: all other servers would have to discard their data.
             report.link_down = Span(u64::MAX);
         }
         let minds_reboot = group.terms.reboot_down_after > Span(0) && *member == Member::Primary;
@@ -148,8 +149,8 @@ impl Sentinel {
         }
     }
 
-    /// What we take for a replica says that it is a primary: we have made it one, or it has come
-    /// back from before a failover.
+    /// Handles a replica that reports the primary role: this Sentinel has promoted it, or it is a
+    /// former primary that has come back.
     fn correct_primary(&mut self, group: &mut Group, word: &str, now: Instant, out: &mut Out) {
         let failover = group.failover.as_ref();
         let is_promoted = failover.is_some_and(|f| f.promoted.as_deref() == Some(word));
@@ -159,14 +160,14 @@ impl Sentinel {
             }
             return;
         }
-        // Somebody may have promoted it and not told us yet.
+        // Another Sentinel may have promoted it and not announced that yet.
         let since = group.replicas.get(word).map_or(now, |server| server.role_since);
         let is_known = group.config_epoch == self.settings.epoch && group.all_greeted_since(since);
         let wait = if is_known { Span(0) } else { Span(self.periods.publish.0 * 4) };
         self.correct(group, word, (since, wait), "+convert-to-slave", (now, out));
     }
 
-    /// A replica says whom it follows.
+    /// Checks the primary that a replica reports, and tracks its reconfiguration.
     fn correct_replica(&mut self, group: &mut Group, word: &str, now: Instant, out: &mut Out) {
         let Some(server) = group.replicas.get(word) else { return };
         if !server.follows(&group.primary.address) {
@@ -183,8 +184,8 @@ impl Sentinel {
         }
     }
 
-    /// Has a server follow the primary, if that is well, and this server has been well and wrong
-    /// for so long.
+    /// Points a server at the primary, if the primary is healthy and the server has been up and
+    /// misconfigured for `wait`.
     fn correct(
         &mut self,
         group: &mut Group,
@@ -201,7 +202,7 @@ impl Sentinel {
         let names = self.settings.announce_names;
         let member = Member::Replica(word.into());
         let Some((terms, server)) = group.parts(&member) else { return };
-        // It may not be able to obey at once.
+        // It may reject the command at first, so retry every second.
         let again = server.corrected.is_none_or(|at| now.since(at) >= Span::secs(1));
         let is_due = is_sane && server.down.is_past(wait, now) && now.since(since) > wait && again;
         if is_due && direct(terms, server, Some((primary.shown(names), primary.port)), out) {
@@ -210,7 +211,7 @@ impl Sentinel {
         }
     }
 
-    /// Another Sentinel has answered.
+    /// Handles a reply from a peer Sentinel.
     pub(crate) fn fellow_answered(&mut self, id: &str, reply: &Value, now: Instant, out: &mut Out) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         match (peer.link.answer(), reply) {

@@ -1,23 +1,18 @@
-//! Watchers that agree that a primary is dead, and appoint the next.
+//! Redis Sentinel: monitors primaries, agrees with its peers that one is down, and promotes a
+//! replica.
 //!
-//! A [`Sentinel`] watches *groups*: a primary, the replicas that it names, and the other Sentinels
-//! that watch it too, which are found by what they say on a channel of the servers. It speaks to
-//! redis-sentinel and redis-server as one of theirs.
+//! A [`Sentinel`] monitors *groups*: a primary, the replicas that it lists, and the peer Sentinels
+//! discovered on the servers' hello channel. It interoperates with redis-sentinel and redis-server.
 //!
-//! ```text
-//! settings   what sentinel.conf says     file       the same, with what was learnt since
-//! link       connections to one server   server     what is known of one server
-//! group      a primary and its own       watch      who is down, for us and for all
-//! learn      what servers answer         hello      what Sentinels say to each other
-//! vote       who leads a failover        failover   its steps
-//! handover   a manual failover           backoff    when a failover is retried
-//! pause      CLIENT PAUSE on a primary   old_primary  one that returns during its failover
-//! names      host name look-ups          identity   one entry for each server
-//! routes     where plain clients go
-//! serve      clients                     commands   SENTINEL
-//! ```
+//! | Topic | Modules |
+//! |---|---|
+//! | sentinel.conf | `settings` (parsing), `file` (rewriting) |
+//! | Monitored state | `group`, `server`, `identity`, `names` (DNS) |
+//! | Monitoring | `link`, `watch` (SDOWN, ODOWN), `learn` (replies), `hello` |
+//! | Failover | `vote`, `failover`, `handover`, `pause`, `old_primary`, `backoff` |
+//! | Clients | `serve`, `commands`, `routes` (proxy ports) |
 //!
-//! Knows no socket, file or clock: see `machine`.
+//! The crate does no I/O and reads no clock: see `machine`.
 #![forbid(unsafe_code)]
 
 mod address;

@@ -1,5 +1,5 @@
-//! Connections to one server: one for commands, and to servers with data another for the channel on
-//! which Sentinels greet.
+//! The connections to one server or peer: one for commands and, to a data server, one subscribed to
+//! the hello channel.
 
 use crate::address::Address;
 use crate::group::Member;
@@ -11,22 +11,22 @@ use machine::{ConnId, Instant, Out, Span, Token};
 use std::collections::{BTreeMap, VecDeque};
 use wire::request::encode;
 
-/// More unanswered requests than these are not sent to one server.
+/// The maximum number of unanswered requests to one server.
 pub(crate) const MOST_PENDING: usize = 100;
 
 /// How long an attempt to connect may take.
 const ATTEMPT: Span = Span::secs(3);
 
-/// What a reply is the answer to.
+/// The request that a reply belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Asked {
     Ping,
     Info,
-    /// A greeting about this group.
+    /// A hello for this group.
     Hello(String),
-    /// Whether the primary of this group is down.
+    /// IS-MASTER-DOWN-BY-ADDR for this group.
     Down(String),
-    /// To hand its role over.
+    /// FAILOVER.
     Handover,
     /// CLIENT PAUSE.
     Pause,
@@ -34,15 +34,15 @@ pub(crate) enum Asked {
     Resume,
     /// CONFIG REWRITE.
     Rewrite,
-    /// To follow another server, or nobody.
+    /// The EXEC of a REPLICAOF transaction.
     Directed,
-    /// To let us in.
+    /// AUTH.
     Login,
-    /// What follows shows in INFO.
+    /// The reply is ignored; the effect shows in INFO.
     Nothing,
 }
 
-/// Whose a connection is.
+/// The server or peer that a connection leads to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Owner {
     /// A server of this group.
@@ -58,13 +58,13 @@ enum State {
     Up(ConnId),
 }
 
-/// What connections tell of the process at the other end.
+/// What connection attempts show about the remote process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Life {
-    /// There was none yet: it may still be starting.
+    /// Never connected: it may still be starting.
     Unknown,
     Runs,
-    /// There was one, and since then the host says that nobody listens.
+    /// It was connected, and has refused connections since.
     Ended,
 }
 
@@ -72,11 +72,11 @@ enum Life {
 #[derive(Debug)]
 struct Wire {
     state: State,
-    /// When it came to stand.
+    /// When it was established.
     since: Instant,
 }
 
-/// Whose every connection and attempt is; `true`: it is for the channel.
+/// The owner of every outbound connection and attempt; `true` marks a Pub/Sub connection.
 #[derive(Default, Debug)]
 pub(crate) struct Wires {
     conns: BTreeMap<ConnId, (Owner, bool)>,
@@ -86,17 +86,17 @@ pub(crate) struct Wires {
 }
 
 impl Wires {
-    /// Whose a connection is.
+    /// The owner of a connection.
     pub(crate) fn owner(&self, conn: ConnId) -> Option<(Owner, bool)> {
         self.conns.get(&conn).cloned()
     }
 
-    /// An attempt has ended; whose it was.
+    /// Removes a finished attempt and returns its owner.
     pub(crate) fn settle(&mut self, token: Token) -> Option<(Owner, bool)> {
         self.attempts.remove(&token)
     }
 
-    /// A connection has ended by itself; whose it was.
+    /// Removes a closed connection and returns its owner.
     pub(crate) fn ended(&mut self, conn: ConnId) -> Option<(Owner, bool)> {
         self.conns.remove(&conn)
     }
@@ -108,34 +108,34 @@ impl Wires {
     }
 }
 
-/// See the module's documentation.
+/// The connections to one server or peer, with its pending requests and PING times.
 #[derive(Debug)]
 pub(crate) struct Link {
     command: Wire,
     channel: Option<Wire>,
-    /// Replies to come.
+    /// The requests that await replies, oldest first.
     asked: VecDeque<Asked>,
-    /// Our address at the connection for commands.
+    /// The local address of the command connection.
     pub(crate) local: Option<IpAddr>,
-    /// When it was last tried to connect.
+    /// When the last connection attempt started.
     tried: Option<Instant>,
     /// Whether the process is known to run, or to have ended.
     life: Life,
     /// The process has announced a shutdown.
     pub(crate) shuts_down: bool,
-    /// When it last answered that it is well, and when it last answered a PING at all.
+    /// The times of the last healthy PING reply, and of the last PING reply of any kind.
     pub(crate) well: Instant,
     pub(crate) answered: Instant,
-    /// The first PING without an answer; at first that there is no link.
+    /// The time of the oldest unanswered PING; initially, when the link was created.
     pub(crate) unanswered: Option<Instant>,
     pub(crate) pinged: Option<Instant>,
-    /// When anything last came on the channel.
+    /// When the last message arrived on the Pub/Sub connection.
     pub(crate) heard: Instant,
     /// When the last hello message was sent.
     pub(crate) hello_sent: Instant,
 }
 
-/// How a link is made.
+/// The parameters for connecting a link.
 pub(crate) struct Way<'a> {
     pub(crate) owner: Owner,
     pub(crate) address: &'a Address,
@@ -143,7 +143,7 @@ pub(crate) struct Way<'a> {
 }
 
 impl Link {
-    /// One that is down. `data`: to a server that has a channel.
+    /// Creates a disconnected link. `data`: it leads to a data server and needs Pub/Sub too.
     pub(crate) fn new(data: bool, now: Instant) -> Self {
         let wire = || Wire { state: State::Down, since: now };
         Link {
@@ -184,7 +184,7 @@ impl Link {
         self.has_ended() && self.tried >= Some(since) && matches!(self.command.state, State::Down)
     }
 
-    /// For how long it has not said that it is well, as far as that was asked.
+    /// How long a healthy PING reply has been outstanding.
     pub(crate) fn silence(&self, now: Instant) -> Span {
         match self.unanswered {
             Some(since) => now.since(since),
@@ -193,7 +193,7 @@ impl Link {
         }
     }
 
-    /// Whether the process that was there is there no more.
+    /// Whether the remote process has exited.
     pub(crate) fn has_ended(&self) -> bool {
         self.life == Life::Ended
     }
@@ -210,22 +210,22 @@ impl Link {
         self.life != Life::Unknown
     }
 
-    /// When the connection for commands came to stand.
+    /// When the command connection was established.
     pub(crate) fn since(&self) -> Instant {
         self.command.since
     }
 
-    /// How many replies are to come.
+    /// The number of pending replies.
     pub(crate) fn pending(&self) -> usize {
         self.asked.len()
     }
 
-    /// Whether this has been asked and not answered.
+    /// Whether such a request is unanswered.
     pub(crate) fn awaits(&self, asked: &Asked) -> bool {
         self.asked.contains(asked)
     }
 
-    /// Tries to connect what is missing, if that was not tried just now.
+    /// Starts the missing connections, at most once per `period`.
     pub(crate) fn open(
         &mut self,
         way: &Way<'_>,
@@ -255,15 +255,15 @@ impl Link {
         if channel { self.channel.as_mut() } else { Some(&mut self.command) }
     }
 
-    /// An attempt has failed, since nobody listens there.
+    /// Records a refused connection attempt.
     pub(crate) fn refused(&mut self) {
         if self.life == Life::Runs {
             self.life = Life::Ended;
         }
     }
 
-    /// A connection has ended by itself: it is made anew at once, which shows whether the process
-    /// runs, unless it had only just come to stand.
+    /// Handles a connection closed by the other end. Reconnects at once, which shows whether the
+    /// process is running, unless the connection was younger than `period`.
     pub(crate) fn broke(&mut self, channel: bool, period: Span, now: Instant) {
         if self.wire(channel).is_some_and(|wire| now.since(wire.since) > period) {
             self.tried = None;
@@ -271,7 +271,7 @@ impl Link {
         self.lost(channel);
     }
 
-    /// An attempt has failed, or a connection has ended.
+    /// Marks a connection as down.
     pub(crate) fn lost(&mut self, channel: bool) {
         if let Some(wire) = self.wire(channel) {
             wire.state = State::Down;
@@ -281,7 +281,7 @@ impl Link {
         }
     }
 
-    /// A connection stands, and this is said first; so many replies will answer it.
+    /// Registers a new connection and sends `greeting`, which will get `replies` replies.
     pub(crate) fn stands(
         &mut self,
         (conn, owner, channel): (ConnId, Owner, bool),
@@ -304,7 +304,7 @@ impl Link {
         }
     }
 
-    /// Sends a command; whether it could be sent.
+    /// Sends a command. Returns false if the link is down.
     pub(crate) fn ask(&mut self, words: &[&str], asked: Asked, out: &mut Out) -> bool {
         let State::Up(conn) = self.command.state else { return false };
         let mut bytes = Vec::new();
@@ -314,7 +314,7 @@ impl Link {
         true
     }
 
-    /// Asks whether it is well.
+    /// Sends a PING.
     pub(crate) fn ping(&mut self, name: &str, now: Instant, out: &mut Out) {
         if self.ask(&[name], Asked::Ping, out) {
             self.pinged = Some(now);
@@ -322,7 +322,7 @@ impl Link {
         }
     }
 
-    /// Asks whether it is well, if it has not said so lately.
+    /// Sends a PING if the last reply is older than `period`.
     pub(crate) fn ping_if_due(&mut self, name: &str, period: Span, now: Instant, out: &mut Out) {
         let asked = self.pinged.is_some_and(|at| now.since(at) <= Span(period.0 / 2));
         if now.since(self.answered) > period && !asked {
@@ -330,12 +330,12 @@ impl Link {
         }
     }
 
-    /// What the next reply is the answer to.
+    /// Removes and returns the request that the next reply belongs to.
     pub(crate) fn answer(&mut self) -> Option<Asked> {
         self.asked.pop_front()
     }
 
-    /// A PING was answered: whether by one who is well.
+    /// Records a PING reply; `well` means that it was a healthy one.
     pub(crate) fn ponged(&mut self, well: bool, now: Instant) {
         self.answered = now;
         if well {
@@ -344,8 +344,8 @@ impl Link {
         }
     }
 
-    /// Forgets attempts to connect that get no answer. The system asks an unreachable host again
-    /// after ever longer pauses, and would see late that it is back.
+    /// Abandons connection attempts that have timed out. The kernel retries with exponential
+    /// backoff, and would notice late that the host is back.
     fn give_up(&mut self, now: Instant, wires: &mut Wires) {
         let late = self.tried.is_some_and(|tried| now.since(tried) >= ATTEMPT);
         for wire in [Some(&mut self.command), self.channel.as_mut()].into_iter().flatten() {
@@ -358,7 +358,8 @@ impl Link {
         }
     }
 
-    /// Closes what has been silent for long, to be made anew: it may be dead without our knowing.
+    /// Closes connections that have been silent for too long and may be half-open, so that they are
+    /// reconnected.
     pub(crate) fn renew(
         &mut self,
         down_after: Span,
@@ -381,7 +382,7 @@ impl Link {
         }
     }
 
-    /// Closes one of its connections, or gives up making it.
+    /// Closes one of the connections, or cancels the attempt to make it.
     pub(crate) fn cut(&mut self, channel: bool, wires: &mut Wires, out: &mut Out) {
         let Some(wire) = self.wire(channel) else { return };
         match &wire.state {
@@ -404,7 +405,7 @@ impl Link {
         self.tried = None;
     }
 
-    /// Closes both.
+    /// Closes both connections.
     pub(crate) fn close(&mut self, wires: &mut Wires, out: &mut Out) {
         self.cut(false, wires, out);
         self.cut(true, wires, out);

@@ -1,16 +1,16 @@
-//! INFO of a Sentinel.
+//! A Sentinel's own INFO reply.
 
 use crate::sentinel::Sentinel;
 use front::Mode;
 use machine::{Instant, Now, Vitals};
 use std::fmt::{Display, Write};
 
-/// What is counted, and known of the process.
+/// Counters and process statistics.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
-    /// When it began.
+    /// When the process started.
     pub(crate) since: Instant,
-    /// Whoever started us knows that we serve.
+    /// Readiness has been signalled to the supervisor.
     pub(crate) ready: bool,
     pub(crate) connections: u64,
     pub(crate) rejected: u64,

@@ -1,10 +1,9 @@
-//! How often things are done, and how long they may take: Redis's figures, which SENTINEL DEBUG
-//! changes.
+//! Intervals and timeouts, with Redis's defaults. SENTINEL DEBUG changes them.
 
 use machine::Span;
 use wire::number;
 
-/// See the module's documentation.
+/// The intervals and timeouts that SENTINEL DEBUG exposes.
 #[derive(Clone, Debug)]
 pub(crate) struct Periods {
     pub(crate) info: Span,
@@ -62,10 +61,10 @@ impl Periods {
         ]
     }
 
-    /// Changes those that pairs of name and milliseconds mean.
+    /// Applies pairs of name and milliseconds.
     ///
     /// # Errors
-    /// The error reply for the first pair that is none; those before it hold.
+    /// The error reply for the first invalid pair. Earlier pairs stay applied.
     pub(crate) fn change(&mut self, words: &[&[u8]]) -> Result<(), String> {
         for pair in words.chunks(2) {
             let option = String::from_utf8_lossy(pair[0]).into_owned();

@@ -1,13 +1,13 @@
-//! The beat in which a Sentinel works, and what it does when that has stopped for a while.
+//! The Sentinel's timer, and TILT mode.
 //!
-//! Whoever was stopped, or had no processor, sees everybody as silent. A Sentinel to which that
-//! happened acts on nothing for half a minute: it *tilts*. Its clock is the monotonic one, so that
-//! setting the time does nothing.
+//! A process that was suspended or starved of CPU sees every server as silent. After such a gap the
+//! Sentinel enters TILT mode and takes no action for 30 seconds. The timer uses the monotonic
+//! clock, so changing the system time has no effect.
 
 use crate::periods::Periods;
 use machine::{Chance, Instant, Span};
 
-/// See the module's documentation.
+/// The jittered timer, the TILT state and the RNG.
 #[derive(Debug)]
 pub(crate) struct Pulse {
     chance: Chance,
@@ -16,7 +16,7 @@ pub(crate) struct Pulse {
     tilted: Option<Instant>,
 }
 
-/// What a beat changes.
+/// A change of TILT mode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Change {
     Tilts,
@@ -32,18 +32,18 @@ impl Pulse {
         self.tilted.is_some()
     }
 
-    /// For how long it has been tilted.
+    /// How long TILT mode has lasted.
     pub(crate) fn tilted_for(&self, now: Instant) -> Option<Span> {
         self.tilted.map(|since| now.since(since))
     }
 
-    /// When the next beat is due.
+    /// When the next tick is due.
     pub(crate) fn next(&self) -> Instant {
         self.next
     }
 
-    /// A beat. The pause to the next one is never the same: Sentinels that were started together
-    /// would otherwise ask for votes together, and nobody would get them.
+    /// Records a tick and schedules the next. The interval is random, so that Sentinels started
+    /// together do not request votes together and split them.
     pub(crate) fn beat(&mut self, periods: &Periods, now: Instant) -> Option<Change> {
         let late =
             self.last.replace(now).is_some_and(|last| now.since(last) > periods.tilt_trigger);
@@ -55,22 +55,22 @@ impl Pulse {
         self.tilted.take_if(|since| now.since(*since) >= periods.tilt).map(|_| Change::Recovers)
     }
 
-    /// The next beat comes sooner: something is under way that clients wait for.
+    /// Brings the next tick forward, while clients wait for a failover.
     pub(crate) fn hurry(&mut self, now: Instant) {
         self.next = self.next.min(now + Span::millis(10));
     }
 
-    /// The next beat comes at once.
+    /// Makes the next tick due at once.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.next = now;
     }
 
-    /// Some time within the next second.
+    /// A random time within the next second.
     pub(crate) fn soon(&mut self, now: Instant) -> Instant {
         now + Span::millis(self.chance.below(1000))
     }
 
-    /// A new id of 40 characters.
+    /// Generates a Sentinel ID of 40 hexadecimal digits.
     pub(crate) fn id(&mut self) -> String {
         let mut id = String::new();
         while id.len() < 40 {

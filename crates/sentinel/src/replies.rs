@@ -1,4 +1,4 @@
-//! How servers and Sentinels are shown to clients.
+//! The replies of SENTINEL MASTER, REPLICAS, SENTINELS and DEBUG.
 
 use crate::group::{Fellow, Group, Member};
 use crate::link::Link;
@@ -35,14 +35,14 @@ impl Fields {
     }
 }
 
-/// The words that are true, in this order.
+/// Joins the flags that are set with commas.
 fn flags(all: &[(bool, &str)]) -> String {
     let set: Vec<&str> = all.iter().filter(|(is, _)| *is).map(|(_, word)| *word).collect();
     set.join(",")
 }
 
 impl Sentinel {
-    /// The primary or a replica of a group.
+    /// Writes the fields of a primary or replica.
     pub(crate) fn show(&self, group: &Group, member: &Member, now: Instant, reply: &mut Reply<'_>) {
         let Some(server) = group.server(member) else { return reply.null() };
         let is_primary = *member == Member::Primary;
@@ -102,7 +102,7 @@ impl Sentinel {
         ])
     }
 
-    /// Another Sentinel of a group.
+    /// Writes the fields of a peer Sentinel.
     pub(crate) fn show_fellow(
         &self,
         (id, fellow): (&str, &Fellow),

@@ -1,4 +1,4 @@
-//! Where plain clients are passed on to: whoever does that is told of every change.
+//! Routes for `proxy-port`: tells the forwarder the address of each group's primary.
 
 use crate::group::Group;
 use crate::sentinel::Sentinel;
@@ -6,7 +6,7 @@ use client::{Route, Target};
 use machine::Out;
 use std::collections::BTreeMap;
 
-/// What was told, and at which change of our state.
+/// The routes last sent, and the state change that they reflect.
 #[derive(Default)]
 pub(crate) struct Routes {
     told: BTreeMap<String, Route>,
@@ -21,7 +21,7 @@ fn route(group: &Group) -> Route {
 }
 
 impl Sentinel {
-    /// Tells what has changed since it was last told.
+    /// Sends the changed routes to the forwarder.
     pub(crate) fn tell_routes(&mut self, out: &mut Out) {
         let Some(to) = self.place.forwarder else { return };
         let changes = Some(self.state.changes());

@@ -1,20 +1,20 @@
-//! Programs of the user's that are run when something happens: tried again for a while if they say
-//! so, ended if they take too long.
+//! Notification and client reconfiguration scripts: queued, retried if they exit with status 1 or
+//! by a signal, and killed on timeout.
 
 use crate::periods::Periods;
 use crate::sentinel::Sentinel;
 use machine::{Action, Course, Instant, Level, Out, Span, Ticket};
 use std::collections::VecDeque;
 
-/// More than these are not kept, and not run at once.
+/// The maximum numbers of queued and of running scripts.
 const MOST_KEPT: usize = 256;
 const MOST_RUNNING: usize = 16;
-/// How often one is tried.
+/// The maximum number of attempts per script.
 const TRIES: u32 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
-    /// To be run, not before then if there is a time.
+    /// Waiting to run, not before this time if one is given.
     Scheduled(Option<Instant>),
     Running {
         ticket: Ticket,
@@ -23,7 +23,7 @@ pub(crate) enum State {
     },
 }
 
-/// A call of one.
+/// One invocation of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Script {
     /// Its path, and its arguments.
@@ -38,12 +38,12 @@ impl Script {
     }
 }
 
-/// All calls that are not over, the oldest first.
+/// The queued and running scripts, oldest first.
 #[derive(Default, Debug)]
 pub(crate) struct Scripts(pub(crate) VecDeque<Script>);
 
 impl Scripts {
-    /// Has one run.
+    /// Queues a script.
     pub(crate) fn push(&mut self, words: Vec<String>) {
         self.0.push_back(Script { words, state: State::Scheduled(None), tries: 0 });
         if self.0.len() > MOST_KEPT {
@@ -71,7 +71,7 @@ impl Scripts {
         }
     }
 
-    /// One is over: the text that tells of it, if it is not to be tried again.
+    /// Handles a script's exit. Returns the event text if it has failed and will not be retried.
     fn end(
         &mut self,
         ticket: Ticket,
@@ -94,7 +94,7 @@ impl Scripts {
 }
 
 impl Sentinel {
-    /// Runs what is due, and ends what takes too long.
+    /// Starts the scripts that are due, and kills those that have timed out.
     pub(crate) fn run_scripts(&mut self, now: Instant, out: &mut Out) {
         self.scripts.start(now, out);
         let limit = self.periods.script_runtime;
@@ -111,7 +111,7 @@ impl Sentinel {
         }
     }
 
-    /// One has begun or ended.
+    /// Handles the start or exit of a script.
     pub(crate) fn script_went(
         &mut self,
         ticket: Ticket,

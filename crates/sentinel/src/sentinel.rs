@@ -1,4 +1,4 @@
-//! The machine: what it holds, and who looks after each event.
+//! The Sentinel state machine: its state and event dispatch.
 
 use crate::address::Address;
 use crate::checks::Checks;
@@ -22,56 +22,56 @@ use wire::request::encode;
 use wire::sentinel::HELLO_CHANNEL;
 use wire::value::{self, Value};
 
-/// Where a Sentinel meets others, and what it is called.
+/// The settings that a Sentinel shares with a server: listeners, admission and identity.
 #[derive(Clone, Default, Debug)]
 pub struct Place {
-    /// Where to listen, and whether it must be there: other addresses may be missing on this host.
+    /// The listen addresses, and whether each is required. Others may be unavailable on this host.
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
     pub backlog: u32,
-    /// `port`, which others are told.
+    /// `port`, which is announced to peers.
     pub port: u16,
-    /// Where connections to others come from, if it matters.
+    /// The source address of outbound connections, if configured.
     pub source: Option<IpAddr>,
     /// Which clients are accepted. Its password is also sent to peer Sentinels if no other is set.
     pub admission: front::Admission,
     /// A lower `maxclients` that leaves file descriptors for proxy ports, while there are any.
     pub clients_with_proxy: Option<u32>,
-    /// The process's id for INFO.
+    /// `run_id` in INFO.
     pub run_id: String,
-    /// The version of Redis that is told.
+    /// The Redis version to report.
     pub version: &'static str,
-    /// The settings file.
+    /// The path of sentinel.conf.
     pub path: String,
-    /// Who passes plain clients on to primaries: it is told where they are.
+    /// The forwarder that serves proxy ports and receives the primaries' addresses.
     pub forwarder: Option<machine::Address>,
 }
 
-/// What a Sentinel is made from.
+/// The arguments of [`Sentinel::new`].
 pub struct Setup {
     /// The lines that begin with `sentinel`.
     pub settings: Settings,
-    /// The others.
+    /// The other directives.
     pub place: Place,
-    /// Where its chance comes from: no two may have the same.
+    /// The RNG seed. Must differ between Sentinels.
     pub seed: u64,
 }
 
-/// Another Sentinel, as all groups see it.
+/// A peer Sentinel's address and link, shared by all groups.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) address: Address,
     pub(crate) link: Link,
 }
 
-/// Watches groups of servers. See the crate's documentation.
+/// A Sentinel, which monitors groups of servers and fails them over.
 pub struct Sentinel {
     pub(crate) place: Place,
     pub(crate) settings: Settings,
     pub(crate) periods: Periods,
     pub(crate) groups: BTreeMap<String, Group>,
     pub(crate) peers: BTreeMap<String, Peer>,
-    /// Where others see us, or one that has our id.
+    /// The addresses seen in hellos with this Sentinel's ID, including its own.
     pub(crate) known_as: BTreeSet<(String, u16)>,
     pub(crate) wires: Wires,
     pub(crate) state: StateFile,
@@ -88,7 +88,7 @@ pub struct Sentinel {
 const LISTENERS: u64 = 1 << 60;
 
 impl Sentinel {
-    /// One at rest.
+    /// Creates a Sentinel. It does nothing until it is started.
     pub fn new(setup: Setup) -> Self {
         Sentinel {
             state: StateFile::new(setup.place.path.clone()),
@@ -109,7 +109,7 @@ impl Sentinel {
         }
     }
 
-    /// Works on a group, which is taken out meanwhile.
+    /// Runs `work` on a group, which is removed from `self.groups` meanwhile.
     pub(crate) fn with<T>(
         &mut self,
         name: &str,
@@ -125,7 +125,7 @@ impl Sentinel {
         self.pulse.soon(now)
     }
 
-    /// Ends the process as SIMULATE-FAILURE wants it.
+    /// Exits the process for SENTINEL SIMULATE-FAILURE.
     pub(crate) fn crash(&self, out: &mut Out) {
         let text = format_args!("Sentinel CRASH because of SENTINEL simulate-failure");
         out.log(Level::Warning, text);
@@ -150,7 +150,7 @@ impl Sentinel {
         }
     }
 
-    /// Says that a group is watched.
+    /// Emits `+monitor` for a group.
     pub(crate) fn tell_monitor(&mut self, group: &Group, out: &mut Out) {
         let more = format!(" quorum {}", group.quorum);
         let event = (Level::Warning, "+monitor");
@@ -186,9 +186,9 @@ impl Sentinel {
     }
 }
 
-/// Connections that we have made.
+/// Outbound connections.
 impl Sentinel {
-    /// Does something with a link, if it is still there.
+    /// Runs `work` on a link, if its owner still exists.
     fn link<T>(
         &mut self,
         owner: &Owner,
@@ -204,7 +204,7 @@ impl Sentinel {
         Some(work(link, &mut self.wires))
     }
 
-    /// What a new connection begins with, and how many replies that has.
+    /// The first commands on a new connection, and the number of replies to AUTH and SETNAME.
     fn greeting(&self, owner: &Owner, channel: bool) -> (Vec<u8>, usize) {
         let mut bytes = Vec::new();
         let terms = match owner {
@@ -283,7 +283,7 @@ impl Sentinel {
         }
     }
 
-    /// Bytes of a server or a Sentinel.
+    /// Decodes and handles replies from a server or peer.
     fn heard(
         &mut self,
         (conn, owner, channel): (ConnId, Owner, bool),
@@ -305,7 +305,7 @@ impl Sentinel {
                     break;
                 }
             }
-            // What it said may have ended the link.
+            // Handling the reply may have closed the link.
             if self.wires.owner(conn).is_none() {
                 at = bytes.len();
                 break;
@@ -316,7 +316,7 @@ impl Sentinel {
 
     fn reply(&mut self, owner: &Owner, channel: bool, reply: &Value, now: Instant, out: &mut Out) {
         match owner {
-            // Who may not listen has no link: the password is wrong, or another.
+            // A rejected SUBSCRIBE (wrong password or no permission) counts as a link failure.
             Owner::Server(_, _) if channel && is_refusal(reply) => {
                 self.link(owner, |link, wires| link.cut(true, wires, out));
             }

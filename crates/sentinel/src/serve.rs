@@ -1,4 +1,4 @@
-//! Clients of a Sentinel: their connections and requests.
+//! A Sentinel's client connections and command dispatch.
 
 use crate::sentinel::Sentinel;
 use front::{
@@ -10,12 +10,12 @@ use wire::command::{Command, CommandId};
 use wire::reply::Reply;
 use wire::request::{Batch, Limits, Progress};
 
-/// Nobody has more than that to say to a Sentinel.
+/// The maximum size of a request argument, in bytes.
 const LONGEST: u64 = 16 << 10;
-/// Who listens and takes nothing is sent away when so much waits for it.
+/// The output buffer limit at which a subscriber is disconnected, in bytes.
 const MOST_OUTPUT: usize = 32 << 20;
 
-/// Where the request at hand is answered.
+/// The time, action queue and reply buffer of the current request.
 pub(crate) struct Visit<'v> {
     pub(crate) now: Now,
     pub(crate) out: &'v mut Out,
@@ -23,7 +23,7 @@ pub(crate) struct Visit<'v> {
 }
 
 impl Sentinel {
-    /// Opens a session for who may come.
+    /// Opens a session for a new connection, if admission allows it.
     pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Instant, out: &mut Out) {
         let has_proxy = self.groups.values().any(|group| group.terms.proxy_port > 0);
         let limit = self.place.clients_with_proxy.filter(|_| has_proxy);
@@ -34,8 +34,8 @@ impl Sentinel {
         }
     }
 
-    /// The other end has closed its sending side. A client still gets the replies it waits for:
-    /// the event comes again when it is read from again.
+    /// Handles a half-closed connection. A client still gets its pending replies: the event recurs
+    /// when reading resumes.
     pub(crate) fn half_closed(&mut self, conn: ConnId, out: &mut Out) {
         match self.sessions.get_mut(conn) {
             Some(session) if session.waiting.is_on() => {}
@@ -44,7 +44,7 @@ impl Sentinel {
         }
     }
 
-    /// Bytes of a client: runs every complete request in them.
+    /// Runs every complete request in the bytes received from a client.
     pub(crate) fn requests(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
         let Some(mut session) = self.sessions.take(conn) else { return out.consumed(bytes.len()) };
         if session.waiting.is_on() || session.closing {
@@ -63,7 +63,7 @@ impl Sentinel {
         self.sessions.put_back(session);
     }
 
-    /// How many bytes are done with.
+    /// Decodes and runs requests. Returns the number of bytes consumed.
     fn decode(&mut self, session: &mut Session, bytes: &[u8], visit: &mut Visit<'_>) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
@@ -77,7 +77,7 @@ impl Sentinel {
                 Ok(Progress::More { consumed }) => {
                     for index in 0..batch.len() {
                         if session.waiting.is_on() {
-                            // The rest will be offered again when the session goes on.
+                            // The rest is offered again when the session resumes.
                             session.decoder.rewind();
                             return batch.raw(index).as_ptr() as usize - bytes.as_ptr() as usize;
                         }
@@ -92,7 +92,7 @@ impl Sentinel {
                     let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
                     self.run(session, &args, visit);
                 }
-                // Nothing so long is allowed.
+                // No valid request is this large.
                 Ok(Progress::Want { .. }) => session.closing = true,
                 Err(error) => {
                     session.closing = true;
@@ -104,7 +104,7 @@ impl Sentinel {
         if session.closing { bytes.len() } else { at }
     }
 
-    /// Runs a request. If it changes what is to be saved, it is answered when that is done.
+    /// Runs a request. If it changes saved state, the reply waits for the save.
     fn run(&mut self, session: &mut Session, args: &[&[u8]], visit: &mut Visit<'_>) {
         self.counts.commands += 1;
         let row = match self.admit(args, session) {
@@ -118,7 +118,7 @@ impl Sentinel {
         }
         let (start, changes) = (visit.buffer.len(), self.state.changes());
         self.execute(row.id, args, session, visit);
-        // What answers those that listen are messages, not replies.
+        // Subscription confirmations are messages, which CLIENT REPLY does not affect.
         match session.modes.replies {
             _ if topic(row.id).is_some() => {}
             Replies::All => {}
@@ -131,7 +131,7 @@ impl Sentinel {
         }
         if self.state.changes() > changes {
             let reply = visit.buffer.split_off(start);
-            // A vote or a greeting counts whether or not it can be saved.
+            // A vote or hello takes effect even if it cannot be saved.
             let strict = !matches!(
                 row.id,
                 CommandId::Publish
@@ -222,7 +222,7 @@ impl Sentinel {
         }
     }
 
-    /// CLIENT about other clients.
+    /// CLIENT LIST, INFO and KILL.
     fn clients(
         &mut self,
         id: CommandId,
@@ -260,7 +260,7 @@ impl Sentinel {
         }
     }
 
-    /// Hands what was said to those who listen.
+    /// Delivers pending events to subscribers.
     pub(crate) fn send_messages(&mut self, out: &mut Out) {
         if self.subscriptions.has_post() {
             self.send_to(None, out);
@@ -287,7 +287,7 @@ fn check_shutdown(words: &[&[u8]]) -> Result<(), &'static str> {
     if is_valid { Ok(()) } else { Err("ERR syntax error") }
 }
 
-/// What a command begins or ends to listen to.
+/// The kind of subscription that a command starts or ends.
 fn topic(id: CommandId) -> Option<Topic> {
     match id {
         CommandId::Subscribe | CommandId::Unsubscribe => Some(Topic::Channel),

@@ -1,11 +1,11 @@
-//! What is known of one server, a primary or a replica.
+//! The state of one monitored server, a primary or a replica.
 
 use crate::address::Address;
 use crate::info::Report;
 use crate::link::Link;
 use machine::{Instant, Span};
 
-/// What a server says it is.
+/// The role that a server reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Role {
     Primary,
@@ -13,13 +13,13 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// In Redis's words.
+    /// The role's name in Redis's replies.
     pub(crate) fn word(self) -> &'static str {
         if self == Role::Primary { "master" } else { "slave" }
     }
 }
 
-/// How far a replica is on its way to a new primary.
+/// A replica's progress in switching to the new primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Reconf {
     No,
@@ -28,16 +28,16 @@ pub(crate) enum Reconf {
     Done,
 }
 
-/// Whether a server answers that it runs a script.
+/// Whether a server replies BUSY because it is running a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Busy {
     No,
     Since(Instant),
-    /// It has been told to kill it.
+    /// SCRIPT KILL or FUNCTION KILL has been sent.
     Told,
 }
 
-/// Since when something holds, and when it last did.
+/// When a condition began, if it holds now, and when it last began.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Since {
     pub(crate) now: Option<Instant>,
@@ -49,36 +49,35 @@ impl Since {
         (self.now, self.last) = (Some(now), Some(now));
     }
 
-    /// Whether it does not hold, and has not begun to for so long.
+    /// Whether the condition has not begun within the last `span`.
     pub(crate) fn is_past(&self, span: Span, now: Instant) -> bool {
         self.last.is_none_or(|last| now.since(last) > span)
     }
 }
 
-/// See the module's documentation.
+/// A monitored primary or replica.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) address: Address,
     pub(crate) link: Link,
-    /// When we last said hello through it; none: it is time to.
+    /// When the last hello was published on it; `None` forces one now.
     pub(crate) greeted: Option<Instant>,
-    /// Down for us alone.
+    /// Subjectively down (SDOWN).
     pub(crate) down: Since,
     /// Its last INFO, as text, and when that came.
     pub(crate) text: String,
     pub(crate) refreshed: Option<Instant>,
     pub(crate) says: Report,
-    /// What it says it is, and since when.
+    /// Its reported role, and since when.
     pub(crate) role: Role,
     pub(crate) role_since: Instant,
-    /// It has another role since it was started again: nobody has given that to it, its settings
-    /// are old.
+    /// It restarted as a replica, which is due to a stale configuration file, not a failover.
     pub(crate) demoted_at_start: bool,
-    /// Since when it follows whom it follows.
+    /// Since when it has replicated from its current primary.
     pub(crate) follows_since: Instant,
-    /// Since when it has been another process, if that counts.
+    /// When a restart was detected, if `master-reboot-down-after-period` applies.
     pub(crate) rebooted: Option<Instant>,
-    /// When it was last told whom to follow, since it had strayed.
+    /// When it was last sent REPLICAOF to correct its configuration.
     pub(crate) corrected: Option<Instant>,
     pub(crate) busy: Busy,
     pub(crate) reconf: Reconf,
@@ -105,7 +104,7 @@ impl Server {
         }
     }
 
-    /// Whether it follows a primary at this address.
+    /// Whether it replicates from this address.
     pub(crate) fn follows(&self, primary: &Address) -> bool {
         self.says.primary.as_ref().is_some_and(|upstream| primary.is_same(upstream))
     }

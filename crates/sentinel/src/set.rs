@@ -1,4 +1,4 @@
-//! SENTINEL SET and SENTINEL CONFIG: what holds for a group, and for all.
+//! SENTINEL SET (settings of one group) and SENTINEL CONFIG (global settings).
 
 use crate::events::PRIMARY;
 use crate::group::{Group, Terms};
@@ -14,14 +14,14 @@ use wire::reply::Reply;
 const DENIED: &str = "ERR Reconfiguration of scripts path is denied for security reasons. Check \
     the deny-scripts-reconfig configuration directive in your Sentinel configuration";
 
-/// What SENTINEL SET has changed, as its events say it.
+/// The texts of the `+set` events for a SENTINEL SET.
 type Told = Vec<String>;
 
-/// What became of SENTINEL SET.
+/// The result of SENTINEL SET.
 pub(crate) enum Outcome {
     Done,
     Refused(String),
-    /// These scripts are to be looked for first: what the error calls each, and its path.
+    /// These scripts must be checked first: the name of each in an error, and its path.
     Names(Vec<(&'static str, String)>),
 }
 
@@ -40,7 +40,7 @@ impl Sentinel {
         }
     }
 
-    /// Makes all changes that SENTINEL SET asks for, or none. `checked`: the scripts are there.
+    /// Applies all changes of a SENTINEL SET, or none. `checked`: its scripts are known to exist.
     pub(crate) fn change_group(
         &mut self,
         words: &[&[u8]],
@@ -68,7 +68,7 @@ impl Sentinel {
         outcome.unwrap_or_else(|| Outcome::Refused("ERR No such master with that name".into()))
     }
 
-    /// Tells what has changed; `stranger`: servers know us by another name from now on.
+    /// Emits the `+set` events. Reconnects if the credentials have changed (`stranger`).
     fn changed(&mut self, group: &mut Group, told: &Told, stranger: bool, out: &mut Out) {
         for text in told {
             self.event((Level::Warning, "+set"), (group, PRIMARY), text, out);
@@ -156,7 +156,7 @@ impl Sentinel {
     }
 }
 
-/// The scripts that are named now and were not before.
+/// The scripts whose paths have changed.
 fn new_scripts(old: &Terms, new: &Terms) -> Vec<(&'static str, String)> {
     let scripts = [
         ("Notification", &old.notification_script, &new.notification_script),
@@ -166,7 +166,7 @@ fn new_scripts(old: &Terms, new: &Terms) -> Vec<(&'static str, String)> {
     new.map(|(kind, _, path)| (kind, path.clone())).collect()
 }
 
-/// Makes changes to what holds for a group; what its events say of them.
+/// Applies options to a group's settings. Returns the texts of the events.
 fn change(
     mut words: &[&[u8]],
     denied: bool,

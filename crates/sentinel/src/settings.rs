@@ -1,5 +1,4 @@
-//! What sentinel.conf says in its lines that begin with `sentinel`: what users set, and what a
-//! Sentinel has learnt and written there.
+//! Parsing of the `sentinel` directives in sentinel.conf: the user's settings and the saved state.
 
 use crate::address::Address;
 use crate::group::{Fellow, Group, Login};
@@ -10,7 +9,7 @@ use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use wire::number::{parse_i64, parse_u64};
 
-/// The words of a line behind `sentinel`.
+/// The arguments of one `sentinel` directive.
 pub type Words = Vec<Vec<u8>>;
 
 /// What SENTINEL SIMULATE-FAILURE has asked for.
@@ -20,26 +19,26 @@ pub(crate) struct Simulated {
     pub(crate) after_promotion: bool,
 }
 
-/// What holds for all groups.
+/// The global settings and state, and the groups as loaded from the file.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Who we are; empty: not known yet.
+    /// This Sentinel's ID; empty until it is generated.
     pub(crate) id: String,
-    /// The highest that anybody has named.
+    /// The current epoch: the highest one seen.
     pub(crate) epoch: u64,
-    /// Where others are to reach us; empty and 0: where they see us.
+    /// The address announced to peers. Empty and 0 mean the link's address and `port`.
     pub(crate) announce_ip: String,
     pub(crate) announce_port: u16,
     /// SENTINEL SET may not change scripts.
     pub(crate) deny_scripts: bool,
-    /// Servers may be named, and are told to others by their names.
+    /// `resolve-hostnames` and `announce-hostnames`.
     pub(crate) resolve_names: bool,
     pub(crate) announce_names: bool,
-    /// For other Sentinels.
+    /// The credentials for peer Sentinels.
     pub(crate) login: Login,
     /// Not saved.
     pub(crate) simulated: Simulated,
-    /// What is said of each group.
+    /// The groups from the file, until the Sentinel starts.
     told: BTreeMap<String, Told>,
 }
 
@@ -60,7 +59,7 @@ impl Default for Settings {
     }
 }
 
-/// What is said of a group: itself without servers, and where those and other Sentinels are.
+/// A group as configured: its settings and the addresses of its servers and peers.
 #[derive(Clone, Debug)]
 struct Told {
     address: Address,
@@ -72,7 +71,7 @@ struct Told {
     fellows: BTreeMap<String, Address>,
 }
 
-/// In which order lines are read, whatever their order in the file.
+/// The pass in which a directive is applied, whatever its position in the file.
 fn turn(line: &Words) -> u8 {
     const FIRST: [&[u8]; 9] = [
         b"announce-ip",
@@ -94,17 +93,16 @@ fn turn(line: &Words) -> u8 {
 }
 
 impl Settings {
-    /// The settings that these lines make. `may_run`: whether a program is there and can be run.
+    /// Parses the directives. `may_run` tells whether a script exists and is executable.
     ///
     /// # Errors
-    /// Which line is refused, and why.
+    /// The index of the rejected line, and the reason.
     pub fn read(
         lines: &[Words],
         may_run: &dyn Fn(&str) -> bool,
     ) -> Result<Settings, (usize, String)> {
         let mut settings = Settings::default();
-        // What has been in use starts again in any case: a script that is gone is told of when it
-        // is to run.
+        // A missing script must not prevent a restart; it is reported when it is due to run.
         let is_id = |line: &Words| line.first().is_some_and(|word| word == b"myid");
         let in_use = lines.iter().any(is_id);
         let may_run: &dyn Fn(&str) -> bool = if in_use { &|_| true } else { may_run };
@@ -163,7 +161,7 @@ impl Settings {
         }
     }
 
-    /// A line about no group.
+    /// Applies a global directive.
     fn of_all(&mut self, name: &str, value: &[u8]) -> Result<(), String> {
         let choice = || {
             let why = || format!("Please specify yes or no for the {name} option.");
@@ -187,7 +185,7 @@ impl Settings {
 }
 
 impl Told {
-    /// A line about this group; an epoch that it names.
+    /// Applies a directive of this group. Returns the config epoch that it sets, or 0.
     fn line(
         &mut self,
         name: &str,
@@ -199,7 +197,7 @@ impl Told {
         match (name, words) {
             ("known-slave" | "known-replica", [host, port]) => {
                 let address = place(host, port, resolves)?;
-                // Redis writes some twice at times, and then refuses its own file.
+                // Redis sometimes writes duplicates, and then rejects its own file.
                 if !self.replicas.iter().any(|known| known.is_same(&address)) {
                     self.replicas.push(address);
                 }
@@ -207,7 +205,7 @@ impl Told {
             ("known-sentinel", [host, port, id]) => {
                 self.fellows.insert(text(id)?.into(), place(host, port, resolves)?);
             }
-            // Very old files do not say who it is.
+            // Very old files have no Sentinel ID here.
             ("known-sentinel", [_, _]) => {}
             ("rename-command", [old, new]) => {
                 let (old, new) = (text(old)?.to_ascii_uppercase(), text(new)?.into());
@@ -223,7 +221,7 @@ impl Told {
             }
             ("down-when-refused", [value]) => {
                 terms.down_when_refused =
-                    yes_or_no(value).ok_or("down-when-refused is yes or no")?;
+                    yes_or_no(value).ok_or("down-when-refused must be yes or no")?;
             }
             ("proxy-port", [value]) => terms.proxy_port = port(value)?,
             ("parallel-syncs", [value]) => {
@@ -277,12 +275,12 @@ fn place(host: &[u8], at: &[u8], names: bool) -> Result<Address, String> {
 }
 
 fn epoch(word: &[u8]) -> Result<u64, String> {
-    parse_u64(word).filter(|epoch| *epoch < EPOCHS).ok_or_else(|| "an epoch is a number".into())
+    parse_u64(word).filter(|epoch| *epoch < EPOCHS).ok_or_else(|| "an epoch must be a number".into())
 }
 
 /// A time in milliseconds.
 fn span(word: &[u8], least: i64) -> Result<Span, String> {
-    let millis = parse_i64(word).ok_or("a time is a number of milliseconds, such as 30000")?;
+    let millis = parse_i64(word).ok_or("expected a number of milliseconds, such as 30000")?;
     match u64::try_from(millis) {
         Ok(long) if millis >= least => Ok(Span::millis(long)),
         _ if least > 0 => Err("negative or zero time parameter.".into()),
@@ -299,7 +297,7 @@ fn script(path: &[u8], kind: &str, may_run: &dyn Fn(&str) -> bool) -> Result<Str
 }
 
 impl Sentinel {
-    /// Begins to watch what the settings name.
+    /// Creates the groups and peers that the settings list.
     pub(crate) fn begin(&mut self, now: Instant) {
         for (name, told) in std::mem::take(&mut self.settings.told) {
             let mut group = Group::new(&name, told.address, told.quorum, now);

@@ -1,4 +1,4 @@
-//! Who leads a failover: whom a majority of all Sentinels of a group wants to, one vote an epoch.
+//! Leader election for a failover: a majority of the group's Sentinels, one vote per epoch.
 
 use crate::backoff::Attempt;
 use crate::failover::choose;
@@ -7,11 +7,11 @@ use crate::sentinel::Sentinel;
 use machine::{Instant, Level, Out};
 use std::collections::BTreeMap;
 
-/// No epoch is as high: after one that is the highest there is, nobody could lead any more.
+/// The exclusive limit for epochs. After the highest possible one, no election could be held.
 pub(crate) const EPOCHS: u64 = 1 << 62;
 
 impl Sentinel {
-    /// Takes over a higher epoch.
+    /// Adopts `epoch` if it is higher than the current one.
     pub(crate) fn see_epoch(&mut self, epoch: u64, group: &Group, out: &mut Out) {
         if epoch > self.settings.epoch {
             self.settings.epoch = epoch;
@@ -20,8 +20,8 @@ impl Sentinel {
         }
     }
 
-    /// Votes for a Sentinel to lead a failover in an epoch, unless we have voted in it: whom we
-    /// want, and since which epoch. Nobody may hear of it before it is saved.
+    /// Votes for `candidate`, unless this Sentinel has voted in this epoch. Returns its current
+    /// vote and that vote's epoch. The vote must not be sent before it is saved.
     pub(crate) fn vote(
         &mut self,
         group: &mut Group,
@@ -36,7 +36,7 @@ impl Sentinel {
             let text = format!("{candidate} {}", group.vote.1);
             self.report((Level::Warning, "+vote-for-leader"), group, &text, out);
             if !candidate.eq_ignore_ascii_case(&self.settings.id) {
-                // Whom we want gets the time to do it.
+                // Give the chosen leader time to complete the failover.
                 let mut attempt = Attempt::new(now, self.soon(now));
                 let is_down = group.primary.down.now.is_some();
                 attempt.lacked_replica = is_down && choose(group, &self.periods, now).is_none();
@@ -46,8 +46,8 @@ impl Sentinel {
         group.vote.clone()
     }
 
-    /// Whom enough Sentinels want to lead in this epoch. Our own vote goes to whom most others
-    /// want.
+    /// The leader of this epoch, if one has enough votes. This Sentinel votes for the peers'
+    /// favourite, or else for itself.
     pub(crate) fn leader(
         &mut self,
         group: &mut Group,
@@ -57,7 +57,7 @@ impl Sentinel {
     ) -> Option<String> {
         let mut votes: BTreeMap<String, usize> = BTreeMap::new();
         for (leader, voted) in group.fellows.values().filter_map(|fellow| fellow.vote.as_ref()) {
-            // We may know of a later epoch by now, and have been given votes in that.
+            // Peers may have voted in a later epoch by now.
             if *voted == epoch {
                 *votes.entry(leader.clone()).or_default() += 1;
             }

@@ -1,4 +1,4 @@
-//! Who is down: for us, and for as many Sentinels as the quorum wants.
+//! Periodic monitoring: PING, INFO and hello, and the SDOWN and ODOWN decisions.
 
 use crate::events::{About, PRIMARY};
 use crate::group::{Group, Member};
@@ -12,7 +12,7 @@ use wire::sentinel::HELLO_CHANNEL;
 const HELLO_BLOCKED: Span = Span::millis(100);
 
 impl Sentinel {
-    /// What is due for a group: this is called ten to twenty times a second.
+    /// Runs a group's periodic work, ten to twenty times a second.
     pub(crate) fn watch(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         for member in group.members() {
             self.converse(group, &member, now, out);
@@ -36,11 +36,11 @@ impl Sentinel {
         self.take_over_if_due(group, now, out);
     }
 
-    /// Connects to a server, and asks it what is due.
+    /// Connects to a server, and sends the INFO, PING and hello that are due.
     fn converse(&mut self, group: &mut Group, member: &Member, now: Instant, out: &mut Out) {
         let urgent = group.lost.now.is_some() || group.failover.is_some();
         let (name, news) = (group.name.clone(), group.news_since(member, now));
-        // Whoever ended may be back at any moment, and then nothing is to be done.
+        // Poll fast: a server that has exited may be back at any moment, cancelling the failover.
         let is_urgent = group.presses(now) || group.is_being_demoted(member, now);
         let pace = if is_urgent { Span::millis(50) } else { self.periods.ping };
         let needs_free_link = group.needs_free_link(member, now);
@@ -84,7 +84,7 @@ impl Sentinel {
         }
     }
 
-    /// Decides whether a server is down for us.
+    /// Decides whether a server is subjectively down.
     fn judge(&mut self, group: &mut Group, member: &Member, now: Instant, out: &mut Out) {
         let is_primary = *member == Member::Primary;
         let is_refused = is_primary && group.is_refused();
@@ -118,7 +118,7 @@ impl Sentinel {
         self.event((Level::Warning, event), (group, About::Server(member)), "", out);
     }
 
-    /// Decides whether the primary is down for enough Sentinels.
+    /// Decides whether the primary is objectively down.
     fn judge_together(&mut self, group: &mut Group, out: &mut Out, now: Instant) {
         if group.primary.down.now.is_none() {
             // Replies about an earlier outage do not count for the next one.
@@ -140,9 +140,9 @@ impl Sentinel {
     }
 }
 
-/// The other Sentinels.
+/// Monitoring of peer Sentinels.
 impl Sentinel {
-    /// Connects to all of them, and asks whether they are well.
+    /// Connects to all peers and pings them.
     pub(crate) fn watch_peers(&mut self, now: Instant, out: &mut Out) {
         let after = self.groups.values().map(|group| group.terms.down_after).min();
         let after = after.unwrap_or(self.periods.default_down_after);
@@ -197,14 +197,14 @@ impl Sentinel {
         }
     }
 
-    /// Asks the others whether the primary is down for them, too, and for their votes if a failover
-    /// is under way: often at first, since they see it at about the same time. `at_once`: whether
-    /// or not that is due.
+    /// Sends IS-MASTER-DOWN-BY-ADDR to the peers, with a vote request during a failover. Polls fast
+    /// at first, because peers see the outage at about the same time. `at_once` ignores the
+    /// interval.
     fn ask_fellows(&mut self, group: &mut Group, at_once: bool, now: Instant, out: &mut Out) {
         let names = self.settings.announce_names;
         let primary = &group.primary.address;
         let port = primary.port.to_string();
-        // A vote in a later epoch would be for nothing.
+        // A vote in a later epoch would not count for this failover.
         let epoch = group.failover.as_ref().map_or(self.settings.epoch, |failover| failover.epoch);
         let epoch = epoch.to_string();
         let candidate = if group.failover.is_some() { &self.settings.id } else { "*" };
@@ -228,8 +228,7 @@ impl Sentinel {
 }
 
 impl Server {
-    /// A replica's INFO shows how far it is on its way to a new primary: the event to tell, if it
-    /// has moved on.
+    /// Advances a replica's reconfiguration state from its INFO. Returns the event for a change.
     pub(crate) fn move_on(&mut self, follows: bool) -> Option<&'static str> {
         match self.reconf {
             Reconf::Sent(_) if follows => {
