@@ -1,10 +1,10 @@
-//! Which of some empty nodes become primaries, with which slots, and whose replicas the rest are.
+//! The plan for a new cluster: which nodes become primaries, their slots, and their replicas.
 
 use crate::{Address, text};
 use std::collections::BTreeMap;
 use wire::slot::SLOTS;
 
-/// What will be done.
+/// The layout of a new cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Plan {
     /// Addresses of the primaries with the first and last slot of each.
@@ -15,12 +15,12 @@ pub struct Plan {
     pub extra: usize,
 }
 
-/// What a replica on its primary's host counts against one beside another replica of it.
+/// The cost of a replica on its primary's host. Two replicas on one host cost 1.
 const TOGETHER: usize = 10_000;
 
 impl Plan {
-    /// The first of `nodes` become primaries, each with `replicas` of the others; hosts are taken
-    /// in turn, and a replica goes to another host than its primary where there is one.
+    /// Picks primaries from the hosts in round-robin order and gives each `replicas` replicas, on
+    /// other hosts where possible.
     pub fn new(nodes: &[Address], replicas: usize) -> Result<Plan, String> {
         for (i, node) in nodes.iter().enumerate() {
             if nodes[..i].contains(node) {
@@ -54,7 +54,7 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Each primary takes its replicas from other hosts if it can; what is left over goes round.
+    /// Assigns replicas, preferring other hosts. Extra nodes are distributed round-robin.
     fn give_out(&mut self, mut rest: Vec<Address>, replicas: usize) {
         let count = self.primaries.len();
         let turns = (0..count).flat_map(|index| std::iter::repeat_n(index, replicas));
@@ -65,9 +65,9 @@ impl Plan {
         }
     }
 
-    /// Exchanges the primaries of two replicas wherever that keeps hosts further apart.
+    /// Swaps the primaries of two replicas wherever that improves anti-affinity.
     fn spread(&mut self) {
-        // Each round lessens the cost, which is finite; the bound is for large clusters.
+        // Each round lowers the cost, so this ends; the bound limits the time in large clusters.
         for _ in 0..self.replicas.len() {
             let mut better = false;
             for i in 0..self.replicas.len() {
@@ -91,7 +91,7 @@ impl Plan {
         }
     }
 
-    /// How badly the nodes of one shard share hosts.
+    /// The anti-affinity cost of one shard.
     fn cost(&self, primary: usize) -> usize {
         let mut hosts: BTreeMap<&str, usize> = BTreeMap::new();
         for (node, _) in self.replicas.iter().filter(|(_, index)| *index == primary) {
@@ -102,15 +102,15 @@ impl Plan {
         beside * TOGETHER + siblings
     }
 
-    /// What the operator should know before saying yes.
+    /// Warnings about the layout, to show before the operator confirms it.
     pub fn warnings(&self) -> Vec<String> {
         let mut out = Vec::new();
         let cost: usize = (0..self.primaries.len()).map(|i| self.cost(i)).sum();
         if cost >= TOGETHER {
             out.push(String::from(
                 "[WARNING] Some slaves are in the same host as their master\n\
-                 Losing that host loses a primary and its replica at once: where there are more \
-                 hosts, give nodes of each.",
+                 Losing that host loses a primary and its replica at once. If there are more \
+                 hosts, list nodes from each of them.",
             ));
         } else if cost > 0 {
             out.push(String::from("[WARNING] Some slaves of the same master are in the same host"));
@@ -140,7 +140,7 @@ impl Plan {
     }
 }
 
-/// One node of each host in turn, the hosts as they were named.
+/// Orders nodes round-robin by host, with hosts in the order given.
 fn interleave(nodes: &[Address]) -> Vec<Address> {
     let mut queues: Vec<(&str, std::collections::VecDeque<Address>)> = Vec::new();
     for node in nodes {

@@ -1,18 +1,19 @@
-//! What brings a damaged cluster in order: open slots are closed, slots without an owner get one,
-//! slots with several keep one, and every key goes to its slot's owner.
+//! Repair plans for `fix`: close open slots, give every slot exactly one owner, and move each key
+//! to the owner of its slot.
 
 use crate::{Node, Picture, Slots, Step, Twice, move_slot, take_over, text};
 use std::collections::BTreeMap;
 
-/// How many keys of a slot each node has, by id; who has none may be left out.
+/// The number of keys in one slot, by node ID. Nodes without keys may be omitted.
 pub type Keys = BTreeMap<String, u64>;
 
 fn count(keys: &Keys, node: &Node) -> u64 {
     keys.get(&node.id).copied().unwrap_or(0)
 }
 
-/// Why it would be dangerous to go on: nodes that do not answer may own what seems to be nobody's,
-/// or have received keys that would be made anew. One that was replaced has and owns nothing.
+/// Returns a warning if unreachable primaries make a repair dangerous: they may own slots that look
+/// uncovered, or hold migrated keys that clients would recreate. A replaced primary owns and holds
+/// nothing, so it does not count.
 pub fn danger(picture: &Picture, what: &str, keys: &BTreeMap<u16, Keys>) -> Option<String> {
     let brought = |owner: &Node, slot: &u16| {
         keys.get(slot).is_some_and(|keys| keys.iter().any(|(id, n)| *id != owner.id && *n > 0))
@@ -36,8 +37,9 @@ pub fn danger(picture: &Picture, what: &str, keys: &BTreeMap<u16, Keys>) -> Opti
     })
 }
 
-/// Closes a slot that is open somewhere, while clients write to it. A move under way is completed;
-/// without one, keys go to the owner; without a single owner, whoever has the most keys becomes it.
+/// Plans closing an open slot while clients write to it. A migration in progress is completed;
+/// otherwise keys move to the owner. Without a single owner, the node with the most keys becomes
+/// it.
 pub fn open_slot(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>, String> {
     let mut steps = vec![Step::Tell(format!(">>> Fixing open slot {slot}"))];
     let primaries: Vec<&Node> = picture.primaries().collect();
@@ -75,7 +77,7 @@ pub fn open_slot(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>,
     Ok(steps)
 }
 
-/// The owner is clear; is a move under way?
+/// Closes a slot that has exactly one owner, completing its migration if there is one.
 fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<Step> {
     let mut steps = Vec::new();
     let Some(to) = heir(slot, owner, primaries, keys) else {
@@ -115,10 +117,10 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<S
     steps
 }
 
-/// Who takes an open slot over from its owner: whoever it is being given to; and if that one is no
-/// primary any more, or the owner has forgotten the move, who has keys that it brought. The owner's
-/// clients miss these, and would make them anew if the slot was closed before they are back: they
-/// are served where they are, by a move that is open at both ends until it is complete.
+/// The node to complete an open slot's migration to: its target or, if that is no longer a primary
+/// or the owner has forgotten the migration, the node with the migrated keys. Closing the slot
+/// before those keys were back would let clients recreate them on the owner, so the slot stays open
+/// at both ends until the migration is complete.
 fn heir<'n>(slot: u16, owner: &Node, nodes: &[&'n Node], keys: &Keys) -> Option<&'n Node> {
     let given = owner.migrating.get(&slot);
     let takes = |node: &Node| node.importing.contains_key(&slot);
@@ -130,7 +132,7 @@ fn heir<'n>(slot: u16, owner: &Node, nodes: &[&'n Node], keys: &Keys) -> Option<
     })
 }
 
-/// Ends a move, and closes the slot everywhere else.
+/// Completes a migration, and closes the slot on all other nodes.
 fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
     let mut steps = Vec::new();
     if from.importing.contains_key(&slot) {
@@ -145,8 +147,8 @@ fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &Keys) -> 
     steps
 }
 
-/// Gives a slot that nobody or several own to whoever has the most keys. If another has keys, too,
-/// that one owns the slot first and gives it away by an ordinary move: so clients find every key.
+/// Gives a slot with no owner, or several, to the node with the most keys. If another node also has
+/// keys, that node first owns the slot and then migrates it, so that clients find every key.
 fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, String> {
     let mut to = with_most(nodes, slot, keys)
         .ok_or("[ERR] Can't select a slot owner. Impossible to fix.")?;
@@ -155,7 +157,7 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
     if let Some(other) = from.filter(|from| from.importing.contains_key(&slot))
         && !to.importing.contains_key(&slot)
     {
-        // What the giving end of a move has counts for more than what the taking end has.
+        // The source's keys take precedence over those of an importing node.
         (from, to) = (Some(to), other);
     }
     let at = text(&to.address());
@@ -172,7 +174,7 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
         return Ok(steps);
     };
     if to.slots.contains(slot) {
-        // It goes on serving what its clients ask for until it lets go.
+        // It keeps serving its clients until it releases the slot.
         steps.push(Step::set(from, slot, "MIGRATING", to));
         steps.push(Step::attempt(to, &format!("CLUSTER DELSLOTS {slot}")));
         steps.push(Step::set(to, slot, "NODE", from));
@@ -185,8 +187,8 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
     Ok(steps)
 }
 
-/// Brings what is left of a slot to its owner: whoever else claims it lets go, keys move, and what
-/// is open is closed.
+/// Moves the remains of a slot to its owner: other nodes drop their claims, send their keys, and
+/// close the slot.
 fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
     let mut steps = Vec::new();
     for node in nodes.iter().filter(|node| node.id != owner.id) {
@@ -200,7 +202,7 @@ fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
             steps.push(Step::set(node, slot, "NODE", owner));
         }
         if has {
-            // So that it does not send us to the owner when we ask it to move keys.
+            // Otherwise it would answer MIGRATE with a redirect to the owner.
             steps.push(Step::set(node, slot, "IMPORTING", owner));
             steps.push(Step::keys(slot, node, owner, Twice::Target));
         }
@@ -213,28 +215,28 @@ fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
     steps
 }
 
-/// Who has the most keys; of several, who claims it with the greatest epoch, then who imports it.
+/// The node with the most keys. Ties go to the claim with the highest epoch, then to an importer.
 fn with_most<'n>(nodes: &[&'n Node], slot: u16, keys: &Keys) -> Option<&'n Node> {
     let rank = |node: &Node| {
         let claim = if node.slots.contains(slot) { node.epoch + 1 } else { 0 };
         (count(keys, node), claim, node.importing.contains_key(&slot))
     };
-    // Of equals the first.
+    // Reversed, so that the first of equal nodes wins.
     nodes.iter().copied().rev().max_by_key(|node| rank(node))
 }
 
-/// Slots that nobody owns, by how many nodes have keys of them.
+/// Slots without an owner, grouped by how many nodes have keys in them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Uncovered {
-    /// Nobody has keys.
+    /// No node has keys.
     pub none: Slots,
-    /// One has.
+    /// One node has keys.
     pub single: Slots,
-    /// Several have.
+    /// Several nodes have keys.
     pub multiple: Slots,
 }
 
-/// Sorts the slots that nobody owns; `keys` knows who has keys of each.
+/// Groups the slots without an owner. `keys` has the key counts of each slot.
 pub fn uncovered(picture: &Picture, keys: &BTreeMap<u16, Keys>) -> Uncovered {
     let slots = Slots::all().without(&picture.covered());
     let holders = |slot: u16| {
@@ -247,8 +249,8 @@ pub fn uncovered(picture: &Picture, keys: &BTreeMap<u16, Keys>) -> Uncovered {
     }
 }
 
-/// Gives slots without an owner to whoever has the most keys of each; those of which nobody has
-/// any, to those with the fewest slots, in runs. Each node takes all that it gets at once.
+/// Plans covering slots without an owner. Each goes to the node with the most keys in it; empty
+/// ones go in ranges to the nodes with the fewest slots. A node takes all its slots at once.
 pub fn cover(
     picture: &Picture,
     slots: &Slots,
@@ -293,7 +295,7 @@ pub fn cover(
     Ok(steps)
 }
 
-/// How many of so many slots each node gets, for all to have as many as each other.
+/// How many of `slots` additional slots each node gets, to even out their totals.
 fn level(nodes: &[&Node], slots: usize) -> Vec<usize> {
     let mut got = vec![0; nodes.len()];
     for _ in 0..slots {
@@ -303,7 +305,7 @@ fn level(nodes: &[&Node], slots: usize) -> Vec<usize> {
     got
 }
 
-/// Slots of which more than one node is the owner or has keys.
+/// The slots that more than one node owns or has keys in.
 pub fn multiple_owners<'p>(
     picture: &'p Picture,
     keys: &BTreeMap<u16, Keys>,
@@ -323,7 +325,7 @@ pub fn multiple_owners<'p>(
     out
 }
 
-/// Leaves a slot to one of its owners: to the one that serves it, or else to whoever has the most
+/// Plans reducing a slot to one owner: the only node that claims it, or else the one with the most
 /// keys.
 pub fn one_of_many(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>, String> {
     let primaries: Vec<&Node> = picture.primaries().collect();

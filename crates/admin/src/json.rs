@@ -1,11 +1,10 @@
-//! Pictures as JSON, for programs.
+//! JSON output of the cluster topology.
 
 use crate::{Node, Picture, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// What the backup of a cluster says of its nodes, laid out as by Redis's tools: scripts read it
-/// line by line.
+/// The nodes.json of a backup, in redis-cli's layout: scripts read it line by line.
 pub fn backup(picture: &Picture, problems: usize) -> String {
     let run = |(first, last): &(u16, u16)| match first == last {
         true => json!([first]),
@@ -37,7 +36,7 @@ pub fn backup(picture: &Picture, problems: usize) -> String {
     format!("[\n{}\n]\n", nodes.join(",\n"))
 }
 
-/// A node.
+/// One node as JSON.
 pub fn node(node: &Node) -> Value {
     let open = |slots: &BTreeMap<u16, String>| -> Value {
         slots.iter().map(|(slot, id)| json!({ "slot": slot, "node": id })).collect()
@@ -56,7 +55,7 @@ pub fn node(node: &Node) -> Value {
     })
 }
 
-/// The whole picture, with what is wrong about it.
+/// The topology and its problems as JSON.
 pub fn picture(picture: &Picture, problems: &[String]) -> Value {
     let silent: Vec<String> = picture.silent.iter().map(|node| text(&node.address())).collect();
     json!({

@@ -1,14 +1,14 @@
-//! Operators' plans for clusters: a picture in, steps out.
+//! Planning for cluster administration: takes a topology, returns steps.
 //!
-//! A [`Picture`] is what the nodes of a cluster say about it, each for itself. A plan looks at one
-//! and returns [`Step`]s: commands to nodes, keys to move, and what to tell the operator, in order.
-//! Every step speaks the standard commands of a cluster, so that nodes of any make can be meant.
+//! A [`Picture`] holds each node's own view of the cluster. A plan turns it into an ordered list of
+//! [`Step`]s: commands to nodes, keys to migrate, and messages for the operator. Steps use only
+//! standard cluster commands, so they work on Redis, Valkey and Holdfast nodes.
 //!
-//! Promises of every plan: what may lose data is refused or asked first; and wherever the carrier
-//! is interrupted, at most [`ABREAST`] slots are open, which [`fix`] closes with every key at
-//! exactly one node.
+//! Every plan keeps two invariants. A step that may lose data is refused or needs confirmation.
+//! Wherever execution is interrupted, at most [`ABREAST`] slots are open, and [`fix`] closes them
+//! with every key on exactly one node.
 //!
-//! Nothing here knows a socket or a clock: whoever carries a plan out has them.
+//! This crate does no I/O; `cluster-manager` executes the plans.
 #![forbid(unsafe_code)]
 
 pub mod create;
@@ -30,7 +30,7 @@ pub use step::{ABREAST, Step, Twice, abreast, alike, move_slot, take_over};
 /// Host and port.
 pub type Address = (String, u16);
 
-/// An address as people write it.
+/// Formats an address as `host:port`.
 pub fn text(address: &Address) -> String {
     format!("{}:{}", address.0, address.1)
 }

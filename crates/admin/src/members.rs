@@ -1,25 +1,25 @@
-//! Nodes that join a cluster and nodes that leave it.
+//! Plans for adding and removing nodes.
 
 use crate::{Node, Picture, Step, text};
 
-/// Whom a new node is to follow.
+/// The role of a new node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// Nobody: it becomes a primary without slots.
+    /// A primary without slots.
     Primary,
-    /// Whoever has the fewest replicas.
+    /// A replica of the primary with the fewest replicas.
     Replica,
-    /// This one.
+    /// A replica of the primary with this ID.
     ReplicaOf(String),
 }
 
-/// The primary that a new node will follow, if any.
+/// The primary that a new node will replicate from, if any.
 pub fn to_follow<'p>(picture: &'p Picture, role: &Role) -> Result<Option<&'p Node>, String> {
     match role {
         Role::Primary => Ok(None),
         Role::Replica => {
             let node = picture.fewest_replicas("");
-            node.map(Some).ok_or_else(|| String::from("[ERR] There is no master to follow."))
+            node.map(Some).ok_or_else(|| String::from("[ERR] There is no master to replicate."))
         }
         Role::ReplicaOf(id) => {
             let node = picture.find(id).filter(|node| node.is_primary());
@@ -28,9 +28,10 @@ pub fn to_follow<'p>(picture: &'p Picture, role: &Role) -> Result<Option<&'p Nod
     }
 }
 
-/// Takes a node out: its replicas follow others, everybody forgets it, and it forgets the cluster.
+/// Plans removing a node: its replicas move to other primaries, all nodes forget it, and it is
+/// reset.
 pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
-    // A node that does not answer can be forgotten, too; it only cannot be told.
+    // An unreachable node can be forgotten too; it just cannot be reset.
     let silent = || picture.silent.iter().find(|node| node.id.eq_ignore_ascii_case(id));
     let node = picture.find(id).or_else(silent);
     let node = node.ok_or_else(|| format!("[ERR] No such node ID {id}"))?;
@@ -41,18 +42,18 @@ pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
         ));
     }
     if picture.members.len() == 1 && picture.find(id).is_some() {
-        return Err(String::from("[ERR] It is the only node that can be reached."));
+        return Err(String::from("[ERR] Cannot remove the only node that can be reached."));
     }
     let mut steps =
         vec![Step::Tell(">>> Sending CLUSTER FORGET messages to the cluster...".into())];
     let others = || picture.nodes().filter(|other| other.id != node.id);
-    // Where replicas are few, each orphan lessens that for the next.
+    // Track each reassignment, so that the replicas are spread over the primaries.
     let mut picture = picture.clone();
     let orphans: Vec<Node> =
         others().filter(|other| other.primary.as_deref() == Some(&node.id)).cloned().collect();
     for orphan in orphans {
         let next = picture.fewest_replicas(&node.id).cloned();
-        let next = next.ok_or("[ERR] No master is left for its replicas to follow.")?;
+        let next = next.ok_or("[ERR] No other master is left to take its replicas.")?;
         let (from, to) = (text(&orphan.address()), text(&next.address()));
         steps.push(Step::Tell(format!(">>> {from} as replica of {to}")));
         steps.push(Step::say(&orphan, &format!("CLUSTER REPLICATE {}", next.id)));
@@ -63,7 +64,7 @@ pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
     steps.extend(others().map(|other| Step::say(other, &format!("CLUSTER FORGET {}", node.id))));
     if picture.find(id).is_none() {
         steps.push(Step::Tell(
-            "*** The node does not answer: if it comes back, tell it CLUSTER RESET.".into(),
+            "*** The node does not answer: if it comes back, send it CLUSTER RESET.".into(),
         ));
         return Ok(steps);
     }

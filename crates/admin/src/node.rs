@@ -1,4 +1,4 @@
-//! A node as a line of CLUSTER NODES tells of it.
+//! Parsing of one line of CLUSTER NODES.
 
 use crate::{Address, Slots};
 use std::collections::BTreeMap;
@@ -7,34 +7,34 @@ use wire::slot::SLOTS;
 /// One line of CLUSTER NODES.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Node {
-    /// Forty hexadecimal digits.
+    /// The node ID: 40 hexadecimal digits.
     pub id: String,
-    /// Where clients reach it.
+    /// The host that clients connect to.
     pub host: String,
-    /// Where clients reach it.
+    /// The client port.
     pub port: u16,
-    /// Where other nodes reach it; 0: not told.
+    /// The cluster bus port; 0 if not reported.
     pub bus_port: u16,
-    /// It speaks of itself.
+    /// The line has the `myself` flag.
     pub myself: bool,
-    /// What it is, apart from that: `master`, `slave`, `fail?`, `fail`, `handshake`, `noaddr`.
+    /// The other flags: `master`, `slave`, `fail?`, `fail`, `handshake`, `noaddr`.
     pub flags: Vec<String>,
-    /// The primary it follows; `None`: it is a primary.
+    /// The ID of its primary; `None` for a primary.
     pub primary: Option<String>,
     /// Its configuration epoch.
     pub epoch: u64,
-    /// Whether the bus link to it stands.
+    /// Whether the bus link to it is connected.
     pub linked: bool,
-    /// What it owns.
+    /// The slots that it owns.
     pub slots: Slots,
-    /// Slots on their way out, and to whom.
+    /// Migrating slots and their target IDs.
     pub migrating: BTreeMap<u16, String>,
-    /// Slots on their way in, and from whom.
+    /// Importing slots and their source IDs.
     pub importing: BTreeMap<u16, String>,
 }
 
 impl Node {
-    /// Reads a line; `asked` stands in for an address that a node does not know of itself.
+    /// Parses a line. `asked` is the host to use if the node does not know its own.
     pub fn read(line: &str, asked: &str) -> Option<Node> {
         let mut words = line.split(' ');
         let id = words.next()?.to_string();
@@ -69,7 +69,7 @@ impl Node {
         Some(node)
     }
 
-    /// A slot on its way: `93->-id` or `93-<-id`.
+    /// Parses an open slot: `93->-id` or `93-<-id`.
     fn open(&mut self, word: &str) -> Option<()> {
         if let Some((slot, to)) = word.split_once("->-") {
             self.migrating.insert(number(slot)?, to.to_string());
@@ -79,7 +79,7 @@ impl Node {
         Some(())
     }
 
-    /// Where clients reach it.
+    /// The client address.
     pub fn address(&self) -> Address {
         (self.host.clone(), self.port)
     }

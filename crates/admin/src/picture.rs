@@ -1,26 +1,25 @@
-//! What the nodes of a cluster say about it, each for itself, and where they differ.
+//! The cluster topology as each node reports it, and where the reports differ.
 
 use crate::{Address, Node, Slots, text};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What one node says.
+/// One node's reply to CLUSTER NODES.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// What it says of itself.
+    /// The node's own line.
     pub node: Node,
-    /// Who owns what, in its eyes: equal texts, equal views.
+    /// Its slot ownership map as canonical text, for comparison with other nodes.
     pub view: String,
-    /// Ids it knows.
+    /// The node IDs that it knows.
     pub known: BTreeSet<String>,
-    /// Whom it has no bus link to, with the port that link goes to.
+    /// The address and bus port of each node that it has no link to.
     pub unlinked: Vec<(Address, u16)>,
-    /// The others, as it knows them.
+    /// The lines about the other nodes.
     pub others: Vec<Node>,
 }
 
 impl Member {
-    /// Reads what CLUSTER NODES says; `asked` stands in for an address that a node does not know of
-    /// itself.
+    /// Parses a CLUSTER NODES reply. `asked` is the host to use if the node does not know its own.
     pub fn read(lines: &str, asked: &str) -> Result<Member, String> {
         let nodes = lines
             .lines()
@@ -57,12 +56,12 @@ impl Member {
     }
 }
 
-/// See the module's documentation.
+/// The views of all reachable nodes, and the nodes that did not answer.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Picture {
-    /// Those that answered; the first is the one that was asked first.
+    /// The nodes that answered, starting with the seed node.
     pub members: Vec<Member>,
-    /// Those that the first knows and that did not answer.
+    /// The nodes that the seed knows and that did not answer.
     pub silent: Vec<Node>,
 }
 
@@ -72,40 +71,40 @@ impl Picture {
         self.members.iter().map(|member| &member.node)
     }
 
-    /// Those of them that are primaries.
+    /// The primaries that answered.
     pub fn primaries(&self) -> impl Iterator<Item = &Node> {
         self.nodes().filter(|node| node.is_primary())
     }
 
-    /// A node by its whole id.
+    /// Looks up a node by its full ID.
     pub fn find(&self, id: &str) -> Option<&Node> {
         self.nodes().find(|node| node.id.eq_ignore_ascii_case(id))
     }
 
-    /// A node by the beginning of its id.
+    /// Looks up a node by a prefix of its ID.
     pub fn find_prefix(&self, begin: &str) -> Option<&Node> {
         let begin = begin.to_ascii_lowercase();
         self.nodes().find(|node| !begin.is_empty() && node.id.starts_with(&begin))
     }
 
-    /// How many replicas follow a node.
+    /// The number of replicas of a node.
     pub fn replicas(&self, id: &str) -> usize {
         self.nodes().filter(|node| node.primary.as_deref() == Some(id)).count()
     }
 
-    /// The primary with the fewest replicas that is not `except`. Those with slots come first:
-    /// others have nothing to lose.
+    /// The primary with the fewest replicas, other than `except`. Primaries with slots are
+    /// preferred, since the others have no data to protect.
     pub fn fewest_replicas(&self, except: &str) -> Option<&Node> {
         let free = self.primaries().filter(|node| node.id != except);
         free.min_by_key(|node| (node.slots.is_empty(), self.replicas(&node.id)))
     }
 
-    /// Whether all agree who owns what.
+    /// Whether all nodes agree on slot ownership.
     pub fn agrees(&self) -> bool {
         self.members.windows(2).all(|pair| pair[0].view == pair[1].view)
     }
 
-    /// The addresses of those that see the same, the largest group first.
+    /// Node addresses grouped by their view of slot ownership, the largest group first.
     pub fn opinions(&self) -> Vec<Vec<String>> {
         let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for member in &self.members {
@@ -116,19 +115,19 @@ impl Picture {
         groups
     }
 
-    /// Whether every node knows every other, with a link that stands.
+    /// Whether every node knows every other and is connected to it.
     pub fn joined(&self) -> bool {
         let ids: BTreeSet<String> = self.nodes().map(|node| node.id.clone()).collect();
         self.members.iter().all(|member| member.known == ids && member.unlinked.is_empty())
     }
 
-    /// Slots that some node owns by its own account.
+    /// The slots that some node claims for itself.
     pub fn covered(&self) -> Slots {
         self.nodes().flat_map(|node| node.slots.iter()).collect()
     }
 
-    /// Slots on their way somewhere. Replicas of Valkey 8 and of ours say what their primaries told
-    /// them of, too; only these can end it.
+    /// The slots that are open on a primary. Valkey 8 and Holdfast replicas also list their
+    /// primary's open slots, but cannot close them.
     pub fn open(&self) -> BTreeSet<u16> {
         self.primaries()
             .flat_map(|node| node.migrating.keys().chain(node.importing.keys()))
@@ -136,8 +135,7 @@ impl Picture {
             .collect()
     }
 
-    /// Primaries with slots that have one configuration epoch together: neither can win over the
-    /// other.
+    /// Config epochs shared by several primaries with slots, whose claims then cannot be ordered.
     pub fn shared_epochs(&self) -> Vec<(u64, Vec<String>)> {
         let mut epochs: BTreeMap<u64, Vec<String>> = BTreeMap::new();
         for node in self.primaries().filter(|node| !node.slots.is_empty()) {
@@ -146,7 +144,7 @@ impl Picture {
         epochs.into_iter().filter(|(_, nodes)| nodes.len() > 1).collect()
     }
 
-    /// Nodes that others have no link to: the node, its bus port, and from where it is missed.
+    /// For each address and bus port that some nodes have no link to, the addresses of those nodes.
     pub fn unreachable(&self) -> BTreeMap<(Address, u16), Vec<String>> {
         let mut missed: BTreeMap<(Address, u16), Vec<String>> = BTreeMap::new();
         for member in &self.members {
@@ -155,7 +153,7 @@ impl Picture {
                 missed.entry(target.clone()).or_default().push(from.clone());
             }
             for other in self.nodes().filter(|other| !member.known.contains(&other.id)) {
-                // A node in handshake is known by a name that is not its own yet.
+                // A node in handshake is listed under a temporary ID.
                 let bus = (other.address(), other.bus_port);
                 let from_all = missed.entry(bus).or_default();
                 if !from_all.contains(&from) {

@@ -1,47 +1,47 @@
-//! Which slots move where so that every primary has what its weight gives it.
+//! The plan for `rebalance`: moves slots until each primary's share matches its weight.
 
 use crate::{Node, Picture, reshard};
 use std::collections::BTreeMap;
 use wire::slot::SLOTS;
 
-/// What the operator wants.
+/// The options of a rebalance.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Wish {
-    /// Beginnings of ids with their weights; the others have 1.
+    /// Node ID prefixes and their weights. Other nodes have weight 1.
     pub weights: Vec<(String, f32)>,
     /// Primaries without slots take part.
     pub use_empty: bool,
-    /// By how many per cent a primary must be off before anything moves.
+    /// How far a primary must be from its share, in percent, before any slot moves.
     pub threshold: f32,
 }
 
-/// So many slots from one to another.
+/// Slots that move from one primary to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transfer<'n> {
-    /// Who gives.
+    /// The source.
     pub from: &'n Node,
-    /// Who gets.
+    /// The target.
     pub to: &'n Node,
-    /// What moves.
+    /// The slots to move.
     pub slots: Vec<u16>,
 }
 
-/// What will be done.
+/// The result of planning a rebalance.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Plan<'n> {
-    /// One after the other; empty: nobody is off by more than the threshold.
+    /// The transfers in order; empty if all primaries are within the threshold.
     pub transfers: Vec<Transfer<'n>>,
-    /// Each primary that takes part, with how many slots it has too many.
+    /// Each participating primary and its surplus of slots (negative for a deficit).
     pub balances: Vec<(&'n Node, i64)>,
     /// The sum of the weights.
     pub total: f32,
 }
 
-/// Compares and matches those that have too much with those that lack.
+/// Plans transfers from primaries with a surplus to those with a deficit.
 pub fn plan<'p>(picture: &'p Picture, wish: &Wish) -> Result<Plan<'p>, String> {
     let mut weights: BTreeMap<&str, f32> = BTreeMap::new();
     for (begin, weight) in &wish.weights {
-        // A replica's weight is taken and counts for nothing, as with redis-cli.
+        // A replica's weight is accepted and ignored, as in redis-cli.
         let node = picture.find_prefix(begin);
         let node = node.ok_or_else(|| format!("*** No such master node {begin}"))?;
         if !weight.is_finite() || *weight < 0.0 {
@@ -54,12 +54,12 @@ pub fn plan<'p>(picture: &'p Picture, wish: &Wish) -> Result<Plan<'p>, String> {
     let weight = |node: &Node| weights.get(&node.id[..]).copied().unwrap_or(1.0);
     let total: f32 = involved.iter().map(|node| weight(node)).sum();
     if total <= 0.0 {
-        return Err(String::from("*** All weights are zero: nobody could take the slots."));
+        return Err(String::from("*** All weights are zero: no master could take the slots."));
     }
     let expected = |node: &Node| (SLOTS as f32 / total * weight(node)) as i64;
     let mut balances: Vec<(&Node, i64)> =
         involved.iter().map(|node| (*node, node.slots.len() as i64 - expected(node))).collect();
-    // With a threshold of nought nothing ever moves, as with redis-cli.
+    // With a threshold of zero nothing moves, as in redis-cli.
     let off = |node: &Node| match node.slots.len() {
         _ if wish.threshold <= 0.0 => false,
         0 => expected(node) > 1,
@@ -73,7 +73,7 @@ pub fn plan<'p>(picture: &'p Picture, wish: &Wish) -> Result<Plan<'p>, String> {
     Ok(Plan { transfers, balances, total })
 }
 
-/// Rounding leaves a few slots to nobody: who lacks some takes one more each.
+/// Gives the slots left over by rounding to the primaries without a surplus, one each.
 fn settle(balances: &mut [(&Node, i64)]) {
     let mut over: i64 = balances.iter().map(|(_, balance)| balance).sum();
     while over > 0 {
@@ -84,7 +84,7 @@ fn settle(balances: &mut [(&Node, i64)]) {
                 over -= 1;
             }
         }
-        // With nobody who lacks any, those with too much keep it.
+        // If no primary has a deficit, those with a surplus keep it.
         if over == before {
             break;
         }
@@ -92,7 +92,7 @@ fn settle(balances: &mut [(&Node, i64)]) {
     balances.sort_by_key(|(_, balance)| *balance);
 }
 
-/// The neediest gets from the richest, until one of them has what it should.
+/// Repeatedly pairs the largest deficit with the largest surplus.
 fn transfers<'n>(balances: &[(&'n Node, i64)]) -> Vec<Transfer<'n>> {
     let mut balances = balances.to_vec();
     let mut given: BTreeMap<&str, usize> = BTreeMap::new();

@@ -1,14 +1,13 @@
-//! Which slots leave which primaries, when a number of them is to go to another.
+//! The plan for `reshard`: which slots each source gives to the target.
 
 use crate::{Node, Picture};
 
-/// A slot and the one that gives it.
+/// A slot and its source.
 pub type Move<'n> = (u16, &'n Node);
 
-/// Chooses `count` slots from `sources`: each gives in proportion to what it has, its lowest slots
-/// first. What rounding down leaves out is taken from the largest. With two sources that is what
-/// Redis's tools do; with more, theirs only round the largest share up, and may move fewer than
-/// were asked for.
+/// Chooses `count` slots from `sources` in proportion to their sizes, lowest slots first. The
+/// rounding remainder comes from the largest sources. With two sources this matches redis-cli; with
+/// more, redis-cli rounds up only the largest share and may move fewer slots than requested.
 pub fn plan<'n>(sources: &[&'n Node], count: usize) -> Vec<Move<'n>> {
     let mut sorted: Vec<&Node> = sources.to_vec();
     sorted.sort_by_key(|node| std::cmp::Reverse(node.slots.len()));
@@ -16,7 +15,7 @@ pub fn plan<'n>(sources: &[&'n Node], count: usize) -> Vec<Move<'n>> {
     let mut left = count.min(total);
     let mut shares: Vec<usize> = Vec::new();
     for node in &sorted {
-        // In the precision that Redis's tools use: where the limit is near, it decides.
+        // Use `f32` like redis-cli: the precision decides borderline cases.
         let exact = count as f32 / total as f32 * node.slots.len() as f32;
         let share = (exact as usize).min(node.slots.len()).min(left);
         shares.push(share);
@@ -33,7 +32,7 @@ pub fn plan<'n>(sources: &[&'n Node], count: usize) -> Vec<Move<'n>> {
         .collect()
 }
 
-/// The primary that an id names, as a source or target.
+/// Looks up the primary with this ID, as a source or target.
 pub fn primary<'p>(picture: &'p Picture, id: &str) -> Result<&'p Node, String> {
     picture.find(id).filter(|node| node.is_primary()).ok_or_else(|| {
         format!("*** The specified node ({id}) is not known or not a master, please retry.")

@@ -1,17 +1,17 @@
-//! A set of slots, as runs.
+//! A set of hash slots, stored as ranges.
 
 use std::fmt;
 use wire::slot::SLOTS;
 
-/// See the module's documentation.
+/// A set of hash slots.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Slots {
-    /// In order, and never touching one another.
+    /// Inclusive ranges, sorted and never adjacent.
     runs: Vec<(u16, u16)>,
 }
 
 impl Slots {
-    /// Every slot there is.
+    /// All 16384 slots.
     pub fn all() -> Self {
         Slots { runs: vec![(0, SLOTS as u16 - 1)] }
     }
@@ -22,32 +22,32 @@ impl Slots {
         after > 0 && self.runs[after - 1].1 >= slot
     }
 
-    /// How many there are.
+    /// The number of slots.
     pub fn len(&self) -> usize {
         self.runs.iter().map(|(first, last)| usize::from(last - first) + 1).sum()
     }
 
-    /// Whether there is none.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()
     }
 
-    /// First and last of each run.
+    /// The inclusive ranges.
     pub fn runs(&self) -> &[(u16, u16)] {
         &self.runs
     }
 
-    /// One after the other, in order.
+    /// Iterates over the slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u16> + '_ {
         self.runs.iter().flat_map(|(first, last)| *first..=*last)
     }
 
-    /// What is in this and not in the other.
+    /// The set difference.
     pub fn without(&self, other: &Slots) -> Slots {
         self.iter().filter(|slot| !other.contains(*slot)).collect()
     }
 
-    /// As CLUSTER NODES and people write them: `0-5460,7000`.
+    /// Formats the set as `0-5460,7000`.
     pub fn plain(&self) -> String {
         let run = |(first, last): &(u16, u16)| match first == last {
             true => first.to_string(),
@@ -73,7 +73,7 @@ impl FromIterator<u16> for Slots {
     }
 }
 
-/// As Redis's tools write them: `[0-5460],[7000]`.
+/// Formats the set like redis-cli: `[0-5460],[7000]`.
 impl fmt::Display for Slots {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, (first, last)) in self.runs.iter().enumerate() {

@@ -1,61 +1,60 @@
-//! What is to be done: one step after the other, the next only when the last succeeded.
+//! The steps of a plan. They run in order, each only if the previous one succeeded.
 
 use crate::{Address, Node};
 
 /// One step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// Tell the operator.
+    /// Print a line for the operator.
     Tell(String),
     /// A command to a node, which must succeed.
     Say(Address, Vec<String>),
-    /// A command to a node; it may have no reason any more, and its error is no failure.
+    /// A command to a node that may have become unnecessary, so errors are ignored.
     Try(Address, Vec<String>),
-    /// Commands to a node, sent without waiting for one another's answers.
+    /// Pipelined commands to a node.
     Many {
-        /// Who is told.
+        /// The node.
         node: Address,
-        /// What.
+        /// The commands.
         commands: Vec<Vec<String>>,
         /// All must succeed; otherwise an error is no failure, as with [`Step::Try`].
         must: bool,
     },
-    /// Commands to a node that nobody else's come between. What one of them wants may be so
-    /// already.
+    /// Commands to a node in one transaction. "Already unassigned" errors are ignored.
     Together(Address, Vec<Vec<String>>),
-    /// Bring all keys of a slot from one node to another, which accepts them.
+    /// Migrate all keys of a slot to a node that accepts them.
     MoveKeys {
-        /// Whose keys.
+        /// The slot.
         slot: u16,
-        /// Where they are.
+        /// The source.
         from: Address,
-        /// Where they belong.
+        /// The target.
         to: Address,
-        /// What becomes of those that are there already.
+        /// How to handle keys that exist on the target already.
         twice: Twice,
     },
 }
 
-/// What becomes of a key that stands at both ends.
+/// How to resolve a key that exists on both source and target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Twice {
-    /// The source's copy counts if both are the same; otherwise it is for the operator to decide.
+    /// Replace the target's copy if the values are equal; otherwise the operator must decide.
     Compare,
-    /// The source's copy counts. In an open slot its owner serves every key that it has, so what
-    /// the other end has of it was left there by a MIGRATE that was cut short.
+    /// The source's copy wins. The owner of an open slot serves every key that it has, so the
+    /// target's copy is left over from an interrupted MIGRATE.
     Source,
-    /// The target's copy counts, since the source serves nobody. The source's goes if it is the
-    /// same, and stays where it is otherwise: nothing is lost before somebody has looked at it.
+    /// The target's copy wins, because the source serves no clients. The source's copy is deleted
+    /// if equal and otherwise kept, so that nothing is lost before the operator has seen it.
     Target,
 }
 
 impl Step {
-    /// A command to a node, written as a line.
+    /// A command that must succeed, given as space-separated words.
     pub fn say(node: &Node, line: &str) -> Step {
         Step::Say(node.address(), words(line))
     }
 
-    /// A command to a node whose error is no failure.
+    /// A command whose errors are ignored.
     pub fn attempt(node: &Node, line: &str) -> Step {
         Step::Try(node.address(), words(line))
     }
@@ -70,7 +69,7 @@ impl Step {
         Step::say(at, &format!("CLUSTER SETSLOT {slot} STABLE"))
     }
 
-    /// The keys of a slot.
+    /// A step that migrates the keys of a slot.
     pub(crate) fn keys(slot: u16, from: &Node, to: &Node, twice: Twice) -> Step {
         Step::MoveKeys { slot, from: from.address(), to: to.address(), twice }
     }
@@ -80,10 +79,10 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(String::from).collect()
 }
 
-/// Moves a slot with its keys, clients being served all the while. The target hears first that it
-/// will get the slot, since a client that is sent there must be served; and it hears first that it
-/// owns it, since an owner that is unknown to itself serves nobody. The source may have become a
-/// replica with its last slot, and the others hear it by gossip anyway.
+/// Plans migrating a slot while clients are served. The target is set to IMPORTING first, so that
+/// it serves redirected clients. It also gets SETSLOT NODE first, because an owner that does not
+/// know of its slot serves no one. Errors of the remaining SETSLOTs are ignored: the source may
+/// have become a replica with its last slot, and the other nodes also learn by gossip.
 pub fn move_slot<'n>(
     slot: u16,
     from: &'n Node,
@@ -104,12 +103,12 @@ pub fn move_slot<'n>(
     steps
 }
 
-/// How many slots are moved side by side at most. Our servers take so many pipelined commands at
-/// once, and it bounds what is left open by a tool that is killed.
+/// The maximum number of slots migrated in one batch. Holdfast servers take this many pipelined
+/// commands at once, and it bounds the slots that a killed tool leaves open.
 pub const ABREAST: usize = 16;
 
-/// Carries out plans of one shape side by side, step by step: what one node is told in each of them
-/// it is told at once. Keys are still moved slot by slot.
+/// Merges plans of the same shape step by step, pipelining their commands to each node. Keys are
+/// still migrated slot by slot.
 pub fn abreast(plans: &[Vec<Step>]) -> Vec<Step> {
     let Some(first) = plans.first() else { return Vec::new() };
     let mut steps = Vec::new();
@@ -131,7 +130,7 @@ pub fn abreast(plans: &[Vec<Step>]) -> Vec<Step> {
     steps
 }
 
-/// Whether two plans tell the same nodes in the same order, so that they can go [`abreast`].
+/// Whether two plans address the same nodes in the same order, so [`abreast`] can merge them.
 pub fn alike(one: &[Step], other: &[Step]) -> bool {
     let same = |(one, other): (&Step, &Step)| match (one, other) {
         (Step::Tell(_), Step::Tell(_)) => true,
@@ -144,11 +143,9 @@ pub fn alike(one: &[Step], other: &[Step]) -> bool {
     one.len() == other.len() && one.iter().zip(other).all(same)
 }
 
-/// Makes a node the owner of slots that nobody serves, by its own word: with a new epoch, so that
-/// it wins over whoever claims them.
+/// Makes a node claim unserved slots with a new epoch, so that it wins over any other claim.
 pub fn take_over(node: &Node, slots: &[u16]) -> Step {
-    // It may hold a node that is gone for the owner; of a slot without one, only that command
-    // fails.
+    // The node may still list a lost node as the owner. For an unowned slot only DELSLOTS fails.
     let mut lines: Vec<String> =
         slots.iter().map(|slot| format!("CLUSTER DELSLOTS {slot}")).collect();
     let list: Vec<String> = slots.iter().map(u16::to_string).collect();

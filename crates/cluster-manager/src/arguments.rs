@@ -1,5 +1,5 @@
-//! The words behind `holdfast cluster`, `redis-cli --cluster` and `redis-trib.rb`: one verb, its
-//! arguments, and options in any place, as `--name` or `--cluster-name`.
+//! The command line of `holdfast cluster`, `redis-cli --cluster` and `redis-trib.rb`: a subcommand,
+//! its arguments, and options in any position, as `--name` or `--cluster-name`.
 
 use super::numbers::{count, decimal, whole};
 use crate::error::{Error, Result};
@@ -8,16 +8,16 @@ use std::time::Duration;
 use std::{env, io};
 use tool_client::{ConnectionOptions, Credentials, password};
 
-/// What is wanted.
+/// A parsed command line.
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(super) verb: String,
-    /// What stands behind the verb and is no option.
+    /// The positional arguments after the subcommand.
     pub(super) words: Vec<String>,
     pub(super) options: Options,
 }
 
-/// All options; each verb looks at its own.
+/// The options of all subcommands; each reads only its own.
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(super) replicas: usize,
@@ -31,18 +31,18 @@ pub(crate) struct Options {
     pub(super) balance: Balance,
     pub(super) access: Access,
     pub(super) manner: Manner,
-    /// The last word is on standard input.
+    /// `-x`: read the last argument from standard input.
     from_input: bool,
 }
 
-/// Which nodes a call goes to.
+/// Which nodes `call` addresses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Only {
     Primaries,
     Replicas,
 }
 
-/// What moves from where to where, and how.
+/// The options of slot migration and import.
 #[derive(Debug)]
 pub(super) struct Transfer {
     pub(super) from: Option<String>,
@@ -55,7 +55,7 @@ pub(super) struct Transfer {
     pub(super) replace: bool,
     /// Keys outside the pool's database do not stop an import.
     pub(super) ignore_other_databases: bool,
-    /// Through which clients write while their data moves.
+    /// The proxies through which clients write during a live import.
     pub(super) proxies: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ impl Default for Transfer {
     }
 }
 
-/// What an even share is.
+/// The options of `rebalance`.
 #[derive(Debug)]
 pub(super) struct Balance {
     pub(super) weights: Vec<(String, f32)>,
@@ -124,19 +124,19 @@ impl Access {
     }
 }
 
-/// How to go about it.
+/// The options for prompts and output.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Manner {
-    /// Do not ask.
+    /// Answer yes to all prompts.
     pub(super) yes: bool,
-    /// Only say what would be done.
+    /// Print the plan without executing it.
     pub(super) dry_run: bool,
-    /// The result as JSON on standard output, talk on standard error.
+    /// Print the result as JSON on standard output, and messages on standard error.
     pub(super) json: bool,
     pub(super) verbose: bool,
 }
 
-/// How many keys go at once at most: a node refuses a command of more than a million arguments.
+/// The maximum number of keys per MIGRATE: a node rejects more than a million arguments.
 const MOST_KEYS: usize = 1_000_000;
 
 const WRONG_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
@@ -145,7 +145,7 @@ pub(super) const WRONG_COUNT: &str =
     "[ERR] Wrong number of arguments for specified --cluster sub command";
 
 impl Order {
-    /// Reads the words; the first that is no option is the verb.
+    /// Parses the arguments. The first that is not an option is the subcommand.
     pub(crate) fn read(args: &[String]) -> Result<Order> {
         let mut order = Order { verb: String::new(), words: vec![], options: Options::default() };
         order.options.manner.yes = env::var_os("REDISCLI_CLUSTER_YES").is_some_and(|v| v == "1");
@@ -160,7 +160,7 @@ impl Order {
                     }
                     continue;
                 }
-                // The command that a call passes on may have such words.
+                // The command that `call` forwards may have arguments that start with a dash.
                 if order.verb != "call" || order.words.len() < 2 {
                     return Err(unknown(word).into());
                 }
@@ -178,17 +178,17 @@ impl Order {
         Ok(order)
     }
 
-    /// The one node that the words name: `host:port`, or host and port.
+    /// The node given as `host:port` or as `host port`.
     pub(super) fn node(&self) -> Result<Address> {
         match &self.words[..] {
             [] => Err(WRONG_COUNT.into()),
             [word] => address(word),
-            // Redis's tools pass over what follows, and so do scripts that give a list of nodes.
+            // Like redis-cli, ignore further arguments: some scripts pass a list of nodes.
             [host, port, ..] => address(&format!("{host}:{port}")),
         }
     }
 
-    /// Exactly so many words.
+    /// The positional arguments, of which there must be exactly `N`.
     pub(super) fn words<const N: usize>(&self) -> Result<[&str; N]> {
         let words: Vec<&str> = self.words.iter().map(String::as_str).collect();
         words.try_into().map_err(|_| WRONG_COUNT.into())
@@ -214,7 +214,7 @@ fn weight(pair: &str) -> Result<(String, f32)> {
     Ok((name.to_string(), decimal(weight).ok_or_else(wrong)?))
 }
 
-/// Takes one option; whether it is known.
+/// Parses one option. Returns false if it is unknown.
 fn option(
     options: &mut Options,
     word: &str,
@@ -239,9 +239,9 @@ fn option(
         "only-replicas" => options.only = Some(Only::Replicas),
         "from" => transfer.from = Some(value()?),
         "to" => transfer.to = Some(value()?),
-        // Nought means to ask.
+        // Zero means to prompt for the number.
         "slots" => transfer.slots = Some(count(word, &value()?)?).filter(|slots| *slots > 0),
-        // A node takes what is not above nought for its own default.
+        // For a timeout of zero or less, MIGRATE uses its default.
         "timeout" => transfer.timeout_ms = whole(word, &value()?, i64::MIN)?.max(0) as u64,
         "pipeline" => transfer.pipeline = count(word, &value()?)?.clamp(1, MOST_KEYS),
         "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
@@ -251,12 +251,12 @@ fn option(
         "weight" => balance.weights.push(weight(&value()?)?),
         "threshold" => {
             let value = value()?;
-            let wrong = || format!("{word} wants a number, such as 2.5, not '{value}'");
+            let wrong = || format!("{word} expects a number, such as 2.5, not '{value}'");
             balance.threshold = decimal(&value).ok_or_else(wrong)?;
         }
         "use-empty-masters" | "use-empty-primaries" => balance.use_empty = true,
         "simulate" => balance.simulate = true,
-        // redis-trib.rb took it and did nothing with it.
+        // redis-trib.rb accepted and ignored it.
         "auto-weights" => {}
         "raw" | "no-raw" => {}
         "from-user" => access.from_user = Some(value()?.into_bytes()),
@@ -271,8 +271,7 @@ fn option(
     Ok(true)
 }
 
-/// Takes one of the client's options, which may stand before `--cluster` as well. Most mean nothing
-/// to a cluster's administrator.
+/// Parses a short redis-cli option, which may also precede `--cluster`. Most have no effect here.
 fn short(
     options: &mut Options,
     word: &str,

@@ -1,4 +1,4 @@
-//! `backup`: a snapshot of every primary, and who owned what, in a folder.
+//! `backup`: saves an RDB snapshot of every primary, and the slot ownership, in a directory.
 
 use super::arguments::address;
 use super::{Desk, SETTLE, look};
@@ -15,7 +15,7 @@ use tool_client::snapshot;
 /// How long a node may be silent while it makes its snapshot.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Saves the cluster into a folder.
+/// Backs the cluster up into a directory.
 pub(super) fn run(desk: &mut Desk<'_>, [seed, folder]: [&str; 2]) -> Result<bool> {
     let picture = desk.session.settled(&address(seed)?, SETTLE / 4)?;
     look::show_silent(desk, &picture);
@@ -53,11 +53,10 @@ fn named(path: &Path, error: &io::Error) -> Error {
     Error::Finding(format!("[ERR] {}: {error}", path.display()))
 }
 
-/// Takes a snapshot as a replica does; how large it is.
+/// Downloads a snapshot as a replica would. Returns its size in bytes.
 fn save(desk: &Desk<'_>, node: &Node, path: &Path) -> Result<u64> {
     let mut link = desk.session.connect(&node.address())?;
-    // So that the primary does not prepare for a stream that nobody will read. Older ones have no
-    // such option.
+    // Spares the primary from buffering a replication stream. Older servers lack this option.
     let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
     let at = |error: io::Error| {
         Error::Finding(format!("[ERR] {}: {}", text(&node.address()), reason(&error)))

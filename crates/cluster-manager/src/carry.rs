@@ -1,4 +1,4 @@
-//! Carries steps out, one after the other, and shows how far they are.
+//! Executes a plan's steps against the nodes, and shows progress.
 
 use super::arguments::Options;
 use super::session::{Session, refused};
@@ -15,24 +15,24 @@ use wire::value::Value;
 const LONG: Duration = Duration::from_secs(600);
 /// How long a node may take to serve after it joined.
 const SERVES: Duration = Duration::from_secs(10);
-/// So many rounds may move nothing before a slot is given up.
+/// How many rounds may move no key before the slot's migration is aborted.
 const IDLE: u32 = 1000;
 
-/// Carries steps out.
+/// Executes steps.
 pub(super) struct Carrier<'a> {
     pub(super) session: &'a mut Session,
     pub(super) talk: &'a Talk,
     pub(super) options: &'a Options,
-    /// Keys that were moved.
+    /// The number of keys migrated.
     pub(super) keys: u64,
-    /// A dot for each of them.
+    /// Print a dot for each migrated key.
     pub(super) dots: bool,
-    /// Keys that were left where nobody is served them, since the owner has another value.
+    /// Keys left on a node that does not serve them, because the owner has a different value.
     pub(super) left: &'a mut Vec<String>,
 }
 
 impl Carrier<'_> {
-    /// All steps, up to the first that fails.
+    /// Runs the steps, stopping at the first failure.
     pub(super) fn run(&mut self, steps: &[Step]) -> Result<()> {
         steps.iter().try_for_each(|step| self.step(step))
     }
@@ -43,14 +43,14 @@ impl Carrier<'_> {
             Step::Say(node, words) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 match self.session.say(node, &words) {
-                    // It never heard of the one that it is to forget.
+                    // The node never knew the one that it is to forget.
                     Err(error) if words[1] == "FORGET" && error.is(Code::UnknownNode) => {}
                     result => drop(result?),
                 }
             }
             Step::Try(node, words) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
-                // Its reason may be gone, and so may the node: others are told as well.
+                // The command may be unnecessary by now, or the node gone; other nodes get it too.
                 let _ = self.session.say(node, &words);
             }
             Step::Together(node, commands) => self.session.together(node, commands)?,
@@ -90,7 +90,7 @@ impl Carrier<'_> {
                 }
                 continue;
             }
-            // They expired, or went, between the two commands.
+            // The keys expired or were deleted between the two commands.
             idle += 1;
             if idle > IDLE {
                 let at = text(from);
@@ -99,8 +99,8 @@ impl Carrier<'_> {
         }
     }
 
-    /// Brings keys that nobody is served to who serves the slot. What is there already with another
-    /// value stays where it is, and is told of in the end.
+    /// Migrates unserved keys to the slot's owner. A key that the owner has with a different value
+    /// stays where it is, and is reported at the end.
     fn bring_rest(&mut self, slot: u16, from: &Address, to: &Address) -> Result<()> {
         let slot = slot.to_string();
         let count = ["CLUSTER", "COUNTKEYSINSLOT", &slot];
@@ -120,7 +120,7 @@ impl Carrier<'_> {
         Ok(())
     }
 
-    /// Of keys that are at both ends, removes those that say the same as what is served.
+    /// Deletes the source's copy of each key whose value equals the owner's.
     fn weed(&mut self, keys: &[Vec<u8>], from: &Address, to: &Address) -> Result<()> {
         let different = self.different(keys, from, to)?;
         for key in keys.iter().filter(|key| !different.contains(key)) {
@@ -134,9 +134,9 @@ impl Carrier<'_> {
         Ok(())
     }
 
-    /// Moves keys; whether there was any. Keys that stand at the target already are left from an
-    /// interrupted move: the source's copy replaces them if it counts for more, if they are the
-    /// same, or if that was wished.
+    /// Migrates keys, and returns whether any existed. Keys already on the target are left from an
+    /// interrupted migration. They are replaced if the source wins, if the values are equal, or
+    /// with `--cluster-replace`.
     fn migrate(
         &mut self,
         keys: &[Vec<u8>],
@@ -168,7 +168,7 @@ impl Carrier<'_> {
         self.migrate_once(keys, from, to, true)
     }
 
-    /// One MIGRATE; whether the source had any of the keys.
+    /// Sends one MIGRATE. Returns whether the source had any of the keys.
     fn migrate_once(
         &mut self,
         keys: &[Vec<u8>],
@@ -207,7 +207,7 @@ impl Carrier<'_> {
             self.session.call(from, &[b"ASKING"], None)?;
             let here = self.session.call(from, &[b"DUMP", key], None)?;
             if ErrorReply::of(&here).is_some_and(|error| error.code() == Code::Ask) {
-                // It went before one of the others could not.
+                // This key was migrated before another one failed.
                 continue;
             }
             self.session.call(to, &[b"ASKING"], None)?;
@@ -257,7 +257,8 @@ fn keys_of(reply: Value, node: &Address) -> Result<Vec<Vec<u8>>> {
     items.into_iter().map(key).collect()
 }
 
-/// Set by Ctrl-C: what is begun is finished, and nothing new begun. The second ends us at once.
+/// Returns a flag set by SIGINT or SIGTERM, so that the current batch finishes and no new one
+/// starts. A second signal exits at once.
 pub(super) fn interruption() -> Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
@@ -268,7 +269,7 @@ pub(super) fn interruption() -> Result<Arc<AtomicBool>> {
     Ok(stop)
 }
 
-/// How far the moving of slots is.
+/// The progress of a slot migration.
 pub(super) struct Progress {
     stop: Arc<AtomicBool>,
     total: usize,
@@ -283,23 +284,23 @@ impl Progress {
         Ok(Progress { stop, total, done: 0, began: Instant::now(), drawn: None })
     }
 
-    /// Whether to go on with the next slot.
+    /// Fails if the operator has interrupted the migration.
     pub(super) fn goes_on(&self) -> Result<()> {
         if !self.stop.load(Ordering::Relaxed) {
             return Ok(());
         }
         Err(Error::Other(format!(
-            "*** Interrupted: {} of {} slots were moved, and none is open. The same command goes \
-             on with the rest.",
+            "*** Interrupted: {} of {} slots were moved, and none is open. Run the command again \
+             for the rest.",
             self.done, self.total
         )))
     }
 
-    /// Why it ended with these slots, and what is to be done.
+    /// Adds to an error which slots may be left open, and how to repair them.
     pub(super) fn stopped(&self, error: Error, slots: &Slots) -> Error {
         let (which, were, them) = match slots.len() {
-            1 => ("Slot", "was not moved to its end", "it"),
-            _ => ("Slots", "were not moved to their end", "them"),
+            1 => ("Slot", "was not migrated completely", "it"),
+            _ => ("Slots", "were not migrated completely", "them"),
         };
         error.followed_by(format!(
             "\n[ERR] {which} {} {were} and may be open: {} of {} slots are at their new \
@@ -310,7 +311,7 @@ impl Progress {
         ))
     }
 
-    /// One more slot was moved; draws the bar, if that can be drawn.
+    /// Counts a migrated slot, and redraws the progress bar on a terminal.
     pub(super) fn step(&mut self, talk: &Talk, keys: u64) {
         self.done += 1;
         let now = Instant::now();

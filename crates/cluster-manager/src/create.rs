@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tool_client::wait_until;
 
-/// How long nodes may take to hear of one another.
+/// How long the nodes may take to discover each other.
 pub(super) const JOIN: Duration = Duration::from_secs(20);
-/// How long they may take to agree who owns what.
+/// How long they may take to agree on slot ownership.
 const AGREE: Duration = Duration::from_secs(30);
 
-/// Makes a cluster of the nodes that the words name; whether it was done.
+/// Creates a cluster from the given addresses. Returns whether it passes the final check.
 pub(super) fn run(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
     if words.len() < 2 {
         return Err(WRONG_COUNT.into());
@@ -28,7 +28,7 @@ pub(super) fn run(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
     for node in &nodes {
         let mut member = desk.session.first(node)?;
         must_be_empty(&mut desk.session, node, &member)?;
-        // Under the name by which the operator knows it.
+        // Keep the address that the operator gave.
         (member.node.host, member.node.port) = node.clone();
         picture.members.push(member);
     }
@@ -113,12 +113,12 @@ pub(super) fn must_be_empty(session: &mut Session, node: &Address, member: &Memb
     )))
 }
 
-/// Carries the plan out; `tell` hears what is being done. If it fails, the nodes forget all of it.
+/// Executes the plan, reporting progress to `tell`. On failure, resets all nodes.
 pub(super) fn form(session: &mut Session, plan: &Plan, mut tell: impl FnMut(&str)) -> Result<()> {
     let result = assemble(session, plan, &mut tell);
     if result.is_err() {
         for node in plan.addresses() {
-            // Whoever cannot be reached now was not reached before either.
+            // A node that is unreachable now was not changed either.
             let _ = session.say(node, &["CLUSTER", "RESET", "SOFT"]);
         }
         tell("*** The nodes are empty again.");
@@ -126,7 +126,7 @@ pub(super) fn form(session: &mut Session, plan: &Plan, mut tell: impl FnMut(&str
     result
 }
 
-/// First they meet, which is what may fail; then they get slots.
+/// Joins the nodes first, which is the step likely to fail, and then assigns slots.
 fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> Result<()> {
     let all: Vec<Address> = plan.addresses().cloned().collect();
     tell(">>> Assign a different config epoch to each node");
@@ -166,12 +166,12 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
     match agreed {
         true => Ok(()),
         false => {
-            Err(Error::Finding(format!("[ERR] The nodes do not agree who owns which slot. {last}")))
+            Err(Error::Finding(format!("[ERR] The nodes do not agree on slot ownership. {last}")))
         }
     }
 }
 
-/// Whether all agree who owns what, and serve.
+/// Whether all nodes agree on slot ownership and report `cluster_state:ok`.
 fn serving(session: &mut Session, nodes: &[Address]) -> Result<bool> {
     let picture = session.picture(&nodes[0])?;
     let whole = picture.members.len() == nodes.len() && picture.covered() == Slots::all();

@@ -5,7 +5,7 @@ use crate::error::{Error, Result};
 use admin::{Address, Picture, Slots, Step, fix, json};
 use std::collections::BTreeMap;
 
-/// Brings the cluster in order; whether nothing is wrong afterwards.
+/// Repairs the cluster. Returns whether no problem remains.
 pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     let picture = desk.session.settled(seed, SETTLE / 4)?;
     look::show_silent(desk, &picture);
@@ -34,10 +34,10 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     Ok(problems.is_empty())
 }
 
-/// Tells of keys that were not brought to their slot's owner, as one problem.
+/// Reports the keys that could not be moved to their slot's owner, as one problem.
 fn left_over(desk: &Desk<'_>) -> Option<String> {
     let problem = format!(
-        "[WARNING] {} key(s) that nobody is served differ from the slot owner's:",
+        "[WARNING] {} key(s) on non-owner nodes differ from the slot owner's:",
         desk.left.len()
     );
     if desk.left.is_empty() {
@@ -52,7 +52,7 @@ fn left_over(desk: &Desk<'_>) -> Option<String> {
     Some(problem)
 }
 
-/// The picture after changes, if there were any.
+/// Reloads the topology if anything was changed.
 fn after(desk: &mut Desk<'_>, seed: &Address, before: Picture, changed: bool) -> Result<Picture> {
     match changed && !desk.options.manner.dry_run {
         true => desk.session.settled(seed, SETTLE),
@@ -60,13 +60,13 @@ fn after(desk: &mut Desk<'_>, seed: &Address, before: Picture, changed: bool) ->
     }
 }
 
-/// Without another word.
+/// Checks the topology without printing anything.
 fn problems(picture: &Picture) -> Vec<String> {
     let whole = picture.agrees() && picture.open().is_empty() && picture.covered() == Slots::all();
     if whole { Vec::new() } else { vec![String::from("[ERR] The cluster is not in order.")] }
 }
 
-/// Refuses what is dangerous while owners may be among those that do not answer.
+/// Refuses a repair that unreachable primaries make dangerous, unless the operator overrides.
 fn guard(
     desk: &Desk<'_>,
     picture: &Picture,
@@ -93,7 +93,7 @@ fn carry(desk: &mut Desk<'_>, steps: &[Step]) -> Result<()> {
     result
 }
 
-/// What a step would do.
+/// Describes a step for a dry run.
 pub(super) fn described(step: &Step) -> String {
     match step {
         Step::Tell(line) => line.clone(),

@@ -1,4 +1,4 @@
-//! `import`: brings the keys of a single server into a cluster.
+//! `import`: migrates the keys of a standalone server into a cluster.
 
 use super::arguments::{Options, address};
 use super::session::Session;
@@ -12,7 +12,7 @@ use tool_client::reply::info_field;
 use wire::slot::slot;
 use wire::value::Value;
 
-/// As MIGRATE itself only counts silence.
+/// Added to MIGRATE's own timeout, which only limits idle time.
 const LONG: Duration = Duration::from_secs(600);
 
 /// Moves or copies all keys of database 0.
@@ -20,8 +20,8 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     let from = from(desk.options)?;
     if from.contains(',') || std::path::Path::new(from).is_file() {
         return Err(Error::from(
-            "[ERR] Option '--cluster-proxy' is required for a pool of servers: where do its \
-             clients connect?",
+            "[ERR] Option '--cluster-proxy' is required for a pool of servers: list the proxies \
+             that its clients connect to.",
         ));
     }
     let from = address(from).map_err(|_| {
@@ -49,13 +49,13 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     Ok(true)
 }
 
-/// What is to be imported.
+/// The value of `--cluster-from`, which is required.
 pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
     let from = options.transfer.from.as_deref();
     from.ok_or("[ERR] Option '--cluster-from' is required for subcommand 'import'.")
 }
 
-/// The cluster, if nothing is wrong with it.
+/// Loads the topology, and fails if the cluster check finds a problem.
 pub(super) fn sound_picture(desk: &mut Desk<'_>, seed: &Address) -> Result<Picture> {
     let picture = desk.session.settled(seed, SETTLE / 4)?;
     look::show_silent(desk, &picture);
@@ -67,7 +67,7 @@ pub(super) fn sound_picture(desk: &mut Desk<'_>, seed: &Address) -> Result<Pictu
 
 struct Import<'i, 'd, 'o> {
     desk: &'i Desk<'d>,
-    /// Of each slot.
+    /// The owner of each slot.
     owners: &'o [Option<Address>],
     source: Connection,
     from_text: &'o str,
@@ -133,7 +133,7 @@ fn failed(source: &str, error: &tool_client::Error) -> Error {
     Error::Finding(format!("Source {source} replied with error:\n{}", error.cause()))
 }
 
-/// The owner of each slot, where other nodes reach it.
+/// The announced address of each slot's owner.
 fn owners(session: &Session, picture: &Picture) -> Vec<Option<Address>> {
     let mut out = vec![None; wire::slot::SLOTS];
     for node in picture.primaries() {

@@ -1,7 +1,7 @@
-//! `holdfast cluster`, which `redis-cli --cluster` and `redis-trib.rb` lead to as well: makes,
-//! examines and changes clusters of Holdfast, Redis or Valkey nodes.
+//! `holdfast cluster`, also run as `redis-cli --cluster` and `redis-trib.rb`: creates, checks and
+//! changes clusters of Holdfast, Redis or Valkey nodes.
 //!
-//! The crate `admin` makes the plans; this one reads the arguments and carries the plans out.
+//! The `admin` crate makes the plans; this one parses the arguments and executes them.
 #![forbid(unsafe_code)]
 
 mod arguments;
@@ -79,7 +79,7 @@ Cluster Manager Commands:
                  --cluster-from-askpass
                  --cluster-copy
                  --cluster-replace
-                 --cluster-proxy <host1:port1,...> - while clients write through these;
+                 --cluster-proxy <host1:port1,...> - import live through these proxies;
                    --cluster-from is then a nutcracker.yml or host1:port1,...
                  --cluster-ignore-other-databases
   backup         host:port backup_directory
@@ -91,17 +91,17 @@ specify the host and port of any working node in the cluster.
 Cluster Manager Options:
   --cluster-yes  Automatic yes to cluster commands prompts
   --cluster-dry-run
-                 Only say what would be done
-  --cluster-json The result as JSON; what is told otherwise goes to standard error
-  --verbose      Say more
+                 Print the plan without changing anything
+  --cluster-json Print the result as JSON; other output goes to standard error
+  --verbose      Print more detail
   -a <password>, --user <name>, -u <uri>, --askpass
                  Credentials for the nodes; REDISCLI_AUTH may hold the password
 
-Options may stand anywhere, and may leave out 'cluster-'.
+Options may appear anywhere, and the 'cluster-' prefix is optional.
 
 ";
 
-/// Runs a verb with its arguments.
+/// Runs a subcommand with its arguments.
 pub fn main(args: &[String]) -> ExitCode {
     if args.is_empty() {
         eprint!("{USAGE}");
@@ -146,12 +146,12 @@ fn run(order: &Order) -> Result<bool> {
         "import" if !options.transfer.proxies.is_empty() => move_in::run(&mut desk, &order.node()?),
         "import" => import::run(&mut desk, &order.node()?),
         "backup" => backup::run(&mut desk, order.words()?),
-        "" => Err(format!("A verb is missing.\n{USAGE}").into()),
+        "" => Err(format!("A subcommand is missing.\n{USAGE}").into()),
         verb => Err(format!("Unknown --cluster subcommand '{verb}'. Try 'help'.").into()),
     }
 }
 
-/// Refuses nodes that are no empty nodes of a cluster, before anything is changed.
+/// Checks, without changing anything, that all nodes of a plan are empty and in cluster mode.
 pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> {
     let mut session = Session::new(credentials);
     for node in plan.addresses() {
@@ -161,22 +161,22 @@ pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> 
     Ok(())
 }
 
-/// Makes a cluster of empty nodes; `tell` hears what is being done.
+/// Creates a cluster from empty nodes, reporting progress to `tell`.
 pub fn form(plan: &Plan, credentials: Option<Credentials>, tell: impl FnMut(&str)) -> Result<()> {
     create::form(&mut Session::new(credentials), plan, tell)
 }
 
-/// What every verb works with.
+/// The options, console and connections that every subcommand uses.
 struct Desk<'o> {
     options: &'o Options,
     talk: Talk,
     session: Session,
-    /// Keys that a mend has left where nobody is served them.
+    /// Conflicting keys that a repair has left on nodes that do not serve them.
     left: Vec<String>,
 }
 
 impl Desk<'_> {
-    /// Carries steps out.
+    /// Creates an executor for a plan's steps.
     fn carrier(&mut self) -> Carrier<'_> {
         Carrier {
             session: &mut self.session,
@@ -188,16 +188,16 @@ impl Desk<'_> {
         }
     }
 
-    /// The result, for programs.
+    /// Prints the result as JSON, if `--cluster-json` was given.
     fn result(&self, json: impl FnOnce() -> serde_json::Value) {
         if self.options.manner.json {
             println!("{}", json());
         }
     }
 
-    /// Waits until nodes agree after a change; gossip brings it to those that were not told.
+    /// Waits until gossip has made all nodes agree after a change.
     fn settle(&mut self, seed: &Address) {
-        // Whoever cannot be asked is found out by the next command.
+        // The next command reports any unreachable node.
         let _ = self.session.settled(seed, SETTLE);
     }
 }

@@ -1,11 +1,11 @@
-//! `info` and `check`: what a cluster looks like, and what is wrong with it.
+//! `info` and `check`: print a cluster's layout and its problems.
 
 use super::{Desk, SETTLE};
 use crate::error::Result;
 use admin::{Address, Node, Picture, Slots, fix, json, text};
 use std::collections::BTreeMap;
 
-/// Shows the primaries with their keys.
+/// Prints each primary with its numbers of keys, slots and replicas.
 pub(super) fn info(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     let picture = desk.session.picture(seed)?;
     show_silent(desk, &picture);
@@ -14,7 +14,7 @@ pub(super) fn info(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     Ok(true)
 }
 
-/// Shows all nodes and examines them; whether nothing is wrong.
+/// Prints and checks all nodes. Returns whether there is no problem.
 pub(super) fn check(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     // After a change nodes may differ for a moment.
     let picture = desk.session.settled(seed, SETTLE / 4)?;
@@ -30,7 +30,7 @@ pub(super) fn check(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     Ok(problems.is_empty())
 }
 
-/// Tells of nodes that do not answer.
+/// Prints the unreachable nodes, and replicas of unknown primaries.
 pub(super) fn show_silent(desk: &Desk<'_>, picture: &Picture) {
     for node in &picture.silent {
         desk.talk.line(format!("Could not connect to Redis at {}", text(&node.address())));
@@ -63,7 +63,7 @@ pub(super) fn show_primaries(desk: &mut Desk<'_>, picture: &Picture) -> Result<(
     Ok(())
 }
 
-/// Looks for what is wrong, telling what it finds; the problems.
+/// Checks agreement, open slots and coverage. Prints the findings and returns the problems.
 pub(super) fn examine(desk: &Desk<'_>, picture: &Picture, quiet: bool) -> Vec<String> {
     let talk = &desk.talk;
     let mut problems = Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn examine(desk: &Desk<'_>, picture: &Picture, quiet: bool) -> Vec<St
     } else {
         problem("[ERR] Nodes don't agree about configuration!".into());
         for group in picture.opinions() {
-            talk.line(format!("    of one opinion: {}", group.join(", ")));
+            talk.line(format!("    agree with each other:  {}", group.join(", ")));
         }
     }
     talk.line(">>> Check for open slots...");
@@ -117,7 +117,7 @@ fn list<'s>(slots: impl Iterator<Item = &'s u16>) -> String {
     slots.map(u16::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// A node as people see it.
+/// Formats a node as redis-cli does.
 pub(super) fn shown(picture: &Picture, node: &Node, indent: &str) -> String {
     let role = if node.is_primary() { "M" } else { "S" };
     let mut out = format!(
@@ -156,7 +156,7 @@ pub(super) fn keys(
     Ok(out)
 }
 
-/// Tells of slots that several have keys of; one problem each.
+/// Prints the slots with several owners, and returns one problem for each.
 pub(super) fn show_owners(
     desk: &Desk<'_>,
     picture: &Picture,

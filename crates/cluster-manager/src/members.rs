@@ -12,7 +12,7 @@ use std::time::Duration;
 use tool_client::wait_until;
 use wire::value::Value;
 
-/// By then nodes have heard of a new one, if they listen.
+/// How long gossip should take to spread a new node, unless nodes are ignoring it.
 const SOON: Duration = Duration::from_secs(4);
 /// How long a new node may take to know that the cluster serves.
 const SERVES: Duration = Duration::from_secs(10);
@@ -69,7 +69,7 @@ fn added(node: &Node, primary: Option<&Node>) -> serde_json::Value {
     json!({ "added": node.id, "replicates": primary.map(|node| &node.id) })
 }
 
-/// Functions are a part of a primary's data that slots do not have.
+/// Copies the cluster's function libraries to a new primary; slot migration does not.
 fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
     desk.talk.line(">>> Getting functions from cluster");
     let dump = match desk.session.call(seed, &[b"FUNCTION", b"DUMP"], None)? {
@@ -91,7 +91,7 @@ fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
     match desk.session.call(new, &[b"FUNCTION", b"LIST"], None)? {
         Value::Array(list) if list.is_empty() => {}
         Value::Error(error) => {
-            // A node without functions can only miss them if there are any.
+            // The node does not support functions, which matters only if the cluster has any.
             let error = String::from_utf8_lossy(&error).into_owned();
             desk.talk.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
             return Ok(());
@@ -143,8 +143,8 @@ fn join(
     Ok(())
 }
 
-/// Brings the new node to those that do not hear of it: whoever was told to forget it closes its
-/// ears to what others say of it for a minute.
+/// Sends CLUSTER MEET to the nodes that do not know the new one: after CLUSTER FORGET they ignore
+/// gossip about it for a minute.
 fn introduce(desk: &mut Desk<'_>, picture: &Picture, new: &Address) -> Result<()> {
     let node = desk.session.member(new)?.node;
     let (host, port, bus) = (resolved(new)?, new.1.to_string(), node.bus_port.to_string());
@@ -159,7 +159,7 @@ fn introduce(desk: &mut Desk<'_>, picture: &Picture, new: &Address) -> Result<()
     Ok(())
 }
 
-/// Takes back a join that failed.
+/// Rolls back a failed join.
 fn withdraw(desk: &mut Desk<'_>, picture: &Picture, new: &Address, id: &str) {
     for node in picture.nodes() {
         // Most of them never heard of it.
@@ -168,7 +168,7 @@ fn withdraw(desk: &mut Desk<'_>, picture: &Picture, new: &Address, id: &str) {
     let _ = desk.session.say(new, &["CLUSTER", "RESET", "SOFT"]);
 }
 
-/// Takes a node out of the cluster.
+/// Removes a node from the cluster.
 pub(super) fn remove(desk: &mut Desk<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
     desk.talk.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));

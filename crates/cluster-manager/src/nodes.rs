@@ -1,4 +1,4 @@
-//! `call` and `set-timeout`: the same to every node.
+//! `call` and `set-timeout`: send one command to every node.
 
 use super::arguments::{Only, WRONG_COUNT, address};
 use super::{Desk, look};
@@ -45,7 +45,7 @@ pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
     Ok(true)
 }
 
-/// Sets the node-timeout of all nodes, in their files as well.
+/// Sets `cluster-node-timeout` on all nodes and rewrites their configuration files.
 pub(super) fn set_timeout(desk: &mut Desk<'_>, [seed, timeout]: [&str; 2]) -> Result<bool> {
     let number = leading(timeout.as_bytes()).value;
     if number < 100 {

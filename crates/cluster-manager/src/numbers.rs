@@ -1,27 +1,25 @@
-//! Numbers of options. Redis's tools take what a word begins with, such as the 60000 of `60000ms`,
-//! and nought for any other word. The first is done here as well; the second would only hide a
-//! mistake.
+//! Parsing of numeric options. Like redis-cli, it ignores trailing text, so `60000ms` is 60000.
+//! Unlike redis-cli, it rejects a word without a number instead of reading it as zero.
 
 use wire::number::leading;
 
-/// A whole number, `least` or more. An empty word, as a variable of a script that was never set, is
-/// nought.
+/// Parses an integer of at least `least`. An empty word, as from an unset shell variable, is zero.
 pub(super) fn whole(option: &str, word: &str, least: i64) -> Result<i64, String> {
     let digits = word.trim_start().trim_start_matches(['+', '-']);
     let number = leading(word.as_bytes()).value;
     if (word.is_empty() || digits.starts_with(|c: char| c.is_ascii_digit())) && number >= least {
         return Ok(number);
     }
-    let limit = if least > i64::MIN { format!(" from {least} on") } else { String::new() };
-    Err(format!("{option} wants a whole number{limit}, not '{word}'"))
+    let limit = if least > i64::MIN { format!(" >= {least}") } else { String::new() };
+    Err(format!("{option} expects an integer{limit}, not '{word}'"))
 }
 
-/// The same as a count.
+/// Parses a non-negative integer.
 pub(super) fn count(option: &str, word: &str) -> Result<usize, String> {
     whole(option, word, 0).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
 }
 
-/// A number with a fraction.
+/// Parses a decimal number.
 pub(super) fn decimal(word: &str) -> Option<f32> {
     let word = word.trim_start();
     let ends = word.char_indices().map(|(at, c)| at + c.len_utf8()).rev();

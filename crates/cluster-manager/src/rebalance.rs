@@ -10,7 +10,7 @@ use admin::reshard::Move;
 use admin::{Address, Node, text};
 use serde_json::{Value, json};
 
-/// Moves them; whether it was done.
+/// Runs `rebalance`.
 pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     let picture = desk.session.settled(seed, SETTLE / 4)?;
     look::show_silent(desk, &picture);

@@ -8,12 +8,12 @@ use crate::error::{Error, Result};
 use admin::{Address, Node, Picture, reshard, text};
 use serde_json::{Value, json};
 
-/// Answers that make no sense are asked for again, so often.
+/// How many times a prompt is repeated after an invalid answer.
 const TRIES: usize = 100;
 const SLOTS: usize = 16384;
 const PROBLEMS: &str = "*** Please fix your cluster problems before resharding";
 
-/// Moves them; whether it was done.
+/// Runs `reshard`. Returns false if the operator declines the plan.
 pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     let picture = desk.session.settled(seed, SETTLE / 4)?;
     look::show_silent(desk, &picture);
@@ -54,7 +54,7 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
     Ok(true)
 }
 
-/// Moves the slots; how many keys went.
+/// Migrates the slots. Returns the number of keys moved.
 fn carry(
     desk: &mut Desk<'_>,
     progress: &mut Progress,
@@ -154,7 +154,7 @@ fn named_sources<'p>(
         match reshard::source(picture, id, target) {
             Ok(node) if sources.iter().any(|other| other.id == node.id) => {}
             Ok(node) => sources.push(node),
-            // The target is left out, the others are meant.
+            // Skip the target, and keep the other sources.
             Err(error) if reshard::primary(picture, id).is_ok() => desk.talk.line(error),
             Err(error) => return Err(Error::Finding(error)),
         }

@@ -1,4 +1,4 @@
-//! Connections to the nodes, and the picture that they give.
+//! Connections to the cluster's nodes, and loading of the topology.
 
 use crate::error::{Error, Result};
 use admin::{Address, Member, Picture};
@@ -13,16 +13,16 @@ use wire::value::Value;
 /// How long a node may take to accept a connection, or to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The same for what waits for disks and replicas.
+/// The timeout for commands that wait for disks or replicas.
 const LONG: Duration = Duration::from_secs(600);
-/// So many commands are sent before their replies are read: a node need not keep many of them.
+/// The pipeline depth, which bounds the replies that a node has to buffer.
 const AT_ONCE: usize = 500;
 
-/// See the module's documentation.
+/// One cached connection per node.
 pub(super) struct Session {
     connector: Connector,
     links: BTreeMap<Address, Connection>,
-    /// What a node that we know by the operator's word calls itself.
+    /// The announced address of each seed node, by the address that the operator gave.
     announced: BTreeMap<Address, Address>,
 }
 
@@ -67,8 +67,7 @@ impl Session {
         self.exchange(node, timeout.unwrap_or(TIMEOUT), |link| link.call(words))
     }
 
-    /// A command whose reply is a text; an error reply is an error. A node that is still loading is
-    /// waited for.
+    /// Sends a command and returns its reply as text. Fails on an error reply, but retries LOADING.
     pub(super) fn say(&mut self, node: &Address, words: &[&str]) -> Result<String> {
         let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         // The reply to SETSLOT waits for the node's replicas, for up to cluster-node-timeout.
@@ -82,7 +81,7 @@ impl Session {
         Ok(info_field(&self.say(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
     }
 
-    /// Commands behind one another, without waiting for each reply; `timeout` bounds each.
+    /// Pipelines commands. `timeout` applies to each reply.
     fn pipelined(
         &mut self,
         node: &Address,
@@ -111,18 +110,17 @@ impl Session {
         self.pipelined(node, commands, TIMEOUT)?.iter().map(number).collect()
     }
 
-    /// Commands that must all succeed; all are sent, whatever becomes of the first.
+    /// Pipelines commands that must all succeed. All are sent even if one fails.
     pub(super) fn all(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
         let replies = self.pipelined(node, commands, LONG)?;
         replies.iter().try_for_each(|reply| text_of(node, reply).map(drop))
     }
 
-    /// Commands as one transaction. That a slot has no owner is no failure of what takes it from
-    /// one.
+    /// Runs commands in one transaction. "Already unassigned" errors are ignored.
     pub(super) fn together(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
         self.say(node, &["MULTI"])?;
         let all = [commands, &[vec![String::from("EXEC")]]].concat();
-        // What is refused before makes the whole fail.
+        // A command rejected while queueing makes EXEC fail.
         let replies = match self.pipelined(node, &all, LONG)?.pop() {
             Some(Value::Array(replies)) => replies,
             Some(other) => return Err(refused(node, &other)),
@@ -132,15 +130,16 @@ impl Session {
         errors.find(|error| !error.is(Code::SlotUnassigned)).map_or(Ok(()), Err)
     }
 
-    /// What a node says about the cluster.
+    /// Reads a node's view of the cluster from CLUSTER NODES.
     pub(super) fn member(&mut self, node: &Address) -> Result<Member> {
         let lines = self.say(node, &["CLUSTER", "NODES"])?;
         Member::read(&lines, &node.0).map_err(|why| format!("{}: {why}", admin::text(node)).into())
     }
 
-    /// What a node says that must be one of a cluster.
+    /// Like `member`, for a node named by the operator: reports clearly if it is not a cluster
+    /// node.
     pub(super) fn first(&mut self, node: &Address) -> Result<Member> {
-        // A node that has just begun listens a moment before it knows itself.
+        // A starting node listens briefly before it has loaded its cluster configuration.
         let answer = retry(TIMEOUT, || self.member(node), |error| error.is(Code::ClusterDown));
         let at = admin::text(node);
         answer.map_err(|error| match error {
@@ -154,13 +153,13 @@ impl Session {
         })
     }
 
-    /// Where other nodes reach one.
+    /// The address at which other nodes reach a node.
     pub(super) fn announced(&self, node: &Address) -> Address {
         self.announced.get(node).unwrap_or(node).clone()
     }
 
-    /// The whole cluster, beginning at one node, which is shown under the name that the operator
-    /// has for it. Who does not answer is not in it, but told of.
+    /// Loads the topology, starting at `seed`, which keeps the address that the operator gave.
+    /// Nodes that do not answer are listed separately.
     pub(super) fn picture(&mut self, seed: &Address) -> Result<Picture> {
         let mut first = self.first(seed)?;
         self.announced.insert(seed.clone(), first.node.address());
@@ -221,7 +220,7 @@ fn text_of(node: &Address, reply: &Value) -> Result<String> {
     text(reply).ok_or_else(|| refused(node, reply))
 }
 
-/// The address that CLUSTER MEET wants: numbers, not a name.
+/// Resolves a host to an IP address, which CLUSTER MEET requires.
 pub(super) fn resolved(node: &Address) -> Result<String, String> {
     let mut found =
         (node.0.as_str(), node.1).to_socket_addrs().map_err(|error| error.to_string())?;

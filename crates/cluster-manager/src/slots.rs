@@ -1,4 +1,4 @@
-//! Moves slots with their keys to one primary: several side by side, unless they have many keys.
+//! Migrates slots to one primary, in batches unless they have many keys.
 
 use super::carry::{Carrier, Progress};
 use super::talk::Talk;
@@ -8,23 +8,23 @@ use admin::{ABREAST, Node, Slots, Step, Twice, abreast, move_slot};
 use std::collections::BTreeMap;
 use std::slice;
 
-/// Slots with more keys than this between them do not go side by side: in an open slot requests may
-/// be sent from one end to the other, and that shall not last.
+/// The maximum number of keys in a batch of slots. Requests for an open slot may be redirected, so
+/// it should not stay open for long.
 const KEYS: u64 = 1000;
 
-/// Where slots go, and how that is shown.
+/// The target of a slot migration, and its progress callbacks.
 pub(super) struct Mover<'m> {
     pub(super) to: &'m Node,
     /// All nodes of the cluster.
     pub(super) nodes: &'m [Node],
-    /// Said before the keys of a slot are moved.
+    /// Called before a slot's keys are migrated.
     pub(super) begin: &'m dyn Fn(&Talk, &Move<'_>),
-    /// Said once they are.
+    /// Called after they are migrated.
     pub(super) end: &'m dyn Fn(&Talk),
 }
 
 impl Mover<'_> {
-    /// Moves them all, or those before the first that fails.
+    /// Migrates the slots, stopping at the first failure.
     pub(super) fn run(
         &self,
         carrier: &mut Carrier<'_>,
@@ -55,7 +55,7 @@ impl Mover<'_> {
         let (open, rest) = steps.split_at(opened);
         let (keys, close) = rest.split_at(moves.len());
         carrier.run(open)?;
-        // From here on the source gets no new ones.
+        // From here on no new keys are created on the source.
         let counts = counts(carrier, moves)?;
         for (one, step) in moves.iter().zip(keys) {
             (self.begin)(carrier.talk, one);
@@ -68,7 +68,7 @@ impl Mover<'_> {
     }
 }
 
-/// How many of the first moves go side by side: those from one node with few keys.
+/// The size of the next batch: leading moves with one source and few keys in total.
 fn together(moves: &[Move<'_>], counts: &BTreeMap<u16, u64>) -> usize {
     let mut keys = 0;
     let few = moves.iter().take(ABREAST).take_while(|(slot, from)| {

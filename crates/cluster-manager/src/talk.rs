@@ -1,10 +1,10 @@
-//! What the operator sees, and is asked.
+//! Console output and prompts.
 
 use super::arguments::Manner;
 use crate::error::{Error, Result};
 use std::io::{self, BufRead, IsTerminal, Write};
 
-/// Where talk goes, and in which colours.
+/// Prints messages, with colours on a terminal, and reads the operator's answers.
 pub(super) struct Talk {
     manner: Manner,
     colours: bool,
@@ -16,12 +16,12 @@ impl Talk {
         Talk { manner, colours: xterm && !manner.json && io::stdout().is_terminal() }
     }
 
-    /// Whether progress can be drawn over and over.
+    /// Whether a progress bar can be drawn.
     pub(super) fn draws(&self) -> bool {
         !self.manner.json && io::stdout().is_terminal()
     }
 
-    /// A line; how it begins says how it is meant.
+    /// Prints a line, coloured by its prefix.
     pub(super) fn line(&self, text: impl AsRef<str>) {
         let text = text.as_ref();
         let colour = match text.trim_start() {
@@ -38,14 +38,14 @@ impl Talk {
         }
     }
 
-    /// Something without an end of line, shown at once.
+    /// Prints text without a newline, and flushes it.
     pub(super) fn part(&self, text: &str) {
         self.bytes(text.as_bytes());
     }
 
-    /// The same for what a server said, which may be any bytes.
+    /// Like `part`, for arbitrary bytes from a server.
     pub(super) fn bytes(&self, bytes: &[u8]) {
-        // What cannot be shown is not worth stopping for.
+        // An output error must not abort the operation.
         let _ = if self.manner.json {
             io::stderr().write_all(bytes)
         } else {
@@ -54,7 +54,7 @@ impl Talk {
         };
     }
 
-    /// An answer; the end of the input is none.
+    /// Prompts for a line. End of input is an error.
     pub(super) fn ask(&self, question: &str) -> Result<String> {
         self.part(question);
         let mut line = String::new();
@@ -68,7 +68,7 @@ impl Talk {
         }
     }
 
-    /// Whether the operator says yes; the option says it beforehand.
+    /// Prompts for "yes", unless `--cluster-yes` was given.
     pub(super) fn confirm(&self, question: &str) -> Result<bool> {
         if self.manner.yes {
             return Ok(true);
@@ -76,13 +76,13 @@ impl Talk {
         Ok(self.ask(question)? == "yes")
     }
 
-    /// As [`Talk::confirm`], in the words that most questions end with.
+    /// Like [`Talk::confirm`], with redis-cli's usual suffix.
     pub(super) fn accept(&self, question: &str) -> Result<bool> {
         self.confirm(&format!("{question} (type 'yes' to accept): "))
     }
 }
 
-/// A bar that shows how much of a whole is done.
+/// Formats a progress bar.
 pub(super) fn bar(done: usize, total: usize) -> String {
     const WIDTH: usize = 30;
     let full = (WIDTH * done / total.max(1)).min(WIDTH);

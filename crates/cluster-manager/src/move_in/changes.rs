@@ -1,4 +1,4 @@
-//! Which keys a server's stream names.
+//! Tracks the keys that a source's replication stream changes.
 
 use super::peer::Peer;
 use std::collections::BTreeSet;
@@ -10,12 +10,12 @@ use tool_client::reason;
 use wire::command::{self, CommandId, Group};
 use wire::value::Value;
 
-/// How often the server hears that we are there. It sends nothing before it has.
+/// How often REPLCONF ACK is sent. The server sends no stream before the first one.
 const HEARTBEAT: Duration = Duration::from_millis(100);
-/// How long its stream may take to reach a position.
+/// How long the stream may take to reach a replication offset.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What the thread that reads a stream shares with the one that copies.
+/// The changed keys, shared by the thread that reads the stream and the one that copies.
 #[derive(Default)]
 pub(super) struct Changes {
     seen: Mutex<Seen>,
@@ -30,7 +30,7 @@ struct Seen {
 }
 
 impl Changes {
-    /// Reads what follows a snapshot, as long as the process lives.
+    /// Spawns a thread that reads the stream after the snapshot, until the process exits.
     pub(super) fn follow(self: &Arc<Self>, mut server: Peer, position: u64, db: u32) {
         self.seen().position = position;
         let changes = Arc::clone(self);
@@ -41,14 +41,14 @@ impl Changes {
         });
     }
 
-    /// The keys that have changed since the last call, at least up to this position.
+    /// Waits until the stream reaches this offset, then takes the keys changed since the last call.
     pub(super) fn take(&self, position: u64) -> Result<Vec<Vec<u8>>, String> {
         let behind = |seen: &mut Seen| seen.position < position && seen.failed.is_none();
         let waited = self.advanced.wait_timeout_while(self.seen(), PATIENCE, behind);
         let (mut seen, waited) = waited.expect("a panic ends the process");
         match &seen.failed {
             Some(why) => Err(why.clone()),
-            None if waited.timed_out() => Err(String::from("its changes do not arrive")),
+            None if waited.timed_out() => Err(String::from("its replication stream has stalled")),
             None => Ok(std::mem::take(&mut seen.keys).into_iter().collect()),
         }
     }
@@ -58,18 +58,18 @@ impl Changes {
     }
 
     fn read(&self, server: &mut Peer, db: u32) -> Result<Infallible, String> {
-        let lost = |why| format!("it is followed no longer: {}", reason(&why));
+        let lost = |why| format!("its replication stream was lost: {}", reason(&why));
         server.link.set_timeout(HEARTBEAT).map_err(lost)?;
         let (mut databases, mut due) = (Databases { moving: db, selected: 0 }, Instant::now());
         loop {
             if due <= Instant::now() {
-                // Never the true position: WAIT is not to count us, who keep nothing.
+                // Never the real offset: this connection stores nothing, so WAIT must not count it.
                 server.link.send(&[b"REPLCONF", b"ACK", b"0"]).map_err(lost)?;
                 due = Instant::now() + HEARTBEAT;
             }
             let (words, len) = match server.link.receive_counted() {
                 Ok((Value::Array(words), len)) => (words, len),
-                Ok(_) => return Err(String::from("its stream holds what is no command")),
+                Ok(_) => return Err(String::from("invalid command in its replication stream")),
                 Err(why) if why.kind() == ErrorKind::TimedOut => continue,
                 Err(why) => return Err(lost(why)),
             };
@@ -83,18 +83,18 @@ impl Changes {
     }
 }
 
-/// The database that moves, and the one that the stream is about.
+/// The database being imported, and the one that the stream has selected.
 struct Databases {
     moving: u32,
     selected: u32,
 }
 
 impl Databases {
-    /// The keys that a command may have changed in the one that moves.
+    /// The keys that a command may have changed in the imported database.
     fn keys_of<'w>(&mut self, words: &[&'w [u8]]) -> Result<Vec<&'w [u8]>, String> {
         let name = words.first().copied().unwrap_or_default();
         let untold =
-            || format!("it ran {}, of which nobody can tell the keys", name.escape_ascii());
+            || format!("it ran {}, whose keys cannot be determined", name.escape_ascii());
         let here = self.selected == self.moving;
         let Some(row) = command::lookup(name) else {
             return if here { Err(untold()) } else { Ok(Vec::new()) };

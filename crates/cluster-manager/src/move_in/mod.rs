@@ -1,11 +1,11 @@
-//! `import --proxy`: brings the data of several servers into a cluster while clients write to them
-//! through proxies, which then switch.
+//! `import --proxy`: live import of a pool of servers into a cluster. Clients keep writing through
+//! proxies, which switch to the cluster at the end.
 //!
-//! Each server is followed as a replica follows it. Its snapshot is restored in the cluster; its
-//! stream only tells which keys have changed, and these are copied again, round after round.
-//! Running the stream's commands instead would fail for keys of several slots, and lose keys that
-//! expire in the cluster before their new time to live arrives. The last round runs while the
-//! proxies hold their clients: see [`proxy::Marks`].
+//! The tool connects to each server as a replica and restores its snapshot in the cluster. The
+//! replication stream only identifies changed keys, which are copied again in rounds. Replaying its
+//! commands would fail for cross-slot keys, and would lose keys that expire in the cluster before
+//! their new TTL arrives. The last round runs while the proxies pause their clients: see
+//! [`proxy::Marks`].
 
 mod changes;
 mod peer;
@@ -27,16 +27,16 @@ use std::time::{Duration, Instant};
 use switch::Switch;
 use target::Target;
 
-/// After a round as short as this, clients are held for the next one.
+/// After a round this short, clients are paused for the final one.
 const SHORT: Duration = Duration::from_millis(50);
-/// Or after one as short as this, if rounds do not get shorter.
+/// The longest acceptable round once rounds have stopped getting shorter.
 const BEARABLE: Duration = Duration::from_secs(5);
-/// So many rounds may fail to get shorter.
+/// How many consecutive rounds may fail to get shorter.
 const STALLED: usize = 3;
 /// How often progress is drawn.
 const FRAME: Duration = Duration::from_millis(100);
 
-/// Moves a pool into the cluster of this node.
+/// Imports a pool into the cluster that `seed` belongs to.
 pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, Error> {
     let options = desk.options;
     let plan = Plan::new(options)?;
@@ -55,12 +55,12 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool, Error> {
         return Ok(true);
     }
     let unswitched =
-        |error| Error::Finding(format!("[ERR] {error}\n*** The pool's servers go on serving."));
+        |error| Error::Finding(format!("[ERR] {error}\n*** The pool's servers keep serving."));
     switch.rehearse().map_err(unswitched)?;
     let tally = copy(&mut sources, options.transfer.replace, &desk.talk).map_err(unswitched)?;
     let (keys, strays) = (tally.keys.into_inner(), tally.strays.into_inner());
     if strays > 0 {
-        desk.talk.line(format!("*** Left behind: {strays} keys where the pool does not look."));
+        desk.talk.line(format!("*** Left behind: {strays} keys stored on the wrong server."));
     }
     catch_up(&mut sources, &desk.talk).map_err(unswitched)?;
     let began = Instant::now();
@@ -100,7 +100,7 @@ fn copy(sources: &mut [Source<'_>], replace: bool, talk: &Talk) -> Result<Tally,
     Ok(tally)
 }
 
-/// Copies what has changed until that takes no longer than clients can be held.
+/// Copies changed keys in rounds, until a round is short enough to pause clients for.
 fn catch_up(sources: &mut [Source<'_>], talk: &Talk) -> Result<(), String> {
     talk.line(">>> Copying what has changed meanwhile");
     let (mut best, mut stalled) = (Duration::MAX, 0);
@@ -115,13 +115,13 @@ fn catch_up(sources: &mut [Source<'_>], talk: &Talk) -> Result<(), String> {
             return Ok(());
         }
         if stalled == STALLED {
-            let why = "Clients change more than can be copied in five seconds";
-            return Err(format!("{why}. Try again when they write less."));
+            let why = "Catching up with client writes takes more than 5 seconds";
+            return Err(format!("{why}. Try again when the write load is lower."));
         }
     }
 }
 
-/// Does something for all servers at the same time.
+/// Runs `work` on all sources in parallel.
 fn each<'p, T: Send>(
     sources: &mut [Source<'p>],
     work: impl Fn(&mut Source<'p>) -> Result<T, String> + Sync,

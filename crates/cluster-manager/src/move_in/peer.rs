@@ -1,4 +1,4 @@
-//! A server, node or proxy that takes part in a move; what goes wrong names it.
+//! A connection to a server, node or proxy in a live import. Its errors name the peer.
 
 use crate::session;
 use std::fmt::Display;
@@ -7,10 +7,10 @@ use tool_client::reply::info_field;
 use tool_client::{Connection, Credentials, Endpoint, reason};
 use wire::value::Value;
 
-/// Replicas bear as much silence, and a large value is dumped or restored in less.
+/// The reply timeout. It equals a replica's, and is enough to dump or restore a large value.
 const ANSWERING: Duration = Duration::from_secs(60);
 
-/// See the module's documentation.
+/// A connection and the peer's name for error messages.
 pub(super) struct Peer {
     pub(super) name: String,
     pub(super) link: Connection,
@@ -34,7 +34,7 @@ impl Peer {
         format!("{}: {why}", self.name)
     }
 
-    /// Sends requests that are encoded.
+    /// Sends RESP-encoded requests.
     pub(super) fn send(&mut self, requests: &[u8]) -> Result<(), String> {
         std::io::Write::write_all(&mut self.link, requests).map_err(|why| self.blame(reason(&why)))
     }
@@ -54,11 +54,11 @@ impl Peer {
         self.link.query_text(words).map_err(|error| error.to_string())
     }
 
-    /// A number that a primary tells in INFO's section on replication.
+    /// Reads a numeric field of INFO replication. Fails if the server is not a primary.
     pub(super) fn as_primary(&mut self, field: &str) -> Result<u64, String> {
         let info = self.say(&["INFO", "replication"])?;
         let value = |name| info_field(&info, name);
         let number = value(field).filter(|_| value("role") == Some("master"));
-        number.and_then(|number| number.parse().ok()).ok_or_else(|| self.blame("it is no primary"))
+        number.and_then(|number| number.parse().ok()).ok_or_else(|| self.blame("not a primary"))
     }
 }

@@ -1,4 +1,4 @@
-//! What moves: which servers, which of their keys, behind which proxies.
+//! The scope of a live import: its source servers, their keys, and the proxies in front of them.
 
 use super::peer::Peer;
 use crate::arguments::Options;
@@ -11,15 +11,15 @@ use tool_client::reply::text;
 use tool_client::{Code, Credentials, Endpoint, Error as ClientError};
 use wire::value::Value;
 
-/// See the module's documentation.
+/// The pool to import, and how to reach its servers and proxies.
 pub(super) struct Plan {
-    /// What the proxies call it.
+    /// The pool's name in the proxies.
     pub(super) pool: String,
     pub(super) servers: Vec<Endpoint>,
     pub(super) login: Option<Credentials>,
     pub(super) db: u32,
     pub(super) ignore_other_databases: bool,
-    /// None: each server's keys are all its own.
+    /// The pool's hash ring. `None` imports all keys of each server.
     ring: Option<Ring>,
     pub(super) proxies: Vec<Endpoint>,
     /// The cluster's password is the pool's.
@@ -27,7 +27,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Asks the proxies which pool it is.
+    /// Builds the plan from the options and from the pool that the proxies report.
     pub(super) fn new(options: &Options) -> Result<Self> {
         let (from, access) = (import::from(options)?, &options.access);
         let proxies = places(options.transfer.proxies.iter().map(String::as_str))?;
@@ -46,7 +46,7 @@ impl Plan {
             proxy_login,
         };
         if from.contains(':') && !Path::new(from).is_file() {
-            // A pool's only server may be another proxy, of whose servers we know nothing.
+            // A pool's only server may be another proxy, whose own servers are unknown here.
             if servers != "1" {
                 return Err(Error::Finding(format!(
                     "[ERR] The pool has {servers} servers: give --from its file."
@@ -67,8 +67,8 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Whether clients find a key at this server. Elsewhere there may be stale copies, from a time
-    /// when a server was left out.
+    /// Whether the pool routes a key to this server. Others may hold stale copies from a time when
+    /// a server was ejected.
     pub(super) fn is_at(&self, key: &[u8], server: usize) -> bool {
         self.ring.as_ref().is_none_or(|ring| ring.place(key, 0) == Some(server))
     }
@@ -99,7 +99,7 @@ fn places<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Endpoint>> {
     Ok(places)
 }
 
-/// What all proxies say of the pool: its name, how many servers it has, its database and layout.
+/// The pool's name, server count, database and layout, on which all proxies must agree.
 fn served(proxies: &[Endpoint], login: Option<&Credentials>) -> Result<[String; 4]> {
     let ask = |endpoint| {
         let mut link = Peer::connect(endpoint, login)?.link;

@@ -1,4 +1,4 @@
-//! One of the servers whose data moves.
+//! Copying from one source server of a live import.
 
 use super::changes::Changes;
 use super::peer::Peer;
@@ -14,18 +14,18 @@ use tool_client::snapshot;
 use wire::request::encode;
 use wire::value::Value;
 
-/// So many keys are asked for at once.
+/// The number of keys requested in one pipeline.
 const TOGETHER: usize = 256;
 
-/// What snapshots have brought so far.
+/// Counters of the keys read from snapshots.
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) keys: AtomicU64,
-    /// Those that are not where the pool looks for them.
+    /// Keys skipped because the pool routes them to another server.
     pub(super) strays: AtomicU64,
 }
 
-/// See the module's documentation.
+/// A source server, with its own connections to the target cluster.
 pub(super) struct Source<'p> {
     plan: &'p Plan,
     index: usize,
@@ -53,10 +53,10 @@ impl<'p> Source<'p> {
         &self.server.name
     }
 
-    /// Restores its snapshot, and notes from then on what changes.
+    /// Restores the server's snapshot in the cluster, and starts tracking its changes.
     pub(super) fn copy_snapshot(&mut self, replace: bool, tally: &Tally) -> Result<(), String> {
         let mut server = Peer::open(&self.plan.servers[self.index], self.plan.login.as_ref())?;
-        // It need not write a file then. Old servers say no, and do.
+        // Allows a diskless snapshot. Old servers reject this and write a file.
         server.call(&["REPLCONF", "capa", "eof"])?;
         let reader = Reader::new(self.settings.clone());
         let mut restorer = Restorer { source: self, reader, replace, tally };
@@ -70,9 +70,9 @@ impl<'p> Source<'p> {
         Ok(())
     }
 
-    /// Copies the keys that have changed up to now; how many they are.
+    /// Copies the keys that have changed up to now. Returns their number.
     pub(super) fn copy_changes(&mut self) -> Result<usize, String> {
-        // Servers end connections that are idle for long, as during the others' snapshots.
+        // The server may have closed the connection as idle during the other snapshots.
         if self.server.call(&["PING"]).is_err() {
             self.server = connect(self.plan, self.index)?;
         }
@@ -80,7 +80,7 @@ impl<'p> Source<'p> {
         self.copy(&keys).map(|_| keys.len())
     }
 
-    /// Copies the rest while clients are held, and makes sure that it was the rest.
+    /// Copies the last changes while clients are paused, and verifies that writes have stopped.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         self.copy_changes()?;
         // Servers from before Redis 7 have no functions, and answer with an error.
@@ -90,13 +90,13 @@ impl<'p> Source<'p> {
         }
         check_databases(self.plan, &mut self.server)?;
         self.target.secure()?;
-        // Keys go on expiring. One that has changed and is there was written.
+        // Keys still expire. A changed key that exists must have been written.
         let keys = self.changed()?;
         match self.copy(&keys)? {
             0 => Ok(()),
             _ => Err(self
                 .server
-                .blame("it is still written to: was a proxy left out, or restarted?")),
+                .blame("it is still written to; check for an unlisted or restarted proxy")),
         }
     }
 
@@ -107,7 +107,7 @@ impl<'p> Source<'p> {
         Ok(keys)
     }
 
-    /// Makes keys in the cluster what they are here; how many of them exist.
+    /// Copies keys to the cluster, deleting those that no longer exist. Returns how many exist.
     fn copy(&mut self, keys: &[Vec<u8>]) -> Result<usize, String> {
         let mut existing = 0;
         for keys in keys.chunks(TOGETHER) {
@@ -137,7 +137,7 @@ impl<'p> Source<'p> {
             }
             _ => return self.target.delete(key).map(|()| false),
         };
-        // Read and written anew, since the cluster may be older than the server.
+        // Decode and re-encode, because the cluster may not read the source's RDB version.
         let value = payload::decode(&dump, &self.settings).map_err(|why| wrong(why.to_string()))?;
         self.target.restore(key, &value, life, true).map(|()| true)
     }

@@ -1,4 +1,4 @@
-//! The moment at which all proxies turn to the cluster, or none: see [`Marks`].
+//! The cutover, at which either all proxies switch to the cluster or none does: see [`Marks`].
 
 use super::peer::Peer;
 use super::plan::Plan;
@@ -8,24 +8,24 @@ use proxy::Marks;
 use tool_client::Code;
 use wire::value::Value;
 
-/// See the module's documentation.
+/// Coordinates the cutover through marker keys in the cluster.
 pub(super) struct Switch<'p> {
     plan: &'p Plan,
     marks: Marks,
     target: Target,
 }
 
-/// Proxies hold their clients as long as these connections stand.
+/// The proxies pause their clients while these connections stay open.
 pub(super) struct Held(Vec<Peer>);
 
 impl<'p> Switch<'p> {
-    /// Refuses a pool that has moved: its servers' data is stale.
+    /// Refuses a pool that was already imported: its servers' data is stale.
     pub(super) fn new(plan: &'p Plan, mut target: Target) -> Result<Self, Error> {
         let (pool, marks) = (&plan.pool, Marks::of(&plan.pool));
         if target.owner(&marks.moved).say(&["EXISTS", &marks.moved])? != "0" {
             let key = &marks.moved;
             return Err(Error::Finding(format!(
-                "[ERR] Pool {pool} has moved here before, says the key {key}."
+                "[ERR] Pool {pool} was already imported: the key {key} exists."
             )));
         }
         Ok(Switch { plan, marks, target })
@@ -38,7 +38,7 @@ impl<'p> Switch<'p> {
         reached.map(drop)
     }
 
-    /// Sets the ticket; the proxies, each of which has seen it.
+    /// Sets the ticket key, and returns connections to the proxies once each has read it.
     fn issue_ticket(&mut self) -> Result<Vec<Peer>, String> {
         let ticket = getrandom::u64().map_err(|why| why.to_string())?.to_string();
         self.target.owner(&self.marks.ticket).say(&["SET", &self.marks.ticket, &ticket])?;
@@ -47,7 +47,7 @@ impl<'p> Switch<'p> {
             match proxy.call(&["PROXY", "TICKET"])? {
                 Value::Bulk(seen) if seen == ticket.as_bytes() => Ok(proxy),
                 Value::Error(_) => Err(proxy.blame(
-                    "it does not reach the cluster. Are 'cluster' and 'redis_auth' right for it?",
+                    "it does not reach the cluster. Check its 'cluster' and 'redis_auth' settings.",
                 )),
                 _ => Err(proxy.blame("its pool names another cluster")),
             }
@@ -55,22 +55,22 @@ impl<'p> Switch<'p> {
         self.plan.proxies.iter().map(reach).collect()
     }
 
-    /// Returns when no request of any client is on its way.
+    /// Pauses the clients of all proxies. Returns once no request is in flight.
     pub(super) fn hold(&mut self) -> Result<Held, String> {
         let mut proxies = self.issue_ticket()?;
         proxies.iter_mut().try_for_each(|proxy| proxy.say(&["PROXY", "HOLD"]).map(drop))?;
         Ok(Held(proxies))
     }
 
-    /// Decides it, and lets the proxies go.
+    /// Commits the cutover and releases the proxies.
     pub(super) fn commit(&mut self, Held(proxies): Held) -> Result<(), String> {
         let Marks { ticket, moved } = &self.marks;
-        let unswitched = |why| format!("[ERR] {why}\n*** The pool's servers go on serving.");
+        let unswitched = |why| format!("[ERR] {why}\n*** The pool's servers keep serving.");
         self.target.check_evictions().map_err(unswitched)?;
         let unknown = |why| format!("[ERR] {why}\n*** The proxies switch if key {moved} exists.");
         match self.target.owner(ticket).link.query(&["RENAME", ticket, moved]) {
             Err(why) if why.is(Code::NoSuchKey) => {
-                let why = "A proxy was started again, or has not waited any longer";
+                let why = "A proxy restarted, or timed out waiting for the switch";
                 return Err(unswitched(format!("{why}.")));
             }
             Err(why) => return Err(unknown(why.to_string())),

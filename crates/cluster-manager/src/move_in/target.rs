@@ -1,6 +1,6 @@
-//! The cluster into which data moves, written in pipelines.
+//! Pipelined writes to the target cluster of a live import.
 //!
-//! Nothing is tried again or elsewhere: after a failover, what was written before may be missing.
+//! Nothing is retried or redirected: after a failover, earlier writes may be missing.
 
 use super::peer::Peer;
 use crate::arguments::Access;
@@ -11,12 +11,12 @@ use tool_client::{Code, ErrorReply};
 use wire::request::encode;
 use wire::slot::{SLOTS, slot};
 
-/// A node's requests leave when they have so many bytes.
+/// A node's pipeline is flushed at this many bytes.
 const BATCH: usize = 64 << 10;
-/// How long replicas may take to have what was written, in milliseconds.
+/// The WAIT timeout for replicas, in milliseconds.
 const REPLICAS_MS: &str = "5000";
 
-/// How long a key lives.
+/// A key's expiry.
 #[derive(Clone, Copy)]
 pub(super) enum Life {
     Endless,
@@ -26,17 +26,17 @@ pub(super) enum Life {
     Until(u64),
 }
 
-/// See the module's documentation.
+/// Connections to all primaries of the target cluster.
 pub(super) struct Target {
     primaries: Vec<Primary>,
-    /// Which of them has each slot.
+    /// The index in `primaries` of each slot's owner.
     owners: Vec<usize>,
 }
 
 struct Primary {
     peer: Peer,
     requests: Vec<u8>,
-    /// The key of each of them.
+    /// The key of each buffered request.
     keys: Vec<Vec<u8>>,
     /// `evicted_keys` before the import.
     evicted: u64,
@@ -56,7 +56,7 @@ impl Target {
         Ok(target)
     }
 
-    /// The node that has a key, for one who has flushed.
+    /// The connection to a key's owner. The caller must have flushed.
     pub(super) fn owner(&mut self, key: &str) -> &mut Peer {
         &mut self.primary(key.as_bytes()).peer
     }
@@ -88,7 +88,7 @@ impl Target {
         self.primary(key).push(key, &[b"UNLINK", key])
     }
 
-    /// Sends all that waits, and sees it done.
+    /// Sends all buffered requests and checks their replies.
     pub(super) fn flush(&mut self) -> Result<(), String> {
         self.primaries.iter_mut().try_for_each(Primary::flush)
     }
@@ -112,7 +112,7 @@ impl Target {
         Ok(())
     }
 
-    /// Makes sure that the primaries are still the same, and that their replicas have all.
+    /// Checks that no primary has failed over, and waits until the replicas have all writes.
     pub(super) fn secure(&mut self) -> Result<(), String> {
         for Primary { peer, .. } in &mut self.primaries {
             let replicas = peer.as_primary("connected_slaves")?;
