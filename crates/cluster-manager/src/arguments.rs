@@ -332,7 +332,7 @@ mod tests {
         assert!(read("check --bogus h:1").unwrap_err().contains("--bogus"));
         assert!(read("reshard h:1 --slots").is_err());
         let wrong = read("reshard h:1 --cluster-slots x").unwrap_err();
-        assert!(wrong.starts_with("--cluster-slots wants a whole number"), "{wrong}");
+        assert!(wrong.starts_with("--cluster-slots expects an integer"), "{wrong}");
         let many = read("reshard h:1 --cluster-pipeline 100000").unwrap();
         assert_eq!(many.options.transfer.pipeline, 100_000);
         assert_eq!(read("reshard h:1 --cluster-slots 0").unwrap().options.transfer.slots, None);

@@ -82,7 +82,7 @@ pub(super) fn examine(desk: &Desk<'_>, picture: &Picture, quiet: bool) -> Vec<St
     } else {
         problem("[ERR] Nodes don't agree about configuration!".into());
         for group in picture.opinions() {
-            talk.line(format!("    agree with each other:  {}", group.join(", ")));
+            talk.line(format!("    agree with each other: {}", group.join(", ")));
         }
     }
     talk.line(">>> Check for open slots...");

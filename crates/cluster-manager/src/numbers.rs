@@ -36,11 +36,8 @@ mod tests {
             assert_eq!(whole("--x", word, 0), Ok(number), "{word:?}");
         }
         assert_eq!(whole("--x", "-5", i64::MIN), Ok(-5));
-        assert_eq!(
-            whole("--x", "-5", 0).unwrap_err(),
-            "--x wants a whole number from 0 on, not '-5'"
-        );
-        assert_eq!(whole("--x", "y1", i64::MIN).unwrap_err(), "--x wants a whole number, not 'y1'");
+        assert_eq!(whole("--x", "-5", 0).unwrap_err(), "--x expects an integer >= 0, not '-5'");
+        assert_eq!(whole("--x", "y1", i64::MIN).unwrap_err(), "--x expects an integer, not 'y1'");
         assert_eq!(count("--x", "99999999999999999999"), Ok(i64::MAX as usize));
         for (word, number) in [("2.5%", 2.5), ("1e1x", 10.0), ("-3", -3.0), (" .5 ", 0.5)] {
             assert_eq!(decimal(word), Some(number), "{word:?}");

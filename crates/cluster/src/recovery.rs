@@ -48,7 +48,7 @@ impl Cluster {
             self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
                 Level::Notice,
-                format_args!("Rejecting reads and writes until replicas are checked for newer data"),
+                format_args!("Rejecting reads and writes while checking replicas for newer data"),
             );
         }
     }

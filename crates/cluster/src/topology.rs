@@ -209,7 +209,7 @@ impl Topology {
         self.nodes.get(usize::from(*self.owners.get(usize::from(slot))?))
     }
 
-    /// Whether a slot is ours, or our primary's if we are a replica.
+    /// Whether this node itself owns a slot.
     #[inline]
     pub fn is_mine(&self, slot: u16) -> bool {
         self.owners[usize::from(slot)] == 0

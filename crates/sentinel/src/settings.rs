@@ -275,7 +275,9 @@ fn place(host: &[u8], at: &[u8], names: bool) -> Result<Address, String> {
 }
 
 fn epoch(word: &[u8]) -> Result<u64, String> {
-    parse_u64(word).filter(|epoch| *epoch < EPOCHS).ok_or_else(|| "an epoch must be a number".into())
+    parse_u64(word)
+        .filter(|epoch| *epoch < EPOCHS)
+        .ok_or_else(|| "an epoch must be a number".into())
 }
 
 /// A time in milliseconds.

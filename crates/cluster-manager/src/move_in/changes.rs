@@ -93,8 +93,7 @@ impl Databases {
     /// The keys that a command may have changed in the imported database.
     fn keys_of<'w>(&mut self, words: &[&'w [u8]]) -> Result<Vec<&'w [u8]>, String> {
         let name = words.first().copied().unwrap_or_default();
-        let untold =
-            || format!("it ran {}, whose keys cannot be determined", name.escape_ascii());
+        let untold = || format!("it ran {}, whose keys cannot be determined", name.escape_ascii());
         let here = self.selected == self.moving;
         let Some(row) = command::lookup(name) else {
             return if here { Err(untold()) } else { Ok(Vec::new()) };
