@@ -1,4 +1,4 @@
-//! The machine: clients that wait for their servers, and those that are passed on.
+//! The TCP forwarder: connects each client to the current primary and copies bytes both ways.
 
 use crate::pairs::Pairs;
 use crate::ports::Ports;
@@ -8,15 +8,15 @@ use front::admission::TOO_MANY_CLIENTS;
 use machine::{Action, ConnId, Event, Instant, Level, Machine, Now, Out, Peer, Span, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a forwarder is made from.
+/// Configuration of a [`Forwarder`].
 pub struct Setup {
-    /// Where to listen, and whether the address must be there.
+    /// Addresses to listen on, and whether each is required to exist on this host.
     pub bind: Vec<(IpAddr, bool)>,
     /// Length of the accept queue.
     pub backlog: u32,
-    /// Where connections to servers come from, if it matters.
+    /// Source address of connections to servers, if configured.
     pub source: Option<IpAddr>,
-    /// The most clients at a time.
+    /// Maximum number of concurrent clients.
     pub clients: usize,
 }
 
@@ -32,25 +32,25 @@ struct Waiting {
     over_loopback: bool,
 }
 
-/// See the crate's documentation.
+/// State machine that forwards each client connection to the target of its port's route.
 pub struct Forwarder {
     ports: Ports,
     source: Option<IpAddr>,
     most: usize,
     waiting: BTreeMap<ConnId, Waiting>,
-    /// When something is to be done about whom of them.
+    /// The waiting clients, ordered by their next retry or timeout.
     due: BTreeSet<(Instant, ConnId)>,
     pairs: Pairs,
-    /// Which client an attempt is for.
+    /// The client of each connection attempt.
     attempts: BTreeMap<Token, ConnId>,
     count: u64,
 }
 
-/// For how long a client waits for a server: a failover is over by then.
+/// How long a client waits for a server; long enough for a failover.
 const PATIENCE: Span = Span::secs(5);
-/// How long after an attempt another is made.
+/// Delay between connection attempts.
 const PAUSE: Span = Span::millis(50);
-/// With more than this on its way to one end, in bytes, the other is not read from.
+/// Reading from one end pauses while more than this many bytes are queued for the other.
 const MOST_QUEUED: usize = 1 << 20;
 
 /// For a remote client that the server would take for a local one.
@@ -73,7 +73,7 @@ impl Waiting {
 }
 
 impl Forwarder {
-    /// One without ports.
+    /// Creates a forwarder with no routes.
     pub fn new(setup: Setup) -> Self {
         Forwarder {
             ports: Ports::new(setup.bind, setup.backlog),
@@ -87,7 +87,7 @@ impl Forwarder {
         }
     }
 
-    /// A port stands for another server: whoever was passed on to the old one has to come again.
+    /// Applies a route. If its target changed, disconnects the clients of the old target.
     fn change(&mut self, route: Route, now: Instant, out: &mut Out) {
         let name = route.name.clone();
         if !self.ports.change(route, out) {
@@ -128,7 +128,7 @@ impl Forwarder {
         self.connect(conn, now, out);
     }
 
-    /// Something is to be done about a client at another time than was thought.
+    /// Reschedules a waiting client.
     fn plan(&mut self, conn: ConnId, next: Instant) {
         if let Some(waiting) = self.waiting.get_mut(&conn) {
             self.due.remove(&(waiting.next, conn));
@@ -137,14 +137,14 @@ impl Forwarder {
         }
     }
 
-    /// A client waits no longer.
+    /// Removes a client from the waiting set.
     fn forget(&mut self, conn: ConnId) -> Option<Waiting> {
         let waiting = self.waiting.remove(&conn)?;
         self.due.remove(&(waiting.next, conn));
         Some(waiting)
     }
 
-    /// Tries to reach the server for a client, in place of an attempt that is under way.
+    /// Starts connecting to the client's server, replacing any attempt in progress.
     fn connect(&mut self, conn: ConnId, now: Instant, out: &mut Out) {
         let Some(waiting) = self.waiting.get_mut(&conn) else { return };
         if let Some(old) = waiting.reach.take() {
@@ -194,7 +194,7 @@ impl Forwarder {
             && local.ip() == remote.ip()
             && Some(remote.port()) == port
         {
-            // That was our own port: the server is not there, or never will be.
+            // The forwarder has connected to its own port instead of a server.
             let text = format_args!(
                 "'sentinel proxy-port {}' is the port of the server itself: set another one",
                 waiting.route
@@ -205,7 +205,7 @@ impl Forwarder {
             return out.close(client);
         }
         self.pairs.join(client, server, &waiting.route);
-        // What it has sent meanwhile was kept.
+        // Input that arrived while connecting is still buffered.
         out.act(Action::ResumeReads { conn: client });
     }
 
@@ -220,7 +220,7 @@ impl Forwarder {
 
     fn received(&mut self, conn: ConnId, bytes: &[u8], out: &mut Out) {
         let Some(other) = self.pairs.other(conn) else {
-            // There is nowhere to go with it yet.
+            // The server is not connected yet.
             return out.act(Action::PauseReads { conn });
         };
         out.queue(other, bytes);

@@ -1,11 +1,11 @@
-//! Addresses that stay, for clients that know nothing of deployments.
+//! Proxies that give a stable address to clients without Sentinel or cluster support.
 //!
-//! A [`Forwarder`] listens on ports, and passes each connection on, byte by byte, to the server
-//! that the port stands for at the moment. Whoever watches over these servers tells it by
-//! [`Route`](client::Route)s: a Sentinel, or a [`Scout`] that asks Sentinels.
+//! A [`Forwarder`] is a TCP proxy: it forwards each connection to the current target of its port.
+//! It receives the targets as [`Route`](client::Route) messages from a Sentinel in the same
+//! process, or from a [`Scout`] that polls Sentinels.
 //!
-//! A [`Relay`] passes requests on, one by one: each to the server that has its keys, of a cluster
-//! or of a pool, over connections that clients share. The replies come back in order.
+//! A [`Relay`] is a request-level proxy: it routes each request by key to a server of a cluster or
+//! a twemproxy pool, over connections that clients share. Replies keep the order of the requests.
 #![forbid(unsafe_code)]
 
 mod forwarder;

@@ -1,20 +1,20 @@
-//! The two keys by which a cluster decides whether a pool has moved into it.
+//! The two cluster keys that decide whether a pool has been migrated into the cluster.
 //!
-//! Whoever moves the data sets the *ticket*, has all proxies hold their clients, brings what is
-//! missing, and renames the ticket to *moved*. A proxy whose hold ends, or that starts, deletes the
-//! ticket and then looks for *moved*. Only one of the two can come first, so all proxies reach the
-//! same verdict, whoever dies in between.
+//! The importer sets the *ticket* key, has all proxies pause their clients, copies the remaining
+//! data, and renames the ticket to *moved*. A proxy that starts, or whose pause ends, deletes the
+//! ticket and then checks for *moved*. Either the rename or the delete comes first, so all proxies
+//! reach the same result, even if a process dies in between.
 
-/// The names for one pool; they are in one slot.
+/// The marker key names of one pool. Both hash to the same slot.
 pub struct Marks {
-    /// As long as it is there, no proxy has let its clients go on.
+    /// While this key exists, no proxy has resumed its clients.
     pub ticket: String,
-    /// The cluster has all of the pool, and serves it.
+    /// Exists once the cluster has all of the pool's data and serves it.
     pub moved: String,
 }
 
 impl Marks {
-    /// Those of the pool of this name.
+    /// Returns the key names for the named pool.
     pub fn of(pool: &str) -> Self {
         Marks {
             ticket: format!("{{holdfast}}:moving:{pool}"),

@@ -1,20 +1,20 @@
-//! Connections that are passed on to each other.
+//! Pairs of client and server connections that the forwarder copies between.
 
 use machine::ConnId;
 
 /// One end of a pair.
 #[derive(Clone, Debug)]
 pub(crate) struct End {
-    /// The other one.
+    /// The opposite end.
     pub(crate) other: ConnId,
     pub(crate) is_server: bool,
-    /// By which route they came together.
+    /// Name of the route that created the pair.
     pub(crate) route: String,
-    /// It has closed its sending side.
+    /// This end has half-closed.
     pub(crate) finished: bool,
 }
 
-/// See the module's documentation. A connection is looked up with every piece of it.
+/// All pairs, indexed by connection ID because every read needs a lookup.
 #[derive(Default)]
 pub(crate) struct Pairs {
     ends: Vec<Option<End>>,
@@ -22,7 +22,7 @@ pub(crate) struct Pairs {
 }
 
 impl Pairs {
-    /// How many pairs there are.
+    /// Returns the number of pairs.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
@@ -48,7 +48,7 @@ impl Pairs {
         self.count += 1;
     }
 
-    /// Takes a pair apart, of which this is one end; the other one.
+    /// Removes the pair that contains `conn`, and returns the opposite end.
     pub(crate) fn part(&mut self, conn: ConnId) -> Option<ConnId> {
         let other = self.ends.get_mut(conn.0 as usize)?.take()?.other;
         self.ends[other.0 as usize] = None;
@@ -56,7 +56,7 @@ impl Pairs {
         Some(other)
     }
 
-    /// The clients of a route, and their servers.
+    /// Returns the (client, server) pairs of a route.
     pub(crate) fn of(&self, route: &str) -> Vec<(ConnId, ConnId)> {
         let clients = self.ends.iter().flatten().filter(|end| end.is_server && end.route == route);
         let pair = |end: &End| Some((end.other, self.other(end.other)?));

@@ -1,4 +1,4 @@
-//! Sends one request to one server again and again, and keeps the last reply.
+//! Polls one server with one request and keeps the last reply.
 
 use client::{Credentials, Reach, Target, line};
 use machine::{ConnId, Event, Instant, Out, Span, Token};
@@ -26,7 +26,7 @@ pub(crate) struct Poller {
 enum Link {
     None,
     Connecting(Reach),
-    /// So many replies are missing.
+    /// Connected, with the number of outstanding replies.
     Open(ConnId, u32),
 }
 
@@ -57,7 +57,7 @@ impl Poller {
         }
     }
 
-    /// Handles an event of its own connection; whether it was one.
+    /// Handles an event if it belongs to this poller's connection, and returns whether it did.
     pub(crate) fn handle(&mut self, event: &Event<'_>, now: Instant, out: &mut Out) -> bool {
         match (&mut self.link, event) {
             (Link::Connecting(reach), Event::Resolved { token, addresses })

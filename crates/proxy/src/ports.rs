@@ -1,27 +1,27 @@
-//! The ports that are listened on, and what each stands for.
+//! The forwarder's listening ports and their routes.
 
 use client::Route;
 use core::net::{IpAddr, SocketAddr};
 use machine::{Action, Instant, ListenOn, NetError, Out, Span, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module's documentation.
+/// The routes and their listening sockets.
 pub(crate) struct Ports {
-    /// Where to listen, and whether the address must be there: others may be missing on this host.
+    /// Addresses to listen on, and whether each is required to exist on this host.
     bind: Vec<(IpAddr, bool)>,
     backlog: u32,
     routes: BTreeMap<String, Route>,
-    /// Whose each listener is.
+    /// Route name, address and required flag of each listener.
     listeners: BTreeMap<Token, (String, IpAddr, bool)>,
-    /// What could not be listened on, and when that is tried again.
+    /// Listeners that failed and are retried at `again`.
     missing: Vec<(String, IpAddr, bool)>,
     again: Option<Instant>,
-    /// Of whose it has been said.
+    /// Routes whose listen failure has already been logged.
     told: BTreeSet<String>,
     count: u64,
 }
 
-/// How long after a port was taken it is tried again.
+/// Delay before a failed listen is retried.
 const PAUSE: Span = Span::secs(1);
 
 /// Tokens of listeners are at least this.
@@ -41,7 +41,7 @@ impl Ports {
         }
     }
 
-    /// Which route connections of a listener take.
+    /// Returns the name of a listener's route.
     pub(crate) fn name(&self, listener: Token) -> Option<&str> {
         self.listeners.get(&listener).map(|(name, ..)| name.as_str())
     }
@@ -50,7 +50,7 @@ impl Ports {
         self.routes.get(name)
     }
 
-    /// Takes a route over; whether it leads to another server than before, or nowhere.
+    /// Applies a route. Returns whether its target changed or it was removed.
     pub(crate) fn change(&mut self, route: Route, out: &mut Out) -> bool {
         let old = self.routes.remove(&route.name);
         if old.as_ref().map_or(0, |old| old.port) != route.port {
@@ -68,7 +68,7 @@ impl Ports {
         moved
     }
 
-    /// Nobody is listened to any more for a route.
+    /// Closes a route's listeners.
     pub(crate) fn drop_listeners(&mut self, name: &str, out: &mut Out) {
         for (token, _) in self.listeners.extract_if(.., |_, (of, ..)| of == name) {
             out.act(Action::Unlisten { token });
@@ -84,12 +84,12 @@ impl Ports {
         out.act(Action::Listen { token, on, backlog: self.backlog });
     }
 
-    /// When a port that was taken is tried again.
+    /// Returns when failed listeners are retried.
     pub(crate) fn again(&self) -> Option<Instant> {
         self.again
     }
 
-    /// Tries it, if it is time.
+    /// Retries the failed listeners if they are due.
     pub(crate) fn try_again(&mut self, now: Instant, out: &mut Out) {
         if self.again.take_if(|again| *again <= now).is_none() {
             return;
@@ -102,7 +102,7 @@ impl Ports {
         }
     }
 
-    /// A listener could not be made: what is to be said of it, once. It is tried again.
+    /// Schedules a retry of a failed listener. Returns the warning to log, the first time only.
     pub(crate) fn failed(&mut self, token: Token, why: NetError, now: Instant) -> Option<String> {
         let (name, ip, must) = self.listeners.remove(&token)?;
         let port = self.routes.get(&name)?.port;
@@ -114,9 +114,9 @@ impl Ports {
         self.again = Some(now + PAUSE);
         (!self.told.remove(&name)).then(|| {
             format!(
-                "Failed listening on port {port} (tcp): {why}. Nobody is passed on to the primary \
-                 of '{name}' there until it is free, or SENTINEL SET {name} proxy-port names \
-                 another port"
+                "Failed listening on port {port} (tcp): {why}. Clients are not forwarded to the \
+                 primary of '{name}'. Free the port, or choose another one with SENTINEL SET \
+                 {name} proxy-port"
             )
         })
     }

@@ -1,4 +1,4 @@
-//! The machine that passes requests on, one by one, to the servers that hold their keys.
+//! The request-level proxy: routes each request to the server that holds its keys.
 
 mod accept;
 mod behind;
@@ -50,37 +50,37 @@ use std::collections::BTreeMap;
 
 pub use cluster::Seeds;
 
-/// What a relay is made from.
+/// Configuration of a [`Relay`].
 pub struct Setup {
-    /// Where clients come in.
+    /// The frontends that accept clients.
     pub fronts: Vec<Front>,
-    /// How many connections there may be, of clients and to servers together.
+    /// Maximum number of connections, client and server connections combined.
     pub files: usize,
-    /// The version that clients are told.
+    /// The version reported to clients.
     pub version: &'static str,
-    /// Where whoever connects is told what was counted, as nutcracker does it.
+    /// Address of the nutcracker-compatible stats port.
     pub statistics: Option<ListenOn>,
-    /// The host's name, for that.
+    /// The host name reported on the stats port.
     pub host: String,
 }
 
-/// A place where clients come in, and what they reach there.
+/// A frontend: a set of listening addresses and the backend that serves them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Front {
-    /// Where, and whether the address must be there.
+    /// Addresses to listen on, and whether each is required to exist on this host.
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
     pub backlog: u32,
     /// Which clients and requests are accepted. Without a password here, a cluster's nodes decide.
     pub admission: Admission,
-    /// Whether commands are rejected that nutcracker rejects.
+    /// Rejects the commands that nutcracker rejects.
     pub filters_commands: bool,
-    /// What is behind it.
+    /// The backend.
     pub servers: Servers,
 }
 
 impl Front {
-    /// A port of a proxy that is not part of a node, and does not know the servers' settings.
+    /// Creates a frontend of a standalone proxy, which does not know the servers' configuration.
     pub fn new(listen: Vec<(ListenOn, bool)>, backlog: u32, servers: Servers) -> Self {
         let password = match &servers {
             Servers::Pool(pool) => pool.redis_auth.clone().unwrap_or_default(),
@@ -100,73 +100,73 @@ impl Front {
     }
 }
 
-/// What clients reach.
+/// Configuration of a frontend's backend.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Servers {
-    /// Servers that know nothing of each other.
+    /// A twemproxy pool of independent servers.
     Pool(Pool),
     /// A cluster.
     Cluster(Seeds),
 }
 
-/// See the module's documentation. Replies come back in the order of their requests.
+/// State machine that routes requests to backend servers and returns replies in request order.
 ///
-/// A letter with other [`Front`]s (`Result<Vec<Front>, String>`) has it serve these from then on;
-/// no client loses its connection. One that says why there are none is logged. The node that a
-/// relay is part of sends it its [`Admission`] and its [`SlotMap`] whenever they change.
+/// A message of type `Result<Vec<Front>, String>` replaces the [`Front`]s without disconnecting
+/// clients; an `Err` is logged. A node with an embedded relay sends it its [`Admission`] and
+/// [`SlotMap`] whenever they change.
 pub struct Relay {
     setup: Setup,
-    /// By the number of a front: what is behind it.
+    /// The backend of each frontend, by frontend index.
     behind: Vec<Behind>,
     listeners: BTreeMap<Token, Listener>,
-    /// By the number of a front: pools that name a cluster.
+    /// Migration state of the pools that name a cluster, by frontend index.
     moves: BTreeMap<u16, Move>,
     sessions: Sessions,
     clients: Vec<Option<Box<Client>>>,
-    /// Every server there was, by number: where it is, and behind which front.
+    /// Address and frontend of every server seen so far, by server index.
     servers: Vec<(Target, u16)>,
     links: Links,
     logins: Logins,
     retries: Retries,
-    /// By front and name: what the servers have said about commands that are not in the table.
+    /// Cached COMMAND INFO results for commands not in the table, by frontend and name.
     foreign: BTreeMap<(u16, Vec<u8>), Foreign>,
     deferred: Deferred,
-    /// When we last looked for servers that do not answer.
+    /// Time of the last timeout check.
     looked: Instant,
     pen: Pen,
     counted: Counted,
 }
 
-/// A client beside its session.
+/// The proxy's per-client state, in addition to the [`Session`].
 struct Client {
     line: Line,
     front: u16,
     login: LoginId,
-    /// Its next requests wait until its line is empty.
+    /// Further requests wait until all pending ones are answered.
     waits: bool,
-    /// It does not take what was sent to it.
+    /// The output buffer is over its limit.
     full: bool,
-    /// Its pool is about to be switched.
+    /// Paused for the cutover of its pool to a cluster.
     paused: bool,
     /// The cluster's nodes have been asked whether it needs a password.
     probed: bool,
-    /// It has sent what is no request.
+    /// It has caused a protocol error.
     garbled: bool,
-    /// How many requests may be without an answer.
+    /// Maximum number of unanswered requests.
     window: u16,
-    /// A request that is taken in when it goes on: a large one, or one that may be tried again.
+    /// A request to dispatch when the client resumes: a large one, or one that may be retried.
     held: Option<Vec<std::sync::Arc<[u8]>>>,
-    /// What came since MULTI.
+    /// The commands queued since MULTI.
     queue: Option<Box<queue::Queue>>,
-    /// Its own connection to a server, and the keys that are watched over it.
+    /// Its dedicated server connection, and the keys watched on it.
     own: Option<LinkId>,
     watched: Option<queue::Watched>,
-    /// Over which it listens.
+    /// Its pub/sub connections to servers.
     streams: Vec<LinkId>,
     trial: Option<Box<greet::Trial>>,
 }
 
-/// One client's requests as they are read.
+/// The context in which one client's requests are dispatched.
 struct Visit<'v> {
     session: &'v mut Session,
     client: &'v mut Client,
@@ -194,12 +194,12 @@ impl Visit<'_> {
         !slots.iter().any(|slot| line.fenced.contains(slot)) || self.is_answered()
     }
 
-    /// Keeps a request, in case it has to be tried again.
+    /// Saves a request in case it has to be dispatched again.
     fn hold(&mut self, args: &[&[u8]]) {
         self.client.held = Some(args.iter().map(|arg| (*arg).into()).collect());
     }
 
-    /// Answers a request.
+    /// Answers a request with a reply from the proxy itself.
     fn say(&mut self, reply: &[u8]) {
         self.client.line.say(self.session.conn, reply, self.out);
     }
@@ -213,7 +213,7 @@ impl Visit<'_> {
 }
 
 impl Relay {
-    /// One that has not begun to listen.
+    /// Creates a relay, which starts listening on [`Event::Started`].
     pub fn new(setup: Setup) -> Self {
         Relay {
             behind: Vec::new(),
@@ -238,7 +238,7 @@ impl Relay {
         &self.setup.fronts[usize::from(front)].admission
     }
 
-    /// The names of commands at a server.
+    /// Returns the `rename-command` table that applies to a server.
     fn renames_at(&self, server: u32) -> &Renames {
         &self.admission(self.servers[server as usize].1).renames
     }
@@ -266,7 +266,7 @@ impl Relay {
         out.mail(from, letter);
     }
 
-    /// The client, if its connection's number has not been given to another.
+    /// Returns the client, unless its connection ID has been reused.
     fn client_of(&mut self, conn: ConnId, birth: u32) -> Option<&mut Client> {
         self.client_mut(conn).filter(|client| client.line.birth == birth)
     }

@@ -9,21 +9,21 @@ use client::{Credentials, Route, Target};
 use machine::{Action, Address, Event, Instant, Level, Machine, Now, Out, Signal};
 use wire::value::Value;
 
-/// What a scout is made from.
+/// Configuration of a [`Scout`].
 pub struct Quest {
     /// The Sentinels.
     pub sentinels: Vec<Target>,
-    /// As whom they are asked; none: without a password.
+    /// Credentials for the Sentinels and servers, if needed.
     pub credentials: Option<Credentials>,
-    /// What they call the primary.
+    /// The name under which the primary is monitored.
     pub master: String,
-    /// The port at which clients come in.
+    /// The port that clients connect to.
     pub port: u16,
-    /// Who passes them on: a [`Forwarder`](crate::Forwarder).
+    /// Address of the [`Forwarder`](crate::Forwarder) that receives the routes.
     pub forwarder: Address,
 }
 
-/// See the module's documentation.
+/// State machine that tracks the current primary by polling Sentinels.
 pub struct Scout {
     quest: Quest,
     sentinels: Vec<Sentinel>,
@@ -69,7 +69,7 @@ fn may_be_primary(server: &Poller) -> Option<bool> {
 }
 
 impl Scout {
-    /// One that has not connected yet.
+    /// Creates the state machine, which connects on its first wake-up.
     pub fn new(quest: Quest) -> Self {
         let words = ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", &quest.master];
         let poll = |target: &Target| Sentinel {

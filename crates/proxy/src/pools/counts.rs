@@ -1,8 +1,8 @@
-//! What nutcracker's stats port tells.
+//! Counters in the format of nutcracker's stats port.
 
 use super::Pool;
 
-/// What is counted for a pool. Those called connections, and queues, go down as well as up.
+/// Statistics of a pool. Connection and queue fields are gauges; the others only increase.
 #[derive(Clone, Default, Debug)]
 pub struct PoolCounts {
     /// Clients that closed their connection.
@@ -11,48 +11,48 @@ pub struct PoolCounts {
     pub client_err: u64,
     /// Clients that are connected.
     pub client_connections: u64,
-    /// How often a server was left out.
+    /// Number of server ejections.
     pub server_ejects: u64,
-    /// Requests that could not be passed on.
+    /// Requests that could not be forwarded.
     pub forward_error: u64,
-    /// Parts of requests for keys of several servers.
+    /// Fragments that multi-key requests were split into.
     pub fragments: u64,
     /// For each server, in the pool's order.
     pub servers: Vec<ServerCounts>,
 }
 
-/// What is counted for a server.
+/// Statistics of one server.
 #[derive(Clone, Default, Debug)]
 pub struct ServerCounts {
     /// Connections that the server closed.
     pub server_eof: u64,
     /// Connections that broke.
     pub server_err: u64,
-    /// Connections that ended since the server took too long.
+    /// Connections closed because of a timeout.
     pub server_timedout: u64,
-    /// Connections that stand.
+    /// Open connections.
     pub server_connections: u64,
-    /// When the server was last left out, in microseconds since 1970; 0: never.
+    /// Time of the last ejection in Unix microseconds, or 0.
     pub server_ejected_at: u64,
     /// Requests that were sent.
     pub requests: u64,
-    /// Their bytes.
+    /// Total size of those requests.
     pub request_bytes: u64,
-    /// Replies that came.
+    /// Replies received.
     pub responses: u64,
-    /// Their bytes.
+    /// Total size of those replies.
     pub response_bytes: u64,
     /// Requests that wait to be sent.
     pub in_queue: u64,
-    /// Their bytes.
+    /// Total size of the unsent requests.
     pub in_queue_bytes: u64,
     /// Requests that wait for a reply.
     pub out_queue: u64,
-    /// Their bytes.
+    /// Total size of the unanswered requests.
     pub out_queue_bytes: u64,
 }
 
-/// What is told of the process as a whole.
+/// Process-wide statistics.
 #[derive(Clone, Default, Debug)]
 pub struct Process {
     /// Name of the host.
@@ -61,20 +61,20 @@ pub struct Process {
     pub uptime: u64,
     /// Seconds since 1970.
     pub timestamp: u64,
-    /// Connections there have been.
+    /// Connections opened since the start.
     pub total_connections: u64,
-    /// Connections that stand.
+    /// Open connections.
     pub curr_connections: u64,
 }
 
 impl PoolCounts {
-    /// Zeros for a pool.
+    /// Returns zeroed counters for a pool.
     pub fn new(pool: &Pool) -> Self {
         PoolCounts { servers: vec![ServerCounts::default(); pool.servers.len()], ..Self::default() }
     }
 }
 
-/// The text that the stats port sends, with the spaces that nutcracker puts.
+/// Formats the stats port's JSON, with nutcracker's exact whitespace.
 pub fn json<'a>(
     process: &Process,
     pools: impl Iterator<Item = (&'a Pool, &'a PoolCounts)>,
@@ -154,7 +154,7 @@ fn numbers(fields: &[Field], text: &mut String) {
     }
 }
 
-/// A name that somebody chose, which may hold anything.
+/// Appends an arbitrary name as an escaped JSON string.
 fn string(name: &str, text: &mut String) {
     text.push('"');
     for c in name.chars() {

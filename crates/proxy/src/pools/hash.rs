@@ -1,9 +1,9 @@
-//! The numbers that nutcracker makes of keys.
+//! nutcracker's key hash functions.
 //!
-//! Several are not what their names promise: data lies where nutcracker's slips have put it, so
-//! they stay. Bytes from 0x80 on count as negative in some of them where C's `char` is signed, as
-//! on x86-64, and as positive elsewhere, as on ARM: a proxy that takes nutcracker's place on a
-//! host finds its keys.
+//! Several deviate from the algorithm they are named after. The deviations are kept because
+//! existing data is placed by them. Some treat bytes from 0x80 up as negative where C's `char` is
+//! signed (x86-64) and as positive elsewhere (ARM), so that a proxy replacing nutcracker on the
+//! same host finds its keys.
 
 mod checksums;
 mod fnv;
@@ -13,18 +13,18 @@ mod murmur;
 
 use core::ffi::c_char;
 
-/// A way to make a number of a key.
+/// A key hash function (the `hash` directive).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Hash {
-    /// Bob Jenkins's first, a byte at a time.
+    /// Bob Jenkins's one-at-a-time hash.
     OneAtATime,
     /// The first 32 bits of MD5.
     Md5,
-    /// CRC-16 with what ran over above its 16 bits.
+    /// CRC-16, including the overflow above bit 15.
     Crc16,
     /// 15 bits of a CRC-32.
     Crc32,
-    /// CRC-32 as everybody has it.
+    /// Standard CRC-32.
     Crc32a,
     /// The lower half of FNV-1 with 64 bits.
     Fnv1Of64,
@@ -43,7 +43,7 @@ pub enum Hash {
 }
 
 impl Hash {
-    /// All, by the names that a file gives them.
+    /// All variants by their configuration name.
     pub(crate) const NAMES: [(&str, Hash); 12] = [
         ("one_at_a_time", Hash::OneAtATime),
         ("md5", Hash::Md5),
@@ -59,7 +59,7 @@ impl Hash {
         ("jenkins", Hash::Jenkins),
     ];
 
-    /// The number of a key.
+    /// Hashes a key.
     pub fn of(self, key: &[u8]) -> u32 {
         match self {
             Hash::OneAtATime => jenkins::one_at_a_time(key),
@@ -78,12 +78,12 @@ impl Hash {
     }
 }
 
-/// The 128 bits of MD5 as four numbers: points of a server on the ring.
+/// Returns the MD5 of a label as four ketama ring points.
 pub(super) fn points(label: &[u8]) -> [u32; 4] {
     checksums::md5(label)
 }
 
-/// A byte as C widens a `char`.
+/// Widens a byte as C widens a `char` on this platform.
 fn widened(byte: u8) -> u32 {
     i32::from(byte as c_char) as u32
 }

@@ -1,8 +1,8 @@
-//! What stands in for twemproxy (nutcracker 0.5): its file, where it puts keys, what it counts.
+//! Compatibility with twemproxy (nutcracker 0.5): configuration, key distribution and statistics.
 //!
-//! [`Settings`] is a nutcracker.yml. A [`Pool`] of it listens at one place, and a [`Ring`] says
-//! which of its servers has a key: the very one that nutcracker would take, since data lies there
-//! already. [`counts`] holds what its stats port tells.
+//! [`Settings`] is a parsed nutcracker.yml. Each [`Pool`] listens on one address, and its [`Ring`]
+//! maps a key to the same server as nutcracker would, so existing data is found. [`counts`] holds
+//! the counters of the stats port.
 
 pub mod counts;
 pub(crate) mod filter;

@@ -1,20 +1,20 @@
-//! Which server of a pool has a key.
+//! Maps keys to the servers of a pool.
 
 use super::{Hash, Pool, hash};
 
 /// How keys are spread over the servers of a pool.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Distribution {
-    /// Points on a ring: when a server goes, only its own keys move.
+    /// Consistent hashing: removing a server moves only its own keys.
     Ketama,
-    /// The rest of a division by the sum of the weights.
+    /// The hash modulo the sum of the weights.
     Modula,
-    /// Any server, whatever the key and the weights.
+    /// A random server, regardless of key and weights.
     Random,
 }
 
 impl Distribution {
-    /// All, by the names that a file gives them.
+    /// All variants by their configuration name.
     pub(super) const NAMES: [(&str, Distribution); 3] = [
         ("ketama", Distribution::Ketama),
         ("modula", Distribution::Modula),
@@ -22,11 +22,11 @@ impl Distribution {
     ];
 }
 
-/// Where the keys of a pool are.
+/// The key-to-server mapping of a pool.
 ///
-/// Each distribution makes a number for a request, and each live server has points among the
-/// numbers. The request goes to the server of the first point that is not below the number; behind
-/// the last point the ring begins again.
+/// Each distribution computes a number for a request, and each live server has points in the number
+/// range. The request goes to the server of the first point at or above the number, wrapping around
+/// after the last point.
 #[derive(Clone, Debug)]
 pub struct Ring {
     hash: Hash,
@@ -34,9 +34,9 @@ pub struct Ring {
     distribution: Distribution,
     /// Name and weight of each server.
     servers: Vec<(String, u32)>,
-    /// In order.
+    /// Sorted by position.
     points: Vec<Point>,
-    /// How many numbers there are to a distribution that divides.
+    /// The modulus of the `modula` and `random` distributions.
     divisor: u64,
 }
 
@@ -47,7 +47,7 @@ struct Point {
 }
 
 impl Ring {
-    /// With every server of the pool live.
+    /// Builds the ring with all servers live.
     pub fn new(pool: &Pool) -> Self {
         let servers = pool.servers.iter().map(|server| (server.name.clone(), server.weight));
         let mut ring = Ring {
@@ -62,7 +62,7 @@ impl Ring {
         ring
     }
 
-    /// Spreads the keys over those servers that are live: one bool for each, in the pool's order.
+    /// Rebuilds the ring from the live servers. `live` has one entry per server, in pool order.
     pub fn rebuild(&mut self, live: &[bool]) {
         let all = self.servers.iter().zip(0..).zip(live);
         let live = all.filter(|(_, live)| **live);
@@ -76,8 +76,8 @@ impl Ring {
         (self.points, self.divisor) = (points, divisor);
     }
 
-    /// The index of the server that has `key`; None: no server is live. `chance` is any number: it
-    /// decides where [`Distribution::Random`] does, and only there.
+    /// Returns the index of the server for `key`, or `None` if no server is live. `chance` is an
+    /// arbitrary number that only [`Distribution::Random`] uses.
     pub fn place(&self, key: &[u8], chance: u32) -> Option<usize> {
         let first = self.points.first()?;
         if self.servers.len() == 1 {
@@ -97,8 +97,7 @@ impl Ring {
         if key.is_empty() { 0 } else { self.hash.of(self.tagged(key)) }
     }
 
-    /// What stands between the first opening character and the next closing one, if anything does;
-    /// else the whole key.
+    /// Returns the key's hash tag if it has a non-empty one, otherwise the whole key.
     fn tagged<'a>(&self, key: &'a [u8]) -> &'a [u8] {
         let Some((open, close)) = self.hash_tag else { return key };
         let Some(start) = key.iter().position(|byte| *byte == open) else { return key };
@@ -113,7 +112,7 @@ impl Ring {
 /// A server's index, name and weight.
 type Live<'a> = (u32, &'a str, u32);
 
-/// Rows of numbers from 0, as many for each server as it weighs, and how many there are in all.
+/// Gives each server a consecutive range as long as its weight. Also returns the total length.
 fn rows(servers: impl Iterator<Item = (u32, u32)>) -> (Vec<Point>, u64) {
     let mut end = 0;
     let mut points = Vec::new();
@@ -129,12 +128,12 @@ const POINTS: f32 = 160.0;
 /// The longest label a point is made from.
 const LONGEST_LABEL: usize = 272;
 
-/// Points all over the numbers, by digests of the servers' names.
+/// Computes ketama points from MD5 digests of the server names.
 fn ketama(servers: &[Live<'_>]) -> Vec<Point> {
     let sum: u64 = servers.iter().map(|(.., weight)| u64::from(*weight)).sum();
     let mut points = Vec::new();
     for (server, name, weight) in servers {
-        // In nutcracker's precision, step by step: another rounding is another ring.
+        // Same precision and order of operations as nutcracker: rounding changes the ring.
         let share = *weight as f32 / sum as f32;
         let digests = f64::from(share * POINTS / 4.0 * servers.len() as f32) + 1e-10;
         for digest in 0..(digests as f32).floor() as u32 {
@@ -143,7 +142,7 @@ fn ketama(servers: &[Live<'_>]) -> Vec<Point> {
             points.extend(hash::points(&label).map(|at| Point { at, server: *server }));
         }
     }
-    // Of equal points the first server's comes first.
+    // The sort is stable, so the earlier server wins a tie.
     points.sort_by_key(|point| point.at);
     points
 }

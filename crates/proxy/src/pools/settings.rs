@@ -1,4 +1,4 @@
-//! The settings in a nutcracker.yml.
+//! Parses and validates nutcracker.yml.
 
 mod places;
 mod pool;
@@ -14,52 +14,53 @@ use machine::Span;
 use tree::Section;
 use wrong::quoted;
 
-/// A whole file.
+/// A parsed configuration file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
-    /// The pools of Redis servers, in the order in which nutcracker tells of them. At least one.
+    /// The Redis pools, in nutcracker's order. Never empty.
     pub pools: Vec<Pool>,
-    /// Names of the pools of memcached servers, which nobody serves here.
+    /// Names of the memcached pools, which are not served.
     pub passed_over: Vec<String>,
 }
 
-/// Servers that share keys among them, and the one place at which clients reach them all.
+/// A set of servers that shard a keyspace, and the address on which clients reach them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pool {
-    /// What the file calls it.
+    /// The pool's name in the file.
     pub name: String,
-    /// Where its clients come in.
+    /// The listening socket.
     pub listen: Listen,
-    /// What is made of a key.
+    /// The key hash function.
     pub hash: Hash,
-    /// A key's part between these two, if there is one, is hashed in place of the whole.
+    /// Hash tag delimiters. If a key has a tag, only the tag is hashed.
     pub hash_tag: Option<(u8, u8)>,
     /// How hashes are spread over servers.
     pub distribution: Distribution,
-    /// How long a server may take to connect, or to answer a request. None: as long as it likes.
+    /// Connect and reply timeout for servers; `None` for no timeout.
     pub timeout: Option<Span>,
-    /// The most clients at a time, 0 for any number. nutcracker 0.5 reads it and limits nobody.
+    /// Maximum number of clients, or 0 for no limit. nutcracker 0.5 parses but ignores it.
     pub client_connections: u32,
-    /// Whether clients' connections are probed while they are idle.
+    /// Enables TCP keepalive on client connections.
     pub tcpkeepalive: bool,
-    /// Whether servers are connected to before a client asks for them.
+    /// Connects to the servers before the first request.
     pub preconnect: bool,
-    /// The password of the servers, which clients have to state as well.
+    /// The servers' password, which clients must also authenticate with.
     pub redis_auth: Option<Vec<u8>>,
-    /// The database that is chosen on each connection to a server.
+    /// The database selected on each server connection.
     pub redis_db: u32,
-    /// The most connections to each server: 1 or more.
+    /// Maximum number of connections per server; at least 1.
     pub server_connections: u32,
-    /// When servers that fail are left out, if they are (`auto_eject_hosts`).
+    /// The ejection policy, if `auto_eject_hosts` is set.
     pub eject: Option<Eject>,
-    /// The servers, in the order that [`Ring`](super::Ring) counts them in: by the length of the
-    /// name, then by the name, whatever order the file has.
+    /// The servers in the order that [`Ring`](super::Ring) indexes them: by name length, then by
+    /// name, regardless of their order in the file.
     pub servers: Vec<Server>,
-    /// Nodes of a cluster into which it moves; or has moved, if it has no servers.
+    /// Seed nodes of the cluster that the pool is migrating to, or has migrated to if it has no
+    /// servers.
     pub cluster: Vec<Target>,
 }
 
-/// Where a pool's clients come in.
+/// Options of a pool's listening socket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listen {
     /// The address, or a socket's path.
@@ -68,13 +69,13 @@ pub struct Listen {
     pub mode: Option<u32>,
     /// Length of the accept queue.
     pub backlog: u32,
-    /// Whether other processes may listen there as well.
+    /// Sets `SO_REUSEPORT`, so that other processes can share the address.
     pub reuseport: bool,
-    /// Whether commands are rejected that nutcracker rejects.
+    /// Rejects the commands that nutcracker rejects.
     pub filter_commands: bool,
 }
 
-/// An end of a connection.
+/// A TCP or Unix socket address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Place {
     /// Host and port.
@@ -83,23 +84,23 @@ pub enum Place {
     Unix(String),
 }
 
-/// When a server is left out, and its keys go to the others.
+/// When a failing server is ejected, so that its keys map to the other servers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Eject {
-    /// After how many failures in a row (`server_failure_limit`).
+    /// Consecutive failures before ejection (`server_failure_limit`).
     pub failures: u32,
-    /// For how long (`server_retry_timeout`).
+    /// Duration of the ejection (`server_retry_timeout`).
     pub pause: Span,
 }
 
 /// One server of a pool.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Server {
-    /// What it is known by, on the ring and in what is counted.
+    /// Its name on the ring and in statistics.
     pub name: String,
-    /// Where it is.
+    /// Its address.
     pub place: Place,
-    /// Its share, measured by the others': 1 or more.
+    /// Its relative weight; at least 1.
     pub weight: u32,
 }
 
@@ -112,7 +113,7 @@ impl Pool {
         !is_local && self.redis_auth.is_none() && !self.listen.filter_commands
     }
 
-    /// All that decides where a key is, as a text to compare.
+    /// Returns everything that determines key placement, as a string for comparison.
     pub fn layout(&self) -> String {
         let servers: Vec<_> = self.servers.iter().map(|one| (&one.name, one.weight)).collect();
         format!("{:?}", (self.hash, self.hash_tag, self.distribution, self.redis_db, servers))
@@ -120,7 +121,7 @@ impl Pool {
 }
 
 impl Settings {
-    /// Reads the bytes of a file.
+    /// Parses the contents of a configuration file.
     pub fn read(file: &[u8]) -> Result<Self, Wrong> {
         let text = text::decode(file)?;
         let sections = tree::sections(&text)?;
@@ -143,11 +144,11 @@ impl Settings {
         Ok(settings)
     }
 
-    /// A sentence for each pool that is not served as nutcracker would serve it.
+    /// Returns a warning for each pool that behaves differently than under nutcracker.
     pub fn remarks(&self) -> impl Iterator<Item = String> {
         let why = "is for memcached, and not served: it has no \"redis: true\"";
         let passed_over = move |name: &String| format!("Pool {} {why}", quoted(name));
-        // Whoever comes from nutcracker would find his keys gone.
+        // Keys written through nutcracker would appear to be missing.
         let moved = self.pools.iter().filter(|pool| pool.redis_auth.is_some() && pool.redis_db > 0);
         let exposed = self.pools.iter().filter(|pool| pool.is_exposed()).map(|pool| {
             format!(
@@ -160,15 +161,15 @@ impl Settings {
         self.passed_over.iter().map(passed_over).chain(exposed).chain(moved.map(|pool| {
             let (name, db) = (quoted(&pool.name), pool.redis_db);
             format!(
-                "Pool {name} uses database {db}. Beside \"redis_auth\", nutcracker 0.5 uses \
-                 database 0 whatever the file says: for keys that it has written, leave \
-                 \"redis_db\" out"
+                "Pool {name} uses database {db}. With \"redis_auth\", nutcracker 0.5 ignores \
+                 \"redis_db\" and uses database 0: remove \"redis_db\" to access the keys that \
+                 it has written"
             )
         }))
     }
 }
 
-/// Refuses a pool that has its name, or its place, from an earlier one.
+/// Rejects a pool with the same name or listen address as an earlier one.
 fn check_alone(pool: &Section, earlier: &[Section]) -> Result<(), Wrong> {
     let name = &pool.name;
     if earlier.iter().any(|other| other.name.text == name.text) {

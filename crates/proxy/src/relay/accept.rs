@@ -1,4 +1,4 @@
-//! Clients that come and go.
+//! Client connects and disconnects.
 
 use super::behind::Behind;
 use super::intake::FIRST_WINDOW;
@@ -10,7 +10,7 @@ use front::gate;
 use machine::{Action, CloseReason, ConnId, Instant, Now, Out, Peer, Token};
 
 impl Relay {
-    /// Somebody has connected.
+    /// Handles a new connection.
     pub(super) fn accepted(
         &mut self,
         conn: ConnId,
@@ -64,16 +64,16 @@ impl Relay {
         self.clients[at] = Some(Box::new(client));
     }
 
-    /// The other end sends no more. A server has ended; a client may want its replies all the same.
+    /// Handles EOF. A server connection is closed; a half-closed client still gets its replies.
     pub(super) fn finished(&mut self, conn: ConnId, out: &mut Out) {
         let client = match self.links.at(conn) {
             None => self.clients.get_mut(conn.0 as usize).and_then(Option::as_deref_mut),
             Some(_) => None,
         };
         match client {
-            // Requests of it may be unread. The event comes again when reading resumes.
+            // It may have unread requests. The event is repeated when reading resumes.
             Some(client) if client.full => out.act(Action::PauseReads { conn }),
-            // Nobody knows how long such a request would wait.
+            // A blocked or subscribed client could wait indefinitely.
             Some(client) if client.own.is_some() || !client.streams.is_empty() => out.close(conn),
             Some(client) if !client.line.is_empty() => {
                 client.waits = true;
@@ -85,7 +85,7 @@ impl Relay {
         }
     }
 
-    /// A client is gone: nobody waits for its replies.
+    /// Frees the state of a disconnected client.
     pub(super) fn departed(&mut self, conn: ConnId, why: CloseReason, now: Instant, out: &mut Out) {
         self.let_go(conn, out);
         self.sessions.close(conn);

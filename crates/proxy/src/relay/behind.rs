@@ -1,7 +1,7 @@
-//! What clients reach through a front: a pool of servers, or a cluster.
+//! The backend of a frontend: a pool of servers or a cluster.
 //!
-//! Data has *spots*: in a cluster the slots, in a pool the servers. Keys of one spot can be named
-//! in one request.
+//! Keys map to *shards*: hash slots in a cluster, servers in a pool. One
+//! request can name several keys of the same shard.
 
 use super::cluster::Cluster;
 use super::link::{Link, Stage};
@@ -9,35 +9,35 @@ use crate::pools::counts::PoolCounts;
 use crate::pools::{Pool, Ring};
 use machine::{Instant, Level, NetError, Now, Out, Span};
 
-/// See the module's documentation.
+/// The runtime state of a backend.
 pub(crate) enum Behind {
     Cluster(Box<Cluster>),
     Pool(Box<Members>),
 }
 
-/// A pool, and how its servers are.
+/// A pool and the health of its servers.
 pub(crate) struct Members {
     pub(crate) pool: Pool,
     ring: Ring,
-    /// For each server, by which number its first connection is known.
+    /// For each server, the server index of its first connection.
     pub(crate) first: Vec<u32>,
     health: Vec<Health>,
     pub(crate) counts: PoolCounts,
-    /// Rises when the pool is another one.
+    /// Incremented when the pool is reconfigured.
     pub(crate) version: u32,
-    /// When the next server that was left out may come back.
+    /// When the next ejected server is restored.
     pub(crate) again: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Health {
     failures: u32,
-    /// Until when it is left out.
+    /// End of the current ejection.
     out: Option<Instant>,
 }
 
 impl Behind {
-    /// The spot of a key; none: no server is there for it.
+    /// Returns the shard of a key, or `None` if no server is live.
     #[inline]
     pub(crate) fn spot(&self, key: &[u8], chance: u32) -> Option<u16> {
         match self {
@@ -46,7 +46,7 @@ impl Behind {
         }
     }
 
-    /// The server of a spot, by the first of its numbers; and how many it has.
+    /// Returns the first server index of a shard's owner, and its number of connections.
     #[inline]
     pub(crate) fn owner(&self, spot: u16) -> Option<(u32, u32)> {
         match self {
@@ -58,7 +58,7 @@ impl Behind {
         }
     }
 
-    /// A spot of each server.
+    /// Returns one shard of each live server.
     pub(crate) fn spots(&self) -> Vec<u16> {
         match self {
             Behind::Cluster(cluster) => cluster.spots.clone(),
@@ -69,8 +69,8 @@ impl Behind {
         }
     }
 
-    /// The spot of all channels: servers of a pool pass no messages on, and those of a cluster
-    /// count only their own listeners.
+    /// Returns the shard used for all pub/sub channels. Pool servers do not propagate messages, and
+    /// cluster nodes count only their own subscribers.
     pub(crate) fn spot_of_channels(&self) -> u16 {
         match self {
             Behind::Cluster(_) => 0,
@@ -78,7 +78,7 @@ impl Behind {
         }
     }
 
-    /// A connection to one of its servers could not be made, or is over.
+    /// Records that a server connection failed or was closed.
     pub(crate) fn lost(&mut self, link: &Link, why: Option<NetError>, now: Now, out: &mut Out) {
         let members = match self {
             Behind::Cluster(cluster) => return cluster.doubt(now.mono),
@@ -94,7 +94,7 @@ impl Behind {
         }
     }
 
-    /// Rises whenever a spot has another owner.
+    /// Returns a counter that increases whenever a shard changes owner.
     #[inline]
     pub(crate) fn version(&self) -> u32 {
         match self {
@@ -112,7 +112,7 @@ impl Members {
         Members { pool, ring, first, health, counts, version: 0, again: None }
     }
 
-    /// Goes on counting where another one of the same name stopped.
+    /// Carries the statistics over from the previous configuration of the pool.
     pub(crate) fn take_counts(&mut self, old: &Members) {
         let own = std::mem::take(&mut self.counts.servers);
         self.counts = PoolCounts { servers: own, ..old.counts.clone() };
@@ -124,20 +124,19 @@ impl Members {
         }
     }
 
-    /// Whether any server is left out.
+    /// Returns whether any server is ejected.
     pub(crate) fn lacks_servers(&self) -> bool {
         self.again.is_some()
     }
 
-    /// A server has answered.
+    /// Resets a server's failure count after a reply.
     pub(crate) fn works(&mut self, server: u32) {
         if let Some(index) = self.index(server) {
             self.health[index].failures = 0;
         }
     }
 
-    /// Which of the pool's servers has this number among its connections'; none: it belongs to the
-    /// pool no longer.
+    /// Maps a server index to its position in the pool, or `None` if it was removed from the pool.
     pub(crate) fn index(&self, server: u32) -> Option<usize> {
         let ways = self.pool.server_connections.max(1);
         self.first.iter().position(|first| (*first..*first + ways).contains(&server))
@@ -156,10 +155,10 @@ impl Members {
         self.counts.server_ejects += 1;
         self.counts.servers[index].server_ejected_at = now.wall.0;
         let name = &self.pool.servers[index].name;
-        out.log(Level::Notice, format_args!("{name} fails, and is left out for a time"));
+        out.log(Level::Notice, format_args!("Ejecting {name} for server_retry_timeout"));
     }
 
-    /// Brings back who was left out for long enough.
+    /// Restores the servers whose ejection has ended, and rebuilds the ring.
     pub(crate) fn rebuild(&mut self, now: Instant) {
         for health in &mut self.health {
             health.out.take_if(|until| *until <= now);
@@ -170,10 +169,10 @@ impl Members {
     }
 }
 
-/// How long a request may look for its server: a failover is over by then.
+/// How long a request is retried; long enough for a failover.
 pub(crate) const PATIENCE: Span = Span::secs(5);
-/// How long a request waits before it is tried again.
+/// Delay before a request is retried.
 pub(crate) const PAUSE: Span = Span::millis(20);
-/// What it is answered when it has looked in vain.
+/// The reply after the retry timeout.
 pub(crate) const ABSENT: &[u8] =
     b"-CLUSTERDOWN The server for this request was not found in time\r\n";

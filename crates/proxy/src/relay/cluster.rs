@@ -1,4 +1,4 @@
-//! What is known of a cluster: who owns which slots.
+//! The proxy's slot map of a cluster, and parsing of CLUSTER SLOTS and redirects.
 
 use super::login::{Login, LoginId, Logins};
 use super::probe::Probes;
@@ -8,53 +8,53 @@ use std::collections::BTreeMap;
 use wire::slot::SLOTS;
 use wire::value::{self, Value};
 
-/// Where a cluster is found, and as whom its nodes are asked about it.
+/// The seed nodes of a cluster, and the credentials for reading its slot map.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Seeds {
-    /// Some of its nodes.
+    /// Addresses of some of the nodes.
     pub nodes: Vec<Target>,
-    /// None: without a password.
+    /// `None` if no authentication is needed.
     pub credentials: Option<Credentials>,
 }
 
-/// See the module's documentation.
+/// The slot map of a cluster and its refresh state.
 pub(crate) struct Cluster {
     pub(crate) seeds: Seeds,
     login: Option<LoginId>,
-    /// The server of each slot; [`NOBODY`] where none is known.
+    /// The owner of each slot, or [`NOBODY`] if unknown.
     owners: Vec<u32>,
-    /// The servers that own any.
+    /// The servers that own slots.
     pub(crate) servers: Vec<u32>,
-    /// A slot of each of them, in an order that a failover does not change.
+    /// One slot of each such server, in an order that is stable across failovers.
     pub(crate) spots: Vec<u16>,
-    /// Rises whenever a slot has another owner.
+    /// Incremented whenever a slot changes owner.
     pub(crate) version: u32,
     pub(crate) question: Question,
-    /// The slot map of the node that this proxy is part of, which then asks no other.
+    /// The slot map of the node that embeds this proxy. If set, no other node is queried.
     pub(crate) own_map: Option<Vec<u8>>,
     pub(crate) probes: Probes,
 }
 
-/// The question who owns what.
+/// State of the periodic CLUSTER SLOTS query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Question {
-    /// When it is asked next.
+    /// When the next query is sent.
     pub(crate) due: Instant,
-    /// Since when an answer is missing.
+    /// When the outstanding query was sent.
     pub(crate) asked: Option<Instant>,
-    /// How often it was asked: each time somebody else is.
+    /// Number of queries so far; used to rotate through the nodes.
     pub(crate) count: usize,
-    /// How often in a row there was no answer.
+    /// Consecutive failed queries.
     pub(crate) failures: u32,
 }
 
 /// No server.
 const NOBODY: u32 = u32::MAX;
-/// How often the question is asked when all goes well.
+/// Normal refresh interval.
 const EVERY: Span = Span::secs(10);
-/// How soon it may be asked again.
+/// Minimum delay before another refresh.
 const PAUSE: Span = Span::millis(50);
-/// When somebody else is asked.
+/// Timeout after which the next node is queried.
 const PATIENCE: Span = Span::secs(1);
 
 impl Cluster {
@@ -78,7 +78,7 @@ impl Cluster {
         self.probes.deadline().map_or(self.question.due, |due| due.min(self.question.due))
     }
 
-    /// Forgets what is known, if the seeds are others. Gives the login that is not used any more.
+    /// Resets the slot map if the seeds have changed. Returns the login that is no longer used.
     pub(crate) fn begin_anew(&mut self, seeds: Seeds) -> Option<LoginId> {
         if self.seeds == seeds {
             return None;
@@ -87,7 +87,7 @@ impl Cluster {
         std::mem::replace(self, Cluster { version, probes, ..Cluster::new(seeds) }).login
     }
 
-    /// As whom we ask.
+    /// Returns the login for the proxy's own queries.
     pub(crate) fn login(&mut self, logins: &mut Logins) -> LoginId {
         let credentials = self.seeds.credentials.clone();
         *self.login.get_or_insert_with(|| logins.join(&Login { credentials, ..Login::default() }))
@@ -98,13 +98,13 @@ impl Cluster {
         self.owners.get(usize::from(slot)).copied().filter(|server| *server != NOBODY)
     }
 
-    /// What is known may be wrong: the question is asked soon.
+    /// Schedules an early refresh because the slot map may be stale.
     pub(crate) fn doubt(&mut self, now: Instant) {
         let soon = self.question.asked.map_or(now + PAUSE, |asked| asked + PATIENCE);
         self.question.due = self.question.due.min(soon);
     }
 
-    /// Whether it is to be asked now.
+    /// Returns whether a refresh is due, and if so marks it as started.
     pub(crate) fn ask(&mut self, now: Instant) -> bool {
         let question = &mut self.question;
         if question.due > now {
@@ -116,7 +116,7 @@ impl Cluster {
         true
     }
 
-    /// There was no answer, or none that could be used.
+    /// Records a failed refresh and backs off.
     pub(crate) fn unanswered(&mut self, now: Instant) {
         self.question.asked = None;
         let pause = Span(PAUSE.0 << self.question.failures.min(5));
@@ -124,7 +124,7 @@ impl Cluster {
         self.question.due = now + pause;
     }
 
-    /// A slot has another owner.
+    /// Applies a MOVED redirect.
     pub(crate) fn moved(&mut self, slot: u16, server: u32) {
         if let Some(owner) = self.owners.get_mut(usize::from(slot))
             && *owner != server
@@ -137,7 +137,7 @@ impl Cluster {
         }
     }
 
-    /// The answer: ranges of slots, and the server of each.
+    /// Replaces the slot map with these ranges and their owners.
     pub(crate) fn told(&mut self, ranges: &[(u16, u16, u32)], now: Instant) {
         let mut owners = vec![NOBODY; SLOTS];
         for (first, last, server) in ranges {
@@ -147,7 +147,7 @@ impl Cluster {
             self.version += 1;
             self.owners = owners;
         }
-        // Each one's highest slot, since tools move the lowest first.
+        // Use each server's highest slot, because resharding tools migrate the lowest first.
         let mut highest = BTreeMap::new();
         for (_, last, server) in ranges {
             let slot = highest.entry(*server).or_insert(*last);
@@ -161,8 +161,7 @@ impl Cluster {
     }
 }
 
-/// The reply to CLUSTER SLOTS: ranges and their primaries. A node that does not know its own
-/// address is where it was `asked`.
+/// Parses a CLUSTER SLOTS reply into ranges and primaries. An empty host means that of `asked`.
 pub(crate) fn read(reply: &[u8], asked: &Target) -> Option<Vec<(u16, u16, Target)>> {
     let (value, _) = value::decode(reply).ok()??;
     let Value::Array(ranges) = value.unattributed() else { return None };
@@ -185,21 +184,21 @@ fn read_range(range: &Value, asked: &Target) -> Option<(u16, u16, Target)> {
     (first <= last).then_some((first, last, Target { host, port: u16::try_from(*port).ok()? }))
 }
 
-/// What an error says about where a request belongs, or when.
+/// An error reply that calls for a retry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Redirect {
-    /// The slot is there now.
+    /// MOVED: the slot has a new owner.
     Moved(u16, Target),
-    /// This request is for that node, if ASKING goes before it.
+    /// ASK: send this request to the given node, preceded by ASKING.
     Ask(Target),
-    /// It may be answered a little later.
+    /// A transient error: retry after a delay.
     Later,
 }
 
-/// What stands before the reason when EXEC is refused.
+/// Prefix of the error with which EXEC is rejected.
 const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
-/// Refusals that pass, word for word: a script that has written may end with similar ones.
+/// Transient errors. They must match exactly: a script may return a similar error after writing.
 const PASSING: [&str; 11] = [
     "TRYAGAIN Multiple keys request during rehashing of slot",
     "CLUSTERDOWN The cluster is down",
@@ -211,11 +210,11 @@ const PASSING: [&str; 11] = [
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
     "READONLY You can't write against a read only replica.",
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
-    // Redis 7.0 says so, too, when the key has moved.
+    // Redis 7.0 also returns this when the key has been migrated.
     "UNBLOCKED the stream key no longer exists",
 ];
 
-/// Reads an error; none: it is the client's.
+/// Classifies an error reply. `None` means that it is passed to the client.
 pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
     let text = std::str::from_utf8(error).ok()?.trim_end();
     let text = text.strip_prefix(DISCARDED).or(text.strip_prefix('-'))?;

@@ -1,4 +1,4 @@
-//! Clients whose next request cannot be taken in yet, since no server is known for it.
+//! Defers clients whose next request has no known server yet.
 
 use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
 use super::link::Owner;
@@ -6,7 +6,7 @@ use super::{Relay, Visit};
 use machine::{ConnId, Instant, Now, Out};
 use std::collections::VecDeque;
 
-/// Who tries again, and when: the earliest first.
+/// The deferred clients and their retry times, earliest first.
 #[derive(Default)]
 pub(super) struct Deferred(VecDeque<(Instant, Owner)>);
 
@@ -17,8 +17,8 @@ impl Deferred {
 }
 
 impl Relay {
-    /// Has a client offer its request again in a moment. True: it has tried for long enough, and
-    /// the request is refused.
+    /// Schedules the client's request to be dispatched again shortly. Returns true if it has timed
+    /// out and was answered with an error instead.
     #[cold]
     pub(super) fn defer(&mut self, visit: &mut Visit<'_>) -> bool {
         if !visit.is_answered() {
@@ -38,7 +38,7 @@ impl Relay {
         false
     }
 
-    /// The same for the request that a client holds, which a server did not take.
+    /// Defers the client's held request, which a server did not accept.
     #[cold]
     pub(super) fn defer_held(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         let mut refused = false;
@@ -51,7 +51,7 @@ impl Relay {
         }
     }
 
-    /// Lets those try again whose moment is over.
+    /// Resumes the deferred clients that are due.
     pub(super) fn resume_deferred(&mut self, now: Now, out: &mut Out) {
         while let Some((_, owner)) = self.deferred.0.pop_front_if(|(at, _)| *at <= now.mono) {
             if self.client_mut(owner.conn).is_some_and(|client| client.line.birth == owner.birth) {

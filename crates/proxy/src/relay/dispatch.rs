@@ -1,4 +1,4 @@
-//! What becomes of a request.
+//! Request dispatch: admission checks, routing by key and choice of server connection.
 
 use super::behind::Behind;
 use super::large::LARGE;
@@ -19,8 +19,8 @@ pub(super) struct Sending<'r> {
 }
 
 impl Relay {
-    /// Takes a request in, of which `raw` is the whole; false: it has to wait until the client's
-    /// earlier ones are answered.
+    /// Dispatches a request whose encoded form is `raw`. Returns false if it must wait until the
+    /// client's earlier requests are answered.
     #[inline]
     pub(super) fn request(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
         let row = self.admission(visit.client.front).renames.find(args[0]);
@@ -34,7 +34,7 @@ impl Relay {
         }
     }
 
-    /// The key of a request that needs nothing but routing by it, and whether the request writes.
+    /// For a plain single-key request, returns the key and whether the request writes.
     #[inline]
     pub(super) fn only_key<'a>(
         &self,
@@ -55,7 +55,7 @@ impl Relay {
             && !row.is_some_and(filter::accepts)
     }
 
-    /// A request about one key.
+    /// Routes a single-key request.
     #[inline]
     pub(super) fn of_key(
         &mut self,
@@ -69,7 +69,7 @@ impl Relay {
         })
     }
 
-    /// Calls `send` with the spot of a key, unless the request has to wait: then it returns false.
+    /// Calls `send` with the shard of a key. Returns false instead if the request must wait.
     #[inline]
     pub(super) fn route_by(
         &mut self,
@@ -89,8 +89,8 @@ impl Relay {
         true
     }
 
-    /// Whether a request that is sent now runs after the client's earlier ones, which may be on
-    /// their way to a former owner. If not, the client waits for these.
+    /// Returns whether a request sent now would run after the client's earlier ones, which may be
+    /// in flight to a former owner. If not, the client waits for them.
     #[inline]
     pub(super) fn is_in_order(&self, visit: &mut Visit<'_>) -> bool {
         let version = self.behind[usize::from(visit.client.front)].version();
@@ -101,21 +101,20 @@ impl Relay {
         true
     }
 
-    /// A request with several keys of this spot is sent.
+    /// Records that a multi-key request for this shard is in flight.
     pub(super) fn fence(&self, spot: u16, visit: &mut Visit<'_>) {
         if let Behind::Cluster(_) = self.behind[usize::from(visit.client.front)] {
             visit.client.line.fenced.insert(spot);
         }
     }
 
-    /// Sends a request to the server of a spot, which answers it.
+    /// Forwards a request to the owner of its shard.
     #[inline]
     pub(super) fn pass_on(&mut self, sending: &Sending<'_>, visit: &mut Visit<'_>) {
         self.pass_on_behind(sending, 0, visit);
     }
 
-    /// The same for several requests that belong together: so many replies come before the one that
-    /// the client gets.
+    /// Forwards a group of requests. The first `passed` replies are not sent to the client.
     #[inline]
     pub(super) fn pass_on_behind(
         &mut self,
@@ -129,7 +128,7 @@ impl Relay {
         self.send_for(place, sending, passed, visit);
     }
 
-    /// Sends what a part of a client's request came to.
+    /// Forwards one fragment of a client's request.
     #[inline]
     pub(super) fn send_for(
         &mut self,
@@ -144,7 +143,7 @@ impl Relay {
         self.send((front, login), expected, sending.request, visit.now.mono, visit.out);
     }
 
-    /// Sends a request to the server of its spot, or keeps it until there is one.
+    /// Sends a request to the owner of its shard, or queues it for retry if there is none.
     #[inline]
     pub(super) fn send(
         &mut self,
@@ -164,7 +163,7 @@ impl Relay {
         {
             return self.send_alone((first, place), expected, request, out);
         }
-        // A client's requests take one way, so that they run in their order.
+        // All requests of a client use the same connection, which preserves their order.
         let way = match expected.whom {
             Whom::Client(place) if connections > 1 => place.conn.0 % connections,
             _ => 0,
@@ -194,7 +193,7 @@ impl Relay {
         self.links.push(link, expected, request);
     }
 
-    /// A request that is not simply about one key.
+    /// Dispatches any request that is not a plain single-key request.
     pub(super) fn other(
         &mut self,
         row: Option<&'static Command>,
@@ -259,7 +258,7 @@ impl Relay {
         Ok(row)
     }
 
-    /// All servers of a pool are left out.
+    /// Rejects a request because all servers of the pool are ejected.
     #[cold]
     pub(super) fn no_server(&mut self, visit: &mut Visit<'_>) {
         if let Behind::Pool(members) = &mut self.behind[usize::from(visit.client.front)] {

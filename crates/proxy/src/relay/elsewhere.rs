@@ -1,4 +1,4 @@
-//! Redirects and lost connections: which requests are sent again, and where to.
+//! Handles redirects and lost server connections: which requests are retried, and where.
 
 use super::Relay;
 use super::behind::{Behind, PATIENCE};
@@ -20,8 +20,8 @@ const UNKNOWN: &[u8] = b"-ERR The server was lost before it answered: this may h
     or not\r\n";
 
 impl Relay {
-    /// The oldest request of a connection has got this error. Whether it is a redirect or a passing
-    /// rejection; then the request is taken care of.
+    /// Handles an error reply to a connection's oldest request. Returns true if it was a redirect
+    /// or a transient error, in which case the request has been taken over for retry.
     #[cold]
     pub(super) fn goes_elsewhere(
         &mut self,
@@ -70,7 +70,7 @@ impl Relay {
         let (server, login, expected) = (link.server, link.login, link.expected.front()?.clone());
         let bytes = link.kept.all()[..expected.len].to_vec();
         self.pass(id, now);
-        // Those that were sent behind it come back as well, in their order; no more may follow.
+        // Requests pipelined after it are redirected too, in order; no new ones may overtake them.
         self.client_of(place.conn, place.birth)?.waits = true;
         let mut retry = Retry { front: self.servers[server as usize].1, login, expected, bytes };
         retry.expected.comes_back(now);
@@ -79,13 +79,13 @@ impl Relay {
         Some((retry, was_asking))
     }
 
-    /// A client's retries wait for what it has sent over this connection.
+    /// Delays a client's retries until its other requests on this connection are answered.
     pub(super) fn hold_retries(&mut self, id: LinkId, place: Place) {
         if let Some(link) = self.links.get_mut(id) {
             let is_own =
                 |it: &Expected| matches!(it.whom, Whom::Client(it) if it.conn == place.conn);
             let sent = link.traffic.requests;
-            // It may be blocked for long, or the connection may be for others by now.
+            // A dedicated connection may block for long, or be reused by other clients.
             if link.owner.is_none() && link.expected.iter().any(is_own) {
                 self.retries.add_barrier(place.conn, id, sent);
             }
@@ -110,7 +110,7 @@ impl Relay {
         has_it
     }
 
-    /// Acts on an error that the node at the other end of `id` has made itself.
+    /// Acts on an error that is known to come from the node itself, not from a script.
     fn redirect(
         &mut self,
         id: LinkId,
@@ -131,7 +131,7 @@ impl Relay {
             _ => Cause::Rejected(error.to_vec()),
         };
         if retry.expected.alone && self.is_transaction(retry.front, &retry.bytes) {
-            // What was watched is elsewhere now, and may have changed on its way.
+            // The watched keys have been migrated and may have changed.
             return self.deliver_nothing(place, now, out);
         }
         let is_next = !self.retries.precedes(place) && now.mono < retry.expected.since + PATIENCE;
@@ -208,7 +208,7 @@ impl Relay {
         self.deliver(place, if reply.is_empty() { UNKNOWN } else { &error }, now, out);
     }
 
-    /// Takes note of what a node's error says about where a request belongs.
+    /// Updates the slot map from a redirect error, and returns the parsed redirect.
     pub(super) fn learn_from(
         &mut self,
         id: LinkId,
@@ -229,14 +229,14 @@ impl Relay {
         Some(redirect)
     }
 
-    /// Answers EXEC as if what was watched had changed.
+    /// Answers EXEC with a null, as if a watched key had changed.
     fn deliver_nothing(&mut self, place: Place, now: Now, out: &mut Out) {
         let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
         let nothing: &[u8] = if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
         self.deliver(place, nothing, now, out);
     }
 
-    /// The number of a server behind a front.
+    /// Returns the index of a frontend's server, registering the server if it is new.
     pub(super) fn server(&mut self, target: &Target, front: u16) -> u32 {
         let known = self.servers.iter().position(|(at, of)| at == target && *of == front);
         known.unwrap_or_else(|| {
@@ -245,7 +245,7 @@ impl Relay {
         }) as u32
     }
 
-    /// A connection to a server could not be made, or is over.
+    /// Handles a failed or closed server connection: retries or fails its pending requests.
     pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
         let Some(mut link) = self.links.remove(id, out) else { return };
         let ready = matches!(link.stage, Stage::Ready(_));
@@ -258,7 +258,7 @@ impl Relay {
                 return self.defer_held(owner.conn, now, out);
             }
             if link.streams {
-                // It may have missed messages: as with a server that is lost, it begins anew.
+                // The subscriber may have missed messages, so it must reconnect and resubscribe.
                 return out.close_after_flush(owner.conn);
             }
         }
@@ -270,7 +270,7 @@ impl Relay {
             None => UNKNOWN.to_vec(),
         };
         self.behind[usize::from(front)].lost(&link, why, now, out);
-        // What was to leave at the end of this turn has not left.
+        // Bytes queued in this event-loop iteration have not been sent.
         let mut sent = if ready { link.kept.len() - link.unsent } else { 0 };
         let (server, login, sent_words) =
             (link.server, link.login, link.kept.unsent_words.is_none());
@@ -307,7 +307,7 @@ impl Relay {
         }
     }
 
-    /// A request that has lost its node, and has not been executed or changes nothing.
+    /// Retries a request that lost its connection and is read-only or was never sent.
     fn retry_lost(&mut self, place: Place, mut retry: Retry, now: Now, out: &mut Out) {
         if let Some(client) = self.client_of(place.conn, place.birth) {
             client.waits = true;
@@ -326,7 +326,7 @@ impl Relay {
         }
     }
 
-    /// It is time for something.
+    /// Runs the timers that are due.
     pub(super) fn wake(&mut self, now: Now, out: &mut Out) {
         self.run_retries(now, out);
         self.resume_deferred(now, out);
@@ -352,7 +352,7 @@ impl Relay {
         }
     }
 
-    /// Asks a node who owns what: each time the next one.
+    /// Sends CLUSTER SLOTS to the next node in rotation.
     pub(super) fn question(&mut self, front: u16, now: Instant, out: &mut Out) {
         let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] else { return };
         if let Some((map, node)) = cluster.own_map.clone().zip(cluster.seeds.nodes.first().cloned())

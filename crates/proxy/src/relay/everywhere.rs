@@ -1,4 +1,4 @@
-//! Requests without keys: for all servers, for any, or for none.
+//! Requests without keys: sent to all servers, sent to any one, or rejected.
 
 use super::dispatch::Sending;
 use super::join::{How, Join, Walk};
@@ -10,7 +10,7 @@ use wire::number;
 use wire::request::encode;
 
 impl Relay {
-    /// A request that names no key. False: it has to wait.
+    /// Dispatches a request without keys. Returns false if it must wait.
     pub(super) fn everywhere(
         &mut self,
         row: &Command,
@@ -46,8 +46,8 @@ impl Relay {
         true
     }
 
-    /// A spot for what any server can do: the same one each time for a client. As long as none is
-    /// known, whoever turns out to own the first slot will do.
+    /// Returns a shard for a request that any server can run, the same one each time for a client.
+    /// Falls back to shard 0 while no server is known.
     pub(super) fn any(&self, visit: &Visit<'_>) -> u16 {
         let spots = self.behind[usize::from(visit.client.front)].spots();
         let at = visit.client.line.birth as usize % spots.len().max(1);
@@ -63,14 +63,14 @@ impl Relay {
         }
     }
 
-    /// SCAN: one server after another.
+    /// Forwards SCAN, which iterates over the servers in turn.
     fn walk(&mut self, args: &[&[u8]], spots: &[u16], visit: &mut Visit<'_>) {
         let Some(cursor) = number::parse_u64(args[1]) else {
             return visit.refuse("ERR invalid cursor");
         };
         let (server, cursor) = Walk::split(cursor, spots.len() as u64);
         let Some(spot) = spots.get(server as usize) else {
-            // There were more servers when the walk began.
+            // There were more servers when the scan began.
             return visit.say(b"*2\r\n$1\r\n0\r\n*0\r\n");
         };
         let cursor = cursor.to_string();
@@ -88,20 +88,20 @@ fn newest(args: &[&[u8]]) -> How {
     How::Newest(args.get(2).map_or(10, |count| number::parse_usize(count).unwrap_or(usize::MAX)))
 }
 
-/// Whether a command that is not about data changes nothing, and can be asked again.
+/// Returns whether a non-data command has no side effects and is safe to retry.
 fn only_tells(row: &Command) -> bool {
     use CommandId::{ConfigGet, Info, Pubsub, ScriptExists, ScriptLoad, Time};
     matches!(row.id, Info | Time | ConfigGet | ScriptExists | ScriptLoad)
         || matches!(row.parent.unwrap_or(row.id), CommandId::Command | Pubsub)
 }
 
-/// Whether one server's reply to a command would be only a part of the truth.
+/// Returns whether a command needs the replies of all servers.
 pub(super) fn is_for_all(row: &Command) -> bool {
     row.id == CommandId::Scan
         || !matches!(row.id, CommandId::Info | CommandId::Ping) && how(row).is_some()
 }
 
-/// How the replies of all servers are joined; none: one server is enough.
+/// Returns how the servers' replies are merged, or `None` if one server is enough.
 fn how(row: &Command) -> Option<How> {
     match row.id {
         CommandId::Info => return Some(How::Info),
@@ -121,19 +121,19 @@ fn how(row: &Command) -> Option<How> {
         Some("agg_sum") => How::Sum,
         Some("agg_min") => How::Least,
         Some("agg_logical_and") => How::And,
-        // One of them tells enough.
+        // One server's reply is enough.
         Some(_) => return None,
     })
 }
 
-/// Why a command is not for those who cannot say to which server they speak.
+/// Returns the error for a command that is not supported through a proxy.
 pub(super) fn refusal(row: &Command) -> Option<String> {
     let parent = row.parent.unwrap_or(row.id);
     let why = match parent {
         CommandId::Wait | CommandId::Waitaof => {
-            "it would tell of other clients' writes. Set min-replicas-to-write instead"
+            "it would count other clients' writes. Set min-replicas-to-write instead"
         }
-        CommandId::Cluster => "its clients need not know the cluster",
+        CommandId::Cluster => "the proxy hides the cluster topology",
         CommandId::Client => "connections to servers are shared",
         CommandId::Script if row.id == CommandId::ScriptDebug => {
             "connections to servers are shared"
@@ -151,14 +151,14 @@ pub(super) fn refusal(row: &Command) -> Option<String> {
         | CommandId::Bgsave
         | CommandId::Bgrewriteaof
         | CommandId::Swapdb
-        | CommandId::Module => "it is for one server. Connect to that",
+        | CommandId::Module => "it applies to one server. Connect to that server directly",
         _ => return None,
     };
     let name = spoken(row);
     Some(format!("ERR {name} is not possible through a proxy: {why}"))
 }
 
-/// A command's name as people write it.
+/// Returns a command's name for error messages, such as `CLIENT KILL`.
 pub(super) fn spoken(row: &Command) -> String {
     row.full_name().to_string().to_ascii_uppercase().replace('|', " ")
 }

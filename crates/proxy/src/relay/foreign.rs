@@ -18,9 +18,9 @@ use wire::value::{self, Value};
 /// How to handle such a command.
 #[derive(Clone, Copy)]
 pub(super) enum Foreign {
-    /// As this one, whose new name it is.
+    /// It is a new name for this command.
     Renamed(&'static Command),
-    /// By the key at this position.
+    /// Routed by the key at this argument position.
     Keyed { key: usize, writes: bool, blocks: bool },
     /// It has no key at a fixed position. Only a cluster can redirect it to the right node.
     Keyless,
@@ -54,7 +54,7 @@ impl Foreign {
 }
 
 impl Relay {
-    /// The command that a name stands for behind a front, if it is in the table.
+    /// Looks up a command by the name that it has on a frontend's servers.
     pub(super) fn command_named(&self, front: u16, name: &[u8]) -> Option<&'static Command> {
         self.admission(front).renames.find(name).or_else(|| {
             match self.foreign.get(&(front, name.to_ascii_lowercase()))? {
@@ -64,7 +64,7 @@ impl Relay {
         })
     }
 
-    /// Takes in a request with an unknown command; false: it has to wait.
+    /// Dispatches a request with an unknown command. Returns false if it must wait.
     #[cold]
     pub(super) fn unknown(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
         let (front, session) = (visit.client.front, &mut *visit.session);
@@ -122,7 +122,7 @@ impl Relay {
         }
     }
 
-    /// Asks a server about a command. The client keeps its request meanwhile.
+    /// Sends COMMAND INFO for a command. The client's request is held meanwhile.
     fn look_up(&mut self, args: &[&[u8]], visit: &mut Visit<'_>) -> bool {
         if !visit.is_answered() {
             return false;
@@ -144,7 +144,7 @@ impl Relay {
         true
     }
 
-    /// A server has answered COMMAND INFO: the client's request is taken in again, or rejected.
+    /// Handles the COMMAND INFO reply: dispatches the held request again, or rejects it.
     #[cold]
     pub(super) fn looked_up(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
         let Some(client) = self.client_of(place.conn, place.birth) else { return };

@@ -1,4 +1,4 @@
-//! Where clients come in, and what that leads to: at the start, and when it is changed.
+//! Opens frontends at startup and reconfigures them on reload.
 
 use super::behind::{Behind, Members};
 use super::cluster::Cluster;
@@ -9,18 +9,18 @@ use crate::pools::{Place, Pool};
 use client::Target;
 use machine::{Action, Level, ListenOn, NetError, Out, Token};
 
-/// An address at which clients come in.
+/// A listening socket of a frontend.
 pub(super) struct Listener {
     pub(super) front: u16,
     on: ListenOn,
-    /// Whether it must be there.
+    /// Whether the address is required to exist on this host.
     must: bool,
-    /// If it comes of a change of the settings: where its front listened before.
+    /// If created by a reload: the frontend's previous addresses, to fall back to.
     before: Option<Vec<(ListenOn, bool)>>,
 }
 
 impl Relay {
-    /// Begins to serve.
+    /// Opens the configured frontends and the stats port.
     pub(super) fn begin(&mut self, out: &mut Out) {
         out.hold_writes(true);
         out.keep_half_open();
@@ -50,7 +50,7 @@ impl Relay {
         }
     }
 
-    /// The first number of each server of a pool: those that were there before keep theirs.
+    /// Returns the first server index of each server of a pool. Existing servers keep theirs.
     fn number_servers(&mut self, pool: &Pool, front: u16, old: Option<&Members>) -> Vec<u32> {
         let mut first = Vec::new();
         for server in &pool.servers {
@@ -91,7 +91,7 @@ impl Relay {
         }
     }
 
-    /// Connects to the servers of a pool that wants it before anybody asks for them.
+    /// Connects to the servers of a pool that has `preconnect` set.
     fn preconnect(&mut self, number: u16, out: &mut Out) {
         let Behind::Pool(members) = &self.behind[usize::from(number)] else { return };
         if !members.pool.preconnect {
@@ -107,13 +107,13 @@ impl Relay {
         }
     }
 
-    /// From now on these fronts are served. Clients stay where they are; those of a front that is
-    /// gone are served until they leave.
+    /// Applies a reloaded configuration. Clients stay connected; those of a removed frontend are
+    /// served until they disconnect.
     pub(super) fn change(&mut self, settings: Result<Vec<Front>, String>, out: &mut Out) {
         let fronts = match settings {
             Ok(fronts) => fronts,
             Err(why) => {
-                let text = format_args!("{why}. The settings stay as they are");
+                let text = format_args!("{why}. Keeping the previous configuration");
                 return out.log(Level::Warning, text);
             }
         };
@@ -134,7 +134,7 @@ impl Relay {
             let old = old.get(usize::from(new.front));
             new.before = Some(old.map(|front| front.listen.clone()).unwrap_or_default());
         }
-        out.log(Level::Notice, format_args!("The settings were read anew"));
+        out.log(Level::Notice, format_args!("Configuration reloaded"));
     }
 
     fn replace(&mut self, number: u16, front: Front, out: &mut Out) {
@@ -179,7 +179,7 @@ impl Relay {
 
     pub(super) fn not_listening(&mut self, token: Token, why: NetError, out: &mut Out) {
         if token == STATISTICS {
-            let text = format_args!("Listening for whoever asks for statistics failed: {why}");
+            let text = format_args!("Listening on the stats port failed: {why}");
             out.log(Level::Warning, text);
             return out.act(Action::Exit { status: 1 });
         }
@@ -198,7 +198,7 @@ impl Relay {
         }
     }
 
-    /// Whoever serves already goes on with what he had, and nothing of it ends him.
+    /// Falls back to the previous addresses after a failed reload. A failure of these is not fatal.
     fn listen_as_before(&mut self, number: u16, before: Vec<(ListenOn, bool)>, out: &mut Out) {
         self.setup.fronts[usize::from(number)].listen = before;
         self.listen(number, &self.setup.fronts[usize::from(number)].clone(), out);
@@ -208,7 +208,7 @@ impl Relay {
 }
 
 impl Front {
-    /// What tells it from the others when settings change.
+    /// Returns the name that identifies the frontend across reloads.
     fn name(&self) -> &str {
         match &self.servers {
             Servers::Pool(pool) => &pool.name,

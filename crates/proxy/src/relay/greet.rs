@@ -1,4 +1,4 @@
-//! AUTH, HELLO and the like: as whom a client's requests reach the servers.
+//! Connection commands (AUTH, HELLO, RESET and others), which determine a client's server login.
 
 use super::behind::Behind;
 use super::dispatch::Sending;
@@ -13,18 +13,19 @@ use machine::{Instant, Now, Out, Span};
 use wire::command::CommandId;
 use wire::reply::Reply;
 
-/// A password that the servers are asked about.
+/// Credentials that a server is verifying.
 pub(super) struct Trial {
     login: LoginId,
-    /// HELLO without the password, to be answered when that is right.
+    /// The HELLO request without its credentials, to be run once they are accepted.
     hello: Option<Vec<Vec<u8>>>,
 }
 
-/// How long after their last use connections are closed.
+/// Delay after which unused server connections are closed.
 const IDLE: Span = Span::secs(10);
 
 impl Relay {
-    /// What is about the client's own session. None: it is another command. False: it has to wait.
+    /// Runs a connection command in the proxy. Returns `None` for any other command, and
+    /// `Some(false)` if it must wait.
     pub(super) fn own(
         &mut self,
         id: CommandId,
@@ -32,7 +33,7 @@ impl Relay {
         visit: &mut Visit<'_>,
     ) -> Option<bool> {
         let clustered = matches!(self.behind[usize::from(visit.client.front)], Behind::Cluster(_));
-        // What follows goes over other connections, and must not overtake.
+        // Later requests use other connections and must not overtake earlier ones.
         let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
         if changes_login && !visit.is_answered() {
             return Some(false);
@@ -51,7 +52,7 @@ impl Relay {
             && id == CommandId::Auth
             && members.pool.redis_auth.is_none()
         {
-            // In nutcracker's words, which its clients know.
+            // nutcracker's wording, which its clients recognize.
             visit.refuse("ERR Client sent AUTH, but no password is set");
             return Some(true);
         }
@@ -119,7 +120,7 @@ impl Relay {
         visit.say(&reply);
     }
 
-    /// The servers know who may come in: one of them is asked.
+    /// Verifies credentials by sending AUTH to one of the servers.
     fn try_login(
         &mut self,
         credentials: Credentials,
@@ -146,7 +147,7 @@ impl Relay {
         true
     }
 
-    /// The node that was asked about a password or a command is lost: its successor will be.
+    /// Retries an AUTH or COMMAND INFO query whose node was lost.
     #[cold]
     pub(super) fn not_tried(&mut self, place: Place, now: Now, out: &mut Out) {
         let Some(client) = self.client_of(place.conn, place.birth) else { return };
@@ -157,7 +158,7 @@ impl Relay {
         self.defer_held(place.conn, now, out);
     }
 
-    /// A server has said whether a password is right.
+    /// Handles the server's reply to a client's credentials.
     #[cold]
     pub(super) fn tried(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
         let client = self.client_mut(place.conn).filter(|client| client.line.birth == place.birth);
@@ -188,19 +189,19 @@ impl Relay {
         self.deliver(place, &said, now, out);
     }
 
-    /// One client less has this login.
+    /// Releases one reference to a login.
     pub(super) fn leave(&mut self, login: LoginId, now: Instant) {
         if self.logins.leave(login) {
             self.sweep_after(now);
         }
     }
 
-    /// Connections may be without use from now on.
+    /// Schedules the closing of unused connections.
     pub(super) fn sweep_after(&mut self, now: Instant) {
         self.links.sweep.get_or_insert(now + IDLE);
     }
 
-    /// Closes connections that nobody has used for a while.
+    /// Closes idle connections and those of unused logins.
     pub(super) fn sweep(&mut self, out: &mut Out) {
         self.links.close_idle(out);
         for login in self.logins.unused() {
@@ -211,7 +212,7 @@ impl Relay {
     }
 }
 
-/// The name and password in AUTH or HELLO, and what is left of HELLO without them.
+/// Extracts the credentials from AUTH or HELLO. For HELLO, also returns the remaining arguments.
 fn credentials(id: CommandId, args: &[&[u8]]) -> Option<(Credentials, Option<Vec<Vec<u8>>>)> {
     let of = |user: Option<&[u8]>, password: &[u8]| Credentials {
         user: user.map(<[u8]>::to_vec),

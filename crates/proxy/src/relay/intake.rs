@@ -1,4 +1,4 @@
-//! From a client's bytes to its requests.
+//! Reads and decodes client requests, with backpressure.
 
 use super::large::LARGE;
 use super::{Client, Relay, Visit};
@@ -7,26 +7,26 @@ use machine::{Action, ConnId, Level, Now, Out};
 use std::sync::Arc;
 use wire::request::{Batch, Progress, encode};
 
-/// With more than this on its way to a client, in bytes, its requests wait.
+/// A client's requests wait while its output buffer exceeds this many bytes.
 const MOST_QUEUED: usize = 1 << 20;
-/// So many requests are passed on before the first ones are answered: few as long as nobody knows
-/// how large the replies are, and more with each time that the client has taken them.
+/// Initial limit of unanswered requests per client. It is small because reply sizes are unknown,
+/// and doubles each time the client keeps up with the replies.
 pub(super) const FIRST_WINDOW: u16 = 32;
 const LARGEST_WINDOW: u16 = 1024;
 
 impl Relay {
-    /// Bytes of a client: passes every complete request in them on.
+    /// Dispatches every complete request in a client's input.
     pub(super) fn requests(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
         let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
         let (Some(mut client), Some(mut session)) = (client, self.sessions.take(conn)) else {
-            // One that is being turned away.
+            // The connection is being rejected.
             return out.consumed(bytes.len());
         };
         session.times.active = now.mono;
         let mut visit = Visit { session: &mut session, client: &mut client, now, out };
         let consumed = self.decode(bytes, &mut visit);
         out.consumed(consumed);
-        // It is closed when all before that is answered.
+        // The connection closes once all earlier requests are answered.
         client.waits |= session.closing && !client.line.is_empty();
         let (unread, limit) = (bytes.len() - consumed, self.admission(client.front).max_query);
         if client.full && unread > limit {
@@ -46,7 +46,7 @@ impl Relay {
         self.put_back(session, client, out);
     }
 
-    /// Goes on with a client, if it is still there.
+    /// Runs `work` in the context of a client, if it is still connected.
     pub(super) fn visit(
         &mut self,
         conn: ConnId,
@@ -70,7 +70,7 @@ impl Relay {
         self.clients[conn.0 as usize] = Some(client);
     }
 
-    /// How many bytes are done with.
+    /// Decodes and dispatches requests. Returns the number of bytes consumed.
     fn decode(&mut self, bytes: &[u8], visit: &mut Visit<'_>) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
@@ -86,7 +86,7 @@ impl Relay {
                     for index in 0..batch.len() {
                         let raw = batch.raw(index);
                         if !goes_on(visit) || !self.request(batch.args(index), raw, visit) {
-                            // The rest will be offered again when the client goes on.
+                            // The rest is offered again when the client resumes.
                             visit.session.decoder.rewind();
                             return raw.as_ptr() as usize - bytes.as_ptr() as usize;
                         }
@@ -131,7 +131,7 @@ impl Relay {
         }
     }
 
-    /// All that a client has asked for is answered: it goes on, if it waited for that.
+    /// Resumes a client that was waiting for its pending replies.
     pub(super) fn resume(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         self.visit(conn, now, out, |relay, visit| {
             if !std::mem::take(&mut visit.client.waits) {
@@ -147,7 +147,7 @@ impl Relay {
         });
     }
 
-    /// A client has taken what was sent to it.
+    /// Resumes reading from a client whose output buffer has drained.
     pub(super) fn drained(&mut self, conn: ConnId, out: &mut Out) {
         if let Some(client) = self.client_mut(conn)
             && client.full
@@ -158,7 +158,7 @@ impl Relay {
     }
 }
 
-/// Whether a client's next request is read now.
+/// Returns whether the client's next request can be dispatched now.
 fn goes_on(visit: &mut Visit<'_>) -> bool {
     let Client { line, waits, full, paused, window, .. } = visit.client;
     if line.len() >= usize::from(*window) {

@@ -1,46 +1,46 @@
-//! One reply out of several servers' replies.
+//! Merges the replies of several servers into one.
 
 use wire::extent::Extent;
 use wire::number;
 use wire::reply::Reply;
 
-/// How the parts make a whole. Unless it says otherwise, the first error among them is the whole.
+/// How partial replies are merged. Unless stated otherwise, the first error becomes the reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum How {
-    /// Any of them will do: all have succeeded.
+    /// All must succeed; any one reply is used.
     Alike,
-    /// The first that is no error, if there is one.
+    /// The first successful reply, if there is one.
     OneSucceeds,
-    /// Numbers, added up.
+    /// The sum of integer replies.
     Sum,
-    /// The smallest of numbers.
+    /// The minimum of integer replies.
     Least,
-    /// Lists of 0 and 1: whether all say 1, place by place.
+    /// The element-wise AND of arrays of 0 and 1.
     And,
-    /// Lists, one behind another.
+    /// The concatenation of arrays.
     Lists,
-    /// Slow logs: so many of the newest entries.
+    /// SLOWLOG GET: this many of the newest entries.
     Newest(usize),
-    /// Elements of lists: for each element of the whole, whose next one it is.
+    /// Interleaved arrays: for each element of the result, the part that supplies it.
     Elements(Vec<u32>),
     /// The first that is not null.
     NotNull,
-    /// The only part is what INFO says of a node: a client is to take us for a server by itself.
+    /// A single INFO reply, rewritten so that the proxy looks like a standalone server.
     Info,
-    /// The only part is a portion of a walk over the keys of one server: its cursor is replaced.
+    /// A single SCAN reply, whose cursor is rewritten.
     Walk(Walk),
 }
 
-/// Whose keys are walked over.
+/// The server that a SCAN is currently on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Walk {
-    /// Which server, counted from 0.
+    /// The server's index.
     pub(crate) server: u64,
-    /// How many there are.
+    /// The number of servers.
     pub(crate) servers: u64,
 }
 
-/// The parts that have come.
+/// Collects the partial replies to one request.
 #[derive(Debug)]
 pub(crate) struct Join {
     how: How,
@@ -49,18 +49,18 @@ pub(crate) struct Join {
 }
 
 impl Walk {
-    /// A client's cursor is a server's times this, plus the server's number. Some clients keep it
-    /// in a floating-point number, where our 48 bits leave room for 32 servers.
+    /// The client's cursor is the server's cursor times this, plus the server index. Some clients
+    /// store it in a double, where Holdfast's 48-bit cursors leave room for 32 servers.
     fn radix(servers: u64) -> u64 {
         servers.next_power_of_two().max(32)
     }
 
-    /// The server, and its own cursor, that a client's cursor stands for.
+    /// Splits a client's cursor into the server index and that server's cursor.
     pub(crate) fn split(cursor: u64, servers: u64) -> (u64, u64) {
         (cursor % Walk::radix(servers), cursor / Walk::radix(servers))
     }
 
-    /// What a client is told: 0 when all is done.
+    /// Returns the next cursor for the client; 0 after the last server.
     fn next(self, cursor: u64) -> Option<u64> {
         let (server, cursor) =
             if cursor == 0 { (self.server + 1, 0) } else { (self.server, cursor) };
@@ -72,12 +72,12 @@ impl Walk {
 }
 
 impl Join {
-    /// Of so many parts.
+    /// Creates a collector for `parts` replies.
     pub(crate) fn new(how: How, parts: usize) -> Self {
         Join { how, parts: vec![Vec::new(); parts], missing: parts as u32 }
     }
 
-    /// A part has come; the whole, if that was the last one.
+    /// Stores a partial reply. Returns the merged reply if it was the last one.
     pub(crate) fn take(&mut self, part: u32, reply: &[u8]) -> Option<Vec<u8>> {
         let place = self.parts.get_mut(part as usize)?;
         if place.is_empty() {
@@ -176,7 +176,7 @@ fn array<'a>(count: usize, elements: impl Iterator<Item = &'a [u8]>) -> Vec<u8> 
     all.concat()
 }
 
-/// The elements of a list, each as it was sent.
+/// Splits an array or set reply into its encoded elements.
 fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     let end = memchr::memchr(b'\n', list)?;
     let count = match list.first()? {
@@ -194,7 +194,7 @@ fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     Some(all)
 }
 
-/// INFO of a node, as a server by itself would say it. `None` if the reply is not a string.
+/// Rewrites a node's INFO reply to standalone mode. Returns `None` if it is not a string.
 fn alone(reply: &[u8]) -> Option<Vec<u8>> {
     let kind = reply.first().filter(|kind| b"$=".contains(kind))?;
     let text = reply[memchr::memchr(b'\n', reply)? + 1..].strip_suffix(b"\r\n")?;

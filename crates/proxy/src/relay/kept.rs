@@ -1,6 +1,6 @@
-//! Bytes that were sent and may have to be sent again, oldest first.
+//! Buffer of request bytes that are kept until answered, so that they can be resent.
 
-/// See the module's documentation.
+/// The bytes of a connection's unanswered requests, oldest first.
 #[derive(Default)]
 pub(crate) struct Kept {
     bytes: Vec<u8>,
@@ -9,7 +9,7 @@ pub(crate) struct Kept {
     pub(crate) unsent_words: Option<super::link::Words>,
 }
 
-/// Below this, what is done with is not moved away.
+/// The buffer is not compacted while the consumed prefix is smaller than this.
 const SMALL: usize = 64 << 10;
 
 impl Kept {
@@ -23,12 +23,12 @@ impl Kept {
         self.bytes.len() - self.head
     }
 
-    /// All of it.
+    /// Returns the buffered bytes.
     pub(crate) fn all(&self) -> &[u8] {
         &self.bytes[self.head..]
     }
 
-    /// Forgets the oldest.
+    /// Discards the oldest `len` bytes.
     #[inline]
     pub(crate) fn pass(&mut self, len: usize) {
         self.head += len;

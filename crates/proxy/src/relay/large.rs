@@ -20,8 +20,8 @@ pub(super) const LARGE: usize = 1 << 20;
 const MAX_ANNOUNCED: usize = u32::MAX as usize;
 
 impl Visit<'_> {
-    /// Takes in a request that goes over another connection than the client's other ones, and so
-    /// must not be in flight together with them. False: it has to wait.
+    /// Dispatches a request that uses a different connection than the client's other requests, and
+    /// so must not be in flight together with them. Returns false if it must wait.
     #[cold]
     pub(super) fn in_isolation(&mut self, take: impl FnOnce(&mut Self) -> bool) -> bool {
         let is_taken = self.is_answered() && take(self);
@@ -31,8 +31,8 @@ impl Visit<'_> {
 }
 
 impl Relay {
-    /// Takes in a large request without copying it, as [`Relay::request`] does. `None`: it is not
-    /// simply about one key.
+    /// Like [`Relay::request`], but does not copy the large request. Returns `None` if it is not a
+    /// plain single-key request.
     pub(super) fn request_uncopied(
         &mut self,
         words: &[Arc<[u8]>],
@@ -101,7 +101,7 @@ impl Relay {
         }
         out.queue(place.conn, &header);
         out.chunk(place.conn, body, 0..len);
-        // The line end takes the usual way, and completes the request.
+        // The line ending takes the normal path and completes the request.
         self.copied_reply(id, b"\r\n", now, out);
     }
 

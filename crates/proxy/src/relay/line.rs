@@ -1,18 +1,18 @@
-//! What one client has asked for and not been answered, oldest first.
+//! The queue of a client's pending replies, which restores request order.
 
 use super::join::Join;
 use machine::{ConnId, Instant, Out};
 use std::collections::{BTreeSet, VecDeque};
 
-/// Where an answer belongs.
+/// Identifies the client, request and fragment that a reply belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Place {
     pub(crate) conn: ConnId,
-    /// Whose connection that is: the number may be used again.
+    /// The client's generation, because connection IDs are reused.
     pub(crate) birth: u32,
-    /// Which of the client's requests.
+    /// The request's sequence number.
     pub(crate) number: u32,
-    /// Which part of the answer.
+    /// The fragment's index.
     pub(crate) part: u32,
 }
 
@@ -29,19 +29,19 @@ enum Answer {
     Here(Vec<u8>),
 }
 
-/// See the module's documentation. Answers leave in the order of their requests.
+/// A client's pending replies, oldest first. They are sent in request order.
 #[derive(Default)]
 pub(crate) struct Line {
     pub(crate) birth: u32,
-    /// What was known of the cluster when the oldest request was sent.
+    /// The backend's version when the oldest request was sent.
     pub(crate) version: u32,
     /// The number of the oldest request.
     first: u32,
     answers: VecDeque<Answer>,
-    /// The last request that could not be taken in, and when it was first offered.
+    /// The last deferred request, and the time of its first attempt.
     deferred: Option<(u32, Instant)>,
-    /// Slots for which a request with several keys has been sent since the line was last empty.
-    /// While a slot moves, such a one may be refused and sent again, and must not be overtaken.
+    /// Slots with a multi-key request sent since the queue was last empty. During slot migration
+    /// such a request may be rejected and retried, and must not be overtaken.
     pub(crate) fenced: BTreeSet<u16>,
 }
 
@@ -62,34 +62,34 @@ impl Line {
         self.answers.len()
     }
 
-    /// Whether the reply for `place` is a whole one, and the next to leave.
+    /// Returns whether the reply for `place` is unfragmented and the next one to be sent.
     pub(crate) fn is_next(&self, place: Place) -> bool {
         place.number == self.first && matches!(self.answers.front(), Some(Answer::Awaited))
     }
 
-    /// Since when the next request is being offered; all earlier ones are answered.
+    /// Returns the time of the next request's first attempt. All earlier ones must be answered.
     pub(crate) fn tries_since(&mut self, now: Instant) -> Instant {
         self.deferred.take_if(|(number, _)| *number != self.first);
         self.deferred.get_or_insert((self.first, now)).1
     }
 
-    /// The last request will be offered again, and is not answered now.
+    /// Removes the last entry, because its request will be dispatched again.
     pub(crate) fn take_back(&mut self) {
         self.answers.pop_back();
     }
 
-    /// The next request is answered by a server; its number.
+    /// Adds an entry for one server's reply and returns its sequence number.
     #[inline]
     pub(crate) fn expect(&mut self) -> u32 {
         self.push(Answer::Awaited)
     }
 
-    /// The next request is answered by several; its number.
+    /// Adds an entry for a merged reply and returns its sequence number.
     pub(crate) fn expect_parts(&mut self, join: Join) -> u32 {
         self.push(Answer::Joined(Box::new(join)))
     }
 
-    /// The next request is answered by us.
+    /// Adds a reply from the proxy itself.
     pub(crate) fn say(&mut self, conn: ConnId, reply: &[u8], out: &mut Out) {
         if self.answers.is_empty() {
             self.first = self.first.wrapping_add(1);
@@ -105,7 +105,7 @@ impl Line {
         number
     }
 
-    /// A reply has come: appends what can leave now.
+    /// Stores a reply, and appends to `to` all replies that can now be sent.
     #[inline]
     pub(crate) fn take(&mut self, place: Place, reply: &[u8], to: &mut Vec<u8>) {
         let index = place.number.wrapping_sub(self.first) as usize;

@@ -1,4 +1,4 @@
-//! A connection to a server: what was sent over it and is not answered.
+//! A connection to a server and its pending requests.
 
 use super::dispatch::Sending;
 use super::kept::Kept;
@@ -13,60 +13,60 @@ use std::sync::Arc;
 use wire::extent::Extent;
 use wire::request::put_count;
 
-/// Who waits for a reply.
+/// The recipient of a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Whom {
     /// A client.
     Client(Place),
-    /// A client that wants to know whether its password is right.
+    /// A client whose credentials are being verified.
     Trial(Place),
-    /// A client whose command is not in the table: it tells what that command is.
+    /// A client whose unknown command is being looked up with COMMAND INFO.
     Lookup(Place),
-    /// A client whose script ended with what looks like a redirect: it tells whether that was one.
+    /// A client whose script returned what looks like a redirect, which is being verified.
     Verify(Place),
     /// The clients that wait for a [probe](super::probe).
     Probe(Step),
-    /// We do: it tells who owns which slots of the cluster behind this front.
+    /// The slot map refresh of this frontend.
     Front(u16),
-    /// We do: it tells whether the pool behind this front has moved.
+    /// The migration check of this frontend's pool.
     Move(u16),
 }
 
-/// A request that was sent.
+/// A request that awaits its reply.
 #[derive(Clone, Debug)]
 pub(crate) struct Expected {
     pub(crate) whom: Whom,
-    /// Which share of the data it is about; see `Behind`.
+    /// Its shard; see `Behind`.
     pub(crate) spot: u16,
-    /// It may change something, and is not sent twice.
+    /// It may write, so it must not be executed twice.
     pub(crate) writes: bool,
-    /// It needs a connection of its client's own.
+    /// It needs a dedicated connection.
     pub(crate) alone: bool,
-    /// It may wait for other clients: silence says nothing about its server.
+    /// It may block, so a missing reply does not indicate a server failure.
     pub(crate) blocks: bool,
-    /// How often it was sent elsewhere.
+    /// Number of retries so far.
     pub(crate) tries: u8,
-    /// How many replies come before the one that counts.
+    /// Number of replies to skip before the final one.
     pub(crate) passed: u32,
     /// Length of the request.
     pub(crate) len: usize,
-    /// Since when it looks for its server, and when it was last sent to one.
+    /// Start of the retry timeout, and time of the last send.
     pub(crate) since: Instant,
     pub(crate) sent: Instant,
     /// A large request as it was read. It is sent after the `len` bytes.
     pub(crate) words: Option<Words>,
 }
 
-/// The words of a request.
+/// The arguments of a request.
 pub(crate) type Words = Arc<Vec<Arc<[u8]>>>;
 
-/// So many times a request follows a MOVED at once.
+/// Number of MOVED redirects that are followed without delay.
 const HASTE: u8 = 4;
-/// A server that has had a request for so long has taken it.
+/// A request that has been at a server this long counts as accepted.
 const TAKEN: Span = Span::secs(1);
 
 impl Expected {
-    /// A request that has one reply, over a shared connection.
+    /// Creates an entry for a request with one reply on a shared connection.
     #[inline]
     pub(crate) fn new(whom: Whom, sending: &Sending<'_>, now: Instant) -> Self {
         Expected {
@@ -95,7 +95,7 @@ impl Expected {
         self.tries <= HASTE
     }
 
-    /// It has to be sent again. The time that it has waited at a server was no search for one.
+    /// Prepares a retry. Time spent blocked at a server does not count towards the retry timeout.
     pub(crate) fn comes_back(&mut self, now: Instant) {
         if now.since(self.sent) >= TAKEN {
             (self.since, self.tries) = (now, 0);
@@ -104,22 +104,22 @@ impl Expected {
     }
 }
 
-/// Whose connection it is, if it is one client's.
+/// The client that owns a dedicated connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Owner {
     pub(crate) conn: ConnId,
     pub(crate) birth: u32,
 }
 
-/// How far a connection is.
+/// The state of a server connection.
 pub(crate) enum Stage {
     Reaching(Reach),
-    /// So many replies to its first words are missing.
+    /// In the handshake, with the number of outstanding replies.
     Greeting(ConnId, u32),
     Ready(ConnId),
 }
 
-/// What has gone over a connection.
+/// Traffic counters of a connection.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Traffic {
     pub(crate) requests: u64,
@@ -128,7 +128,7 @@ pub(crate) struct Traffic {
     pub(crate) reply_bytes: u64,
 }
 
-/// See the module's documentation.
+/// A connection to a server.
 pub(crate) struct Link {
     pub(crate) server: u32,
     pub(crate) login: LoginId,
@@ -137,28 +137,28 @@ pub(crate) struct Link {
     /// Oldest first.
     pub(crate) expected: VecDeque<Expected>,
     pub(crate) kept: Kept,
-    /// So much of it waits for the turn's end, to be sent in one piece.
+    /// Bytes at the end of `kept` that are sent together at the end of the event-loop iteration.
     pub(crate) unsent: usize,
-    /// When bytes last came.
+    /// When data was last received.
     pub(crate) heard: Instant,
-    /// Something has been answered over it.
+    /// It has delivered a reply, so later replies may take the fast path.
     pub(crate) proven: bool,
-    /// Its greeting is a PING, to which any reply will do.
+    /// Its handshake is a PING, for which any reply is accepted.
     pub(crate) is_probing: bool,
-    /// How many replies have come before the one that counts.
+    /// Number of replies skipped so far for the oldest request.
     pub(crate) passed: u32,
-    /// What has gone over it, for whoever counts.
+    /// Counters for the stats port.
     pub(crate) traffic: Traffic,
-    /// An error among these, which says more than that one does.
+    /// The first error among the skipped replies, which is more specific than the final reply.
     pub(crate) omen: Option<Vec<u8>>,
-    /// None: clients share it, or nobody has it.
+    /// `None` if the connection is shared or idle.
     pub(crate) owner: Option<Owner>,
-    /// What comes over it is for a client that listens.
+    /// It is a subscriber's pub/sub connection.
     pub(crate) streams: bool,
 }
 
 impl Link {
-    /// Takes a request, to be sent at the turn's end; whether it is the first one of this turn.
+    /// Queues a request. Returns whether it is the first in this event-loop iteration.
     #[inline]
     pub(crate) fn push(&mut self, expected: Expected, request: &[u8]) -> bool {
         debug_assert_eq!(expected.len, request.len());
@@ -174,7 +174,7 @@ impl Link {
         self.unsent == request.len()
     }
 
-    /// Sends what has come since the last time.
+    /// Sends the queued requests.
     pub(crate) fn send(&mut self, out: &mut Out) {
         if let Stage::Ready(conn) = self.stage {
             let kept = self.kept.all();
@@ -186,13 +186,13 @@ impl Link {
         }
     }
 
-    /// Whether what comes over it are replies to requests of several clients.
+    /// Returns whether replies can take the fast path for shared connections.
     #[inline]
     pub(crate) fn is_plain(&self) -> bool {
         self.proven && self.owner.is_none()
     }
 
-    /// A reply to the first words has come. After the last one, what waited is sent.
+    /// Counts a handshake reply. After the last one, sends the queued requests.
     pub(crate) fn greeted(&mut self, out: &mut Out) {
         let Stage::Greeting(conn, missing) = self.stage else { return };
         if missing > 1 {
@@ -203,7 +203,7 @@ impl Link {
         }
     }
 
-    /// The oldest request has been answered.
+    /// Removes the oldest request, which has been answered.
     #[inline]
     pub(crate) fn pass(&mut self) {
         if let Some(expected) = self.expected.pop_front() {
@@ -211,7 +211,7 @@ impl Link {
         }
     }
 
-    /// Takes what is not answered, each with its bytes.
+    /// Removes and returns all pending requests with their bytes.
     pub(crate) fn drain(&mut self) -> Vec<(Expected, Vec<u8>)> {
         let kept = std::mem::take(&mut self.kept);
         let mut rest = kept.all();

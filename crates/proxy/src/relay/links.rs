@@ -1,4 +1,4 @@
-//! All connections to servers.
+//! The pool of connections to servers.
 
 use super::link::{Expected, Link, Stage, Traffic};
 use super::login::LoginId;
@@ -7,35 +7,35 @@ use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::extent::Extent;
 
-/// With more than this on its way to a server, in bytes, whoever adds to it waits for his replies.
+/// With more than this many unanswered bytes on a connection, a client that adds to it waits for
+/// its replies.
 const MOST_KEPT: usize = 64 << 20;
 
-/// Names a connection to a server: its place, and which of those that had the place it is. So
-/// whoever has kept the name of one that is gone reaches nobody.
+/// Identifies a server connection by index and generation, so that a stale ID matches nothing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct LinkId {
     at: u32,
     life: u64,
 }
 
-/// See the module's documentation.
+/// All server connections: shared, dedicated and idle.
 #[derive(Default)]
 pub(crate) struct Links {
     all: Vec<Option<(u64, Box<Link>)>>,
     free: Vec<u32>,
     by_conn: Vec<Option<LinkId>>,
-    /// By login and server: those that clients share.
+    /// Shared connections, by login and server.
     shared: Vec<Vec<Option<LinkId>>>,
-    /// By server and login: those that one client had, and any may have now.
+    /// Released dedicated connections available for reuse, by server and login.
     idle: BTreeMap<(u32, LoginId), Vec<LinkId>>,
     attempts: BTreeMap<Token, LinkId>,
-    /// With requests to be sent at the turn's end.
+    /// Connections with requests to send at the end of the event-loop iteration.
     unsent: Vec<LinkId>,
     count: u64,
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
     pub(crate) suspect: BTreeSet<u32>,
-    /// A server has more on its way than it should.
+    /// A connection has exceeded [`MOST_KEPT`].
     pub(crate) heavy: bool,
     /// When unused connections are closed.
     pub(crate) sweep: Option<Instant>,
@@ -59,7 +59,7 @@ impl Links {
         *self.shared.get(login.0 as usize)?.get(server as usize)?
     }
 
-    /// Shares a connection from now on.
+    /// Registers a connection as the shared one for this server and login.
     pub(crate) fn share(&mut self, server: u32, login: LoginId, id: LinkId) {
         let (login, server) = (login.0 as usize, server as usize);
         if self.shared.len() <= login {
@@ -71,7 +71,7 @@ impl Links {
         self.shared[login][server] = Some(id);
     }
 
-    /// Gives a connection a request.
+    /// Queues a request on a connection.
     #[inline]
     pub(crate) fn push(&mut self, id: LinkId, expected: Expected, request: &[u8]) {
         let Some(link) = self.get_mut(id) else { return };
@@ -82,7 +82,7 @@ impl Links {
         }
     }
 
-    /// The turn ends: sends all requests.
+    /// Sends all queued requests, at the end of the event-loop iteration.
     #[inline]
     pub(crate) fn send(&mut self, out: &mut Out) {
         while let Some(id) = self.unsent.pop() {
@@ -132,7 +132,7 @@ impl Links {
         self.attempts.get(&token).copied()
     }
 
-    /// A connection stands: its first words leave. None: nobody wants it any more.
+    /// Starts the handshake on a new connection. Returns `None` if it is no longer needed.
     pub(crate) fn connected(
         &mut self,
         (conn, token): (ConnId, Token),
@@ -160,7 +160,7 @@ impl Links {
         Some(id)
     }
 
-    /// Forgets a connection. If it stands, it is closed.
+    /// Removes a connection, closing it if it is open.
     pub(crate) fn remove(&mut self, id: LinkId, out: &mut Out) -> Option<Box<Link>> {
         self.get_mut(id)?;
         let (_, link) = self.all[id.at as usize].take()?;
@@ -187,12 +187,12 @@ impl Links {
         (*life == id.life).then_some(link.server)
     }
 
-    /// How many there have been, or were tried.
+    /// Returns the number of connection attempts so far.
     pub(crate) fn ever(&self) -> u64 {
         self.count
     }
 
-    /// How many there are.
+    /// Returns the number of connections.
     pub(crate) fn len(&self) -> usize {
         self.all.len() - self.free.len()
     }
@@ -203,23 +203,23 @@ impl Links {
         (*life == id.life).then(|| link.traffic.requests - link.expected.len() as u64)
     }
 
-    /// Whether a released connection is at hand.
+    /// Returns whether an idle connection is available.
     pub(crate) fn has_idle(&self, server: u32, login: LoginId) -> bool {
         self.idle.get(&(server, login)).is_some_and(|idle| !idle.is_empty())
     }
 
-    /// Whether there are any.
+    /// Returns whether there are any connections.
     pub(crate) fn is_busy(&self) -> bool {
         self.free.len() < self.all.len()
     }
 
-    /// All of them.
+    /// Iterates over all connections.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Link> {
         self.all.iter().flatten().map(|(_, link)| &**link)
     }
 
-    /// Those that owe an answer: to which server, whether to a blocking request, and since when
-    /// they are silent.
+    /// Lists the connections with pending requests: the server, whether the oldest request blocks,
+    /// and since when the connection has been silent.
     pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (bool, Instant))> {
         self.all.iter().zip(0..).filter_map(|(link, at)| {
             let (life, link) = link.as_ref()?;
@@ -229,7 +229,7 @@ impl Links {
         })
     }
 
-    /// A client needs it no longer.
+    /// Moves a dedicated connection to the idle list.
     pub(crate) fn release(&mut self, id: LinkId) {
         if let Some(link) = self.get_mut(id) {
             link.owner = None;
@@ -238,19 +238,19 @@ impl Links {
         }
     }
 
-    /// One that was released.
+    /// Takes a connection from the idle list.
     pub(crate) fn take_idle(&mut self, server: u32, login: LoginId) -> Option<LinkId> {
         self.idle.get_mut(&(server, login))?.pop()
     }
 
-    /// Closes those that were released.
+    /// Closes all idle connections.
     pub(crate) fn close_idle(&mut self, out: &mut Out) {
         for id in std::mem::take(&mut self.idle).into_values().flatten() {
             self.remove(id, out);
         }
     }
 
-    /// Closes all of a login that nobody waits for; whether none is left.
+    /// Closes a login's unused connections. Returns whether none remain.
     pub(crate) fn close_of(&mut self, login: LoginId, out: &mut Out) -> bool {
         let mut all = true;
         for at in 0..self.all.len() {

@@ -1,4 +1,4 @@
-//! As whom connections to servers speak, and how.
+//! Credentials, protocol and database of server connections.
 
 use crate::pools::Pool;
 use client::Credentials;
@@ -6,7 +6,7 @@ use front::Renames;
 use wire::command::CommandId;
 use wire::reply::Protocol;
 
-/// What a connection to a server says before anything else.
+/// The handshake parameters of a server connection. Clients with equal logins share connections.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Login {
     pub(crate) credentials: Option<Credentials>,
@@ -21,14 +21,14 @@ impl Login {
         Login { credentials: Some(credentials), protocol, ..Login::default() }
     }
 
-    /// As whom a pool's servers are spoken to.
+    /// Returns the login for a pool's servers.
     pub(crate) fn of_pool(pool: &Pool) -> Self {
         let password = pool.redis_auth.clone();
         let credentials = password.map(|password| Credentials { user: None, password });
         Login { credentials, db: pool.redis_db, ..Login::default() }
     }
 
-    /// The requests, and how many they are.
+    /// Returns the encoded handshake requests and their count.
     pub(crate) fn greeting(&self, renames: &Renames) -> (Vec<u8>, u32) {
         let (mut said, mut count) = (Vec::new(), 0);
         if let Some(credentials) = &self.credentials {
@@ -52,18 +52,18 @@ pub(crate) fn encode_auth(credentials: &Credentials, renames: &Renames, into: &m
     renames.encode(CommandId::Auth, &words.map(Vec::as_slice).collect::<Vec<_>>(), into);
 }
 
-/// Names a login among [`Logins`].
+/// Index of a login in [`Logins`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct LoginId(pub(crate) u32);
 
-/// All that are in use.
+/// The logins in use, with reference counts.
 #[derive(Default)]
 pub(crate) struct Logins {
     all: Vec<Option<(Login, u32)>>,
 }
 
 impl Logins {
-    /// One more uses it.
+    /// Adds a reference to a login, registering it if it is new.
     pub(crate) fn join(&mut self, login: &Login) -> LoginId {
         let known = self.all.iter_mut().position(|entry| {
             entry.as_mut().is_some_and(|(known, users)| {
@@ -82,14 +82,14 @@ impl Logins {
         LoginId(at as u32)
     }
 
-    /// One less does; whether nobody does.
+    /// Drops a reference. Returns whether it was the last one.
     pub(crate) fn leave(&mut self, id: LoginId) -> bool {
         let Some(Some((_, users))) = self.all.get_mut(id.0 as usize) else { return false };
         *users = users.saturating_sub(1);
         *users == 0
     }
 
-    /// Those that nobody uses.
+    /// Returns the logins without references.
     pub(crate) fn unused(&self) -> Vec<LoginId> {
         let unused = |(entry, id): (&Option<(Login, u32)>, u32)| {
             entry.as_ref().is_some_and(|(_, users)| *users == 0).then_some(LoginId(id))
@@ -97,7 +97,7 @@ impl Logins {
         self.all.iter().zip(0..).filter_map(unused).collect()
     }
 
-    /// Its number may be given to another.
+    /// Removes a login, so that its ID can be reused.
     pub(crate) fn forget(&mut self, id: LoginId) {
         self.all[id.0 as usize] = None;
     }

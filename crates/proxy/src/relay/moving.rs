@@ -1,4 +1,5 @@
-//! Pools that move into a cluster: PROXY, and the switch. [`Marks`] says how it is decided.
+//! Migration of a pool into a cluster: the PROXY command and the cutover. [`Marks`] describes how
+//! the outcome is decided.
 
 use super::behind::{Behind, PAUSE};
 use super::dispatch::Sending;
@@ -12,31 +13,32 @@ use machine::{Action, ConnId, Instant, Level, Now, Out, Span};
 use wire::request::encode;
 use wire::slot::slot;
 
-/// A pool whose settings name a cluster.
+/// Migration state of a pool whose configuration names a cluster.
 pub(super) struct Move {
     name: String,
-    /// The front of the cluster, at which nobody listens.
+    /// The cluster's frontend, which has no listeners.
     to: u16,
     stage: Stage,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The pool's servers serve.
+    /// The pool's servers serve the clients.
     Before,
-    /// Clients wait, for one who is told when nothing is on its way any more.
+    /// Clients are paused by PROXY HOLD, which is answered once no request is in flight.
     Held { by: Place, told: bool, until: Instant },
-    /// Clients wait for the cluster's verdict: when it is asked for, or none while it is.
+    /// Clients wait for the marker keys to be checked: at this time, or `None` if in progress.
     Asking(Option<Instant>),
-    /// The cluster serves. While the settings name servers, to which a proxy that starts would
-    /// return, the mark is set again at this time: FLUSHALL or eviction may have taken it.
+    /// The cluster serves the clients. While the configuration still lists servers, to which a
+    /// restarted proxy would return, the marker is set again at this time: FLUSHALL or eviction may
+    /// have removed it.
     Moved(Option<Instant>),
 }
 
-/// Whoever holds clients for longer is taken for dead.
+/// An importer that pauses clients for longer than this is considered dead.
 const LONGEST_HOLD: Span = Span::secs(30);
 const RENEWAL: Span = Span::millis(200);
-/// A request that may wait, and has had no answer for so long, does wait.
+/// A blocking request without a reply for this long is considered blocked.
 const BLOCKED: Span = Span::millis(100);
 
 impl Move {
@@ -50,7 +52,7 @@ impl Move {
 }
 
 impl Relay {
-    /// The front that serves who comes in at this one, and whether he has to wait.
+    /// Returns the frontend that serves this frontend's clients, and whether they are paused.
     pub(super) fn leads_to(&self, front: u16) -> (u16, bool) {
         match self.moves.get(&front) {
             Some(Move { stage: Stage::Moved(_), to, .. }) => (*to, false),
@@ -59,7 +61,7 @@ impl Relay {
         }
     }
 
-    /// Heeds what a pool's settings say of a cluster. One that is `new` may have moved before.
+    /// Applies a pool's `cluster` directive. A `new` pool may already have been migrated.
     pub(super) fn plan_move(&mut self, front: u16, pool: &Pool, new: bool, out: &mut Out) {
         let (was_at, _) = self.leads_to(front);
         if pool.cluster.is_empty() {
@@ -77,7 +79,7 @@ impl Relay {
             let stage = if new { Stage::Asking(Some(Instant(0))) } else { Stage::Before };
             if new && !pool.servers.is_empty() {
                 let name = &pool.name;
-                let text = format_args!("{name}: clients wait until its cluster says who serves");
+                let text = format_args!("{name}: pausing clients to check the migration state");
                 out.log(Level::Notice, text);
             }
             self.moves.insert(front, Move { name: pool.name.clone(), to, stage });
@@ -102,7 +104,7 @@ impl Relay {
         }
     }
 
-    /// PROXY POOL, PROXY TICKET and PROXY HOLD: what `holdfast cluster import` asks.
+    /// Handles PROXY POOL, PROXY TICKET and PROXY HOLD, which `holdfast cluster import` sends.
     #[cold]
     pub(super) fn proxy_command(&mut self, args: &[&[u8]], visit: &mut Visit<'_>) {
         let front = visit.client.front;
@@ -123,14 +125,14 @@ impl Relay {
                 encode(&[&pool.name, &servers, &db, &pool.layout()], &mut said);
                 visit.say(&said);
             }
-            // What the cluster has: the proof that it is the same one, and lets us in.
+            // Reading the ticket proves that the proxy can access the same cluster as the importer.
             b"ticket" => {
                 let (ticket, mut request) = (Marks::of(&moving.name).ticket, Vec::new());
                 encode(&["GET", &ticket], &mut request);
                 self.ask_cluster(front, Whom::Client(place()), (&request, 0), now, visit.out);
             }
             b"hold" if members.lacks_servers() => {
-                visit.refuse("ERR A server of the pool is left out, and others have its keys");
+                visit.refuse("ERR A server of the pool is ejected, and its keys map to others");
             }
             b"hold" => {
                 moving.stage = Stage::Held { by: place(), told: false, until: now + LONGEST_HOLD };
@@ -142,7 +144,7 @@ impl Relay {
         }
     }
 
-    /// Sends requests about a pool's marks, of which so many replies do not count.
+    /// Sends requests for a pool's marker keys, skipping the first `passed` replies.
     fn ask_cluster(
         &mut self,
         front: u16,
@@ -159,7 +161,7 @@ impl Relay {
         self.send((to, login), Expected { passed, ..expected }, request, now, out);
     }
 
-    /// Takes each move as far as it can go now.
+    /// Advances all migrations in progress.
     pub(super) fn go_on_moving(&mut self, now: Now, out: &mut Out) {
         let under_way = self.moves.iter().filter(|(_, moving)| moving.deadline().is_some());
         let under_way: Vec<_> = under_way.map(|(front, moving)| (*front, moving.stage)).collect();
@@ -191,7 +193,7 @@ impl Relay {
         }
     }
 
-    /// Whether a pool's servers have done all that they were given.
+    /// Returns whether a pool's servers have no requests in flight, other than blocked ones.
     fn is_at_rest(&self, front: u16, now: Instant) -> bool {
         let rests = |link: &Link| {
             link.expected.front().is_none_or(|first| {
@@ -211,7 +213,7 @@ impl Relay {
         self.ask_cluster(front, Whom::Move(front), (&requests, 1), now, out);
     }
 
-    /// The cluster has said whether a pool has moved, or has failed to.
+    /// Handles the reply, or the error, to the check of a pool's marker keys.
     #[cold]
     pub(super) fn verdict(&mut self, front: u16, reply: &[u8], now: Instant, out: &mut Out) {
         let Some(Move { stage: Stage::Asking(None), to, .. }) = self.moves.get(&front) else {
@@ -235,12 +237,12 @@ impl Relay {
 
     fn conclude(&mut self, front: u16, stage: Stage, out: &mut Out) {
         self.set_stage(front, stage);
-        let who = if stage == Stage::Before { "its servers serve" } else { "its cluster serves" };
-        out.log(Level::Notice, format_args!("{}: {who}", self.moves[&front].name));
+        let backend = if stage == Stage::Before { "the pool's servers" } else { "the cluster" };
+        out.log(Level::Notice, format_args!("{}: routing to {backend}", self.moves[&front].name));
         self.lead_clients(front, self.leads_to(front).0, out);
     }
 
-    /// The clients of one front go on at another, or at the same.
+    /// Unpauses the clients of frontend `from` and moves them to `to`, which may be the same.
     fn lead_clients(&mut self, from: u16, to: u16, out: &mut Out) {
         for conn in (0..self.clients.len() as u32).map(ConnId) {
             let Some(client) = self.client_mut(conn).filter(|c| c.front == from) else { continue };
@@ -250,8 +252,8 @@ impl Relay {
             if from == to {
                 continue;
             }
-            // Who listens or is blocked begins anew, as after a failover. So does who returns to a
-            // pool, which has not seen his password.
+            // Subscribed and blocked clients must reconnect, as after a failover. So must clients
+            // that return to a pool, which has not checked their password.
             let bound = !client.line.is_empty() || !client.streams.is_empty();
             if bound || matches!(self.behind[usize::from(to)], Behind::Pool(_)) {
                 self.let_go(conn, out);
@@ -262,7 +264,7 @@ impl Relay {
         }
     }
 
-    /// Nothing that a client knew of the pool's servers holds in the cluster.
+    /// Moves a client to the cluster, discarding its state on the pool's servers.
     fn enter_cluster(&mut self, conn: ConnId, to: u16, out: &mut Out) {
         self.let_go(conn, out);
         let client = self.clients[conn.0 as usize].as_deref_mut();

@@ -1,4 +1,4 @@
-//! Connections of a client's own: for requests that wait, and for keys that are watched.
+//! Dedicated server connections, for blocking commands and WATCH.
 
 use super::dispatch::Sending;
 use super::line::Place;
@@ -8,18 +8,18 @@ use super::{Relay, Visit};
 use front::admission::TOO_MANY_CLIENTS;
 use machine::{ConnId, Instant, Out};
 
-/// Why a request needs a connection of its own.
+/// Why a request needs a dedicated connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Alone {
-    /// It may wait for what other clients do.
+    /// It may block.
     Blocks,
-    /// It is about watched keys; so many replies come before the one that the client gets.
+    /// It involves watched keys. The value is the number of replies to skip.
     Watches(u32),
 }
 
 impl Relay {
-    /// Sends a request that may wait, or that depends on what the same connection has said before.
-    /// Nothing of the client goes on beside it. False: it has to wait for the earlier ones.
+    /// Sends a request on the client's dedicated connection, with no other request of the client in
+    /// flight. Returns false if it must wait for earlier ones.
     pub(super) fn pass_alone(
         &mut self,
         sending: &Sending<'_>,
@@ -64,7 +64,7 @@ impl Relay {
         true
     }
 
-    /// The same for a request that is sent again.
+    /// Resends a request on the client's dedicated connection.
     #[cold]
     pub(super) fn send_alone(
         &mut self,
@@ -94,12 +94,12 @@ impl Relay {
         self.links.push(link, expected, request);
     }
 
-    /// Whether the client can have a connection of its own to this server.
+    /// Returns whether the client can get a dedicated connection to this server.
     pub(super) fn can_acquire(&self, server: u32, visit: &Visit<'_>) -> bool {
         self.has_files() || self.links.has_idle(server, visit.client.login)
     }
 
-    /// A connection that nobody else uses.
+    /// Takes an idle connection, or opens one, and dedicates it to `owner`.
     pub(super) fn acquire(
         &mut self,
         server: u32,
@@ -117,7 +117,7 @@ impl Relay {
         id
     }
 
-    /// A client's own connection has answered it. Unless keys are watched, others may have it.
+    /// Releases a dedicated connection after its reply, unless keys are watched on it.
     #[cold]
     pub(super) fn answered_alone(&mut self, id: LinkId, owner: Owner, now: Instant, out: &mut Out) {
         match self.client_mut(owner.conn).filter(|client| client.line.birth == owner.birth) {
@@ -133,7 +133,7 @@ impl Relay {
         }
     }
 
-    /// Closes what only this client used.
+    /// Closes a client's dedicated and pub/sub connections.
     pub(super) fn let_go(&mut self, conn: ConnId, out: &mut Out) {
         let Some(client) = self.client_mut(conn) else { return };
         let own = client.own.take();

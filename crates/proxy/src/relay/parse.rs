@@ -1,4 +1,4 @@
-//! Reads a request again that is kept as bytes. Only redirects and retries need that.
+//! Re-parses a buffered request, for redirects and retries.
 
 use super::Relay;
 use wire::command::{self, Command, CommandId, flag};

@@ -1,8 +1,8 @@
-//! Writing to one client after the other, several replies at a time.
+//! Batches consecutive replies to the same client.
 
 use machine::{ConnId, Out};
 
-/// The output of the client that is written to at the moment. Nobody else writes to it meanwhile.
+/// Holds the output buffer of the current client. Nothing else may write to it until the flush.
 #[derive(Default)]
 pub(super) struct Pen {
     conn: Option<ConnId>,
@@ -11,7 +11,7 @@ pub(super) struct Pen {
 }
 
 impl Pen {
-    /// Where to write to this client.
+    /// Returns the client's output buffer, flushing the previous client's.
     #[inline]
     pub(super) fn at(&mut self, conn: ConnId, out: &mut Out) -> &mut Vec<u8> {
         if self.conn != Some(conn) {
@@ -23,7 +23,7 @@ impl Pen {
         &mut self.buffer
     }
 
-    /// What was written leaves.
+    /// Hands the buffer back to be sent.
     #[inline]
     pub(super) fn put_down(&mut self, out: &mut Out) {
         if let Some(conn) = self.conn.take() {

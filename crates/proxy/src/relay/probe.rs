@@ -37,7 +37,7 @@ pub(crate) enum Step {
 /// What a node has answered.
 #[derive(Default)]
 struct Access {
-    /// It owes an answer.
+    /// A probe is outstanding.
     is_pending: bool,
     needs_password: bool,
     is_protected: bool,

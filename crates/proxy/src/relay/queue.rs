@@ -1,4 +1,4 @@
-//! MULTI, EXEC, WATCH: a transaction is gathered here, and sent to its server in one piece.
+//! MULTI, EXEC and WATCH. The proxy buffers a transaction and sends it to one server at EXEC.
 
 use super::behind::Behind;
 use super::dispatch::Sending;
@@ -13,13 +13,13 @@ use wire::command::{self, Command, CommandId, Group, flag};
 /// The requests between MULTI and EXEC.
 #[derive(Default)]
 pub(super) struct Queue {
-    /// As they came, behind MULTI.
+    /// The encoded requests, starting with MULTI.
     bytes: Vec<u8>,
     count: u32,
-    /// Where their keys are.
+    /// The shard of their keys.
     pub(super) spot: Option<u16>,
     writes: bool,
-    /// One of them was refused.
+    /// A command was rejected, so EXEC fails.
     spoilt: bool,
 }
 
@@ -33,17 +33,17 @@ impl Queue {
 /// The keys that a client watches.
 #[derive(Clone, Copy)]
 pub(super) struct Watched {
-    /// None: the pool that had them has moved since.
+    /// Their shard, or `None` if the pool has been migrated since.
     pub(super) spot: Option<u16>,
-    /// The connection that has watched since the first WATCH.
+    /// The connection that received the first WATCH.
     pub(super) over: Option<LinkId>,
 }
 
-/// More than this is not gathered, in bytes.
+/// Maximum size of a buffered transaction, in bytes.
 const MOST: usize = 512 << 20;
 
 impl Relay {
-    /// Takes in a command about transactions; none: it is another one.
+    /// Dispatches a transaction command. Returns `None` for any other command.
     pub(super) fn transact(
         &mut self,
         row: &Command,
@@ -86,7 +86,7 @@ impl Relay {
         }
     }
 
-    /// A command inside MULTI.
+    /// Queues a command inside MULTI.
     pub(super) fn enqueue(
         &mut self,
         row: &Command,
@@ -113,7 +113,7 @@ impl Relay {
         if let Some(why) = everywhere::refusal(row) {
             return Err(why);
         }
-        // The connection that runs it is not the client's own.
+        // The transaction may run on a shared connection.
         let changes_connection = match row.id {
             CommandId::Ping | CommandId::Echo => false,
             CommandId::Select => args[1] != b"0" || self.logins.get(visit.client.login).db != 0,
@@ -173,7 +173,7 @@ impl Relay {
         queue.bytes.extend_from_slice(raw);
         if let Some(watched) = visit.client.watched.take() {
             let Some(spot) = self.still_watched(watched, visit) else {
-                // Whoever watched is gone, or another server has the keys: they may have changed.
+                // The watching connection is gone or the keys have moved, so they may have changed.
                 self.drop_own(visit);
                 visit.say_null_array();
                 return true;
@@ -188,7 +188,7 @@ impl Relay {
         true
     }
 
-    /// The spot of watched keys, if their owner has watched them all the time.
+    /// Returns the shard of the watched keys if their owner has watched them without interruption.
     fn still_watched(&self, watched: Watched, visit: &Visit<'_>) -> Option<u16> {
         let (owner, _) = self.behind[usize::from(visit.client.front)].owner(watched.spot?)?;
         watched.spot.filter(|_| watched.over.and_then(|id| self.links.server(id)) == Some(owner))
@@ -225,7 +225,7 @@ impl Relay {
         true
     }
 
-    /// The connection that watched goes, and what it watched with it.
+    /// Clears the watches by closing their connection. Returns false if the client must wait.
     fn unwatch_quietly(&mut self, visit: &mut Visit<'_>) -> bool {
         if visit.client.watched.is_some() && !visit.is_answered() {
             return false;
@@ -248,7 +248,7 @@ fn is_publish(row: &Command) -> bool {
 }
 
 impl Visit<'_> {
-    /// A command inside MULTI is refused, and EXEC will be.
+    /// Rejects a command. Inside MULTI, also makes EXEC fail.
     pub(super) fn spoil(&mut self, why: &str) {
         if let Some(queue) = &mut self.client.queue {
             queue.spoilt = true;

@@ -1,4 +1,4 @@
-//! From a server's bytes to replies, and from these to clients.
+//! Reads server replies and delivers them to clients.
 
 use super::behind::Behind;
 use super::join::is_error;
@@ -17,7 +17,7 @@ const NO_MULTI: &[u8] =
     b"-NOPERM The server has refused MULTI: the commands may have run one by one\r\n";
 
 impl Relay {
-    /// A connection to a server stands.
+    /// Handles an established server connection.
     pub(super) fn connected(&mut self, conn: ConnId, token: Token, out: &mut Out) {
         let link = self.links.attempt(token).and_then(|id| self.links.get_mut(id));
         let Some((server, login)) = link.map(|link| (link.server, link.login)) else {
@@ -29,7 +29,7 @@ impl Relay {
         }
     }
 
-    /// Bytes of a server: hands out every whole reply in them.
+    /// Delivers every complete reply in a server's input.
     pub(super) fn replies(&mut self, id: LinkId, bytes: &[u8], now: Now, out: &mut Out) {
         let mut at = 0;
         while at < bytes.len() {
@@ -53,7 +53,7 @@ impl Relay {
                     let (host, port) = (&target.host, target.port);
                     out.log(
                         Level::Warning,
-                        format_args!("{host}:{port} does not speak Redis's protocol: {why}"),
+                        format_args!("Protocol error from server {host}:{port}: {why}"),
                     );
                     self.lost(id, None, now, out);
                 }
@@ -85,14 +85,14 @@ impl Relay {
         self.uncommon_reply(id, reply, now, out);
     }
 
-    /// A reply that is not simply the next one for a client.
+    /// Slow path for any reply that is not simply a client's next one.
     fn uncommon_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, owner) = (link.server, link.owner);
         if let Some(owner) = owner.filter(|_| link.streams) {
             return self.heard(id, owner, reply, now, out);
         }
-        // What nobody asked for is a message, and nobody on a shared connection listens.
+        // Unsolicited data is a push message, and shared connections have no subscribers.
         let Some(expected) = link.expected.front().filter(|_| reply[0] != b'>') else { return };
         let whom = expected.whom;
         if link.passed < expected.passed {
@@ -124,7 +124,7 @@ impl Relay {
         self.give(whom, (server, id), reply, now, out);
     }
 
-    /// Gives a reply that came over `link` to what waits for it.
+    /// Passes a reply received on `link` to its recipient.
     fn give(&mut self, whom: Whom, link: (u32, LinkId), reply: &[u8], now: Now, out: &mut Out) {
         match whom {
             Whom::Client(place) => self.deliver(place, reply, now, out),
@@ -137,7 +137,8 @@ impl Relay {
         }
     }
 
-    /// The oldest request of a connection is done with. One that was borrowed for it is released.
+    /// Removes a connection's oldest request, and releases the connection if it was borrowed for
+    /// it.
     pub(super) fn pass(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, login) = (link.server, link.login);
@@ -168,8 +169,7 @@ impl Relay {
         true
     }
 
-    /// Counts a reply for or against a server of a pool. Like nutcracker, it takes three errors for
-    /// failures of the server.
+    /// Updates a pool server's health. As in nutcracker, LOADING, OOM and BUSY count as failures.
     #[cold]
     fn check_health(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
@@ -185,7 +185,7 @@ impl Relay {
         }
     }
 
-    /// A server has answered the first words of a connection.
+    /// Handles a handshake reply.
     #[cold]
     fn greeted(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
@@ -197,7 +197,7 @@ impl Relay {
             self.links.suspect.remove(&server);
             return;
         }
-        // Whoever waits is told why it cannot be.
+        // The handshake failed: all pending requests get its error.
         let Some(mut link) = self.links.remove(id, out) else { return };
         let front = usize::from(self.servers[link.server as usize].1);
         let wrong = reply.starts_with(b"-WRONGPASS") || reply.starts_with(b"-ERR invalid password");
@@ -214,7 +214,7 @@ impl Relay {
         }
     }
 
-    /// The same as [`Relay::deliver`], for replies that may come one after another.
+    /// Like [`Relay::deliver`], but batches consecutive replies.
     #[inline]
     fn hand(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
         let client = self.clients.get_mut(place.conn.0 as usize).and_then(Option::as_deref_mut);
@@ -243,7 +243,7 @@ impl Relay {
         }
     }
 
-    /// A node has said who owns which slots.
+    /// Handles a CLUSTER SLOTS reply.
     #[cold]
     pub(super) fn told(&mut self, server: u32, reply: &[u8], now: Instant, out: &mut Out) {
         let (asked, front) = self.servers[server as usize].clone();
@@ -262,7 +262,7 @@ impl Relay {
                     let why = why.trim_end();
                     let advice =
                         if why.starts_with("NOAUTH") { " Give the proxy a password." } else { "" };
-                    let text = format_args!("The cluster does not tell who owns it: {why}{advice}");
+                    let text = format_args!("Cannot read the cluster's slot map: {why}{advice}");
                     out.log(Level::Warning, text);
                 }
                 cluster.unanswered(now);

@@ -27,13 +27,13 @@ pub(super) struct Retry {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Why it has to be.
+/// The reason for a retry.
 pub(super) enum Cause {
     /// It had no server, or lost it.
     Unanswered,
     /// It belongs to the owner of its slot, or with ASKING to this server.
     Redirected(Option<u32>),
-    /// This error may pass.
+    /// It was rejected with this transient error.
     Rejected(Vec<u8>),
     /// A script ended with this error, which may be its own.
     Unverified(Vec<u8>),
@@ -66,7 +66,7 @@ struct Queue {
     due: Option<Instant>,
 }
 
-/// See the module's documentation.
+/// The retry queues of all clients.
 #[derive(Default)]
 pub(super) struct Retries {
     queues: BTreeMap<ConnId, Queue>,
@@ -105,7 +105,7 @@ impl Retries {
         }
     }
 
-    /// Nothing of this client is retried until `link` has answered so many requests in all.
+    /// Blocks the client's retries until `link` has answered `requests` requests in total.
     pub(super) fn add_barrier(&mut self, conn: ConnId, link: LinkId, requests: u64) {
         if let Some(queue) = self.queues.get_mut(&conn) {
             queue.barriers.insert(link, requests);

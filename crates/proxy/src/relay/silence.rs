@@ -1,17 +1,17 @@
-//! Servers that do not answer.
+//! Timeouts of unresponsive servers.
 
 use super::Relay;
 use super::behind::Behind;
 use machine::{Instant, NetError, Now, Out, Span};
 
-/// How often they are looked for at least.
+/// Maximum interval between checks.
 const EVERY: Span = Span::millis(100);
-/// After so long without an answer a cluster is asked whether the server is still the one.
+/// After this long without a reply, the cluster's slot map is refreshed.
 const DOUBT: Span = Span::millis(500);
-/// One that owns nothing any more is given so long to say where its slots are.
+/// How long a node that no longer owns slots has to answer with a redirect.
 const GRACE: Span = Span::secs(1);
 
-/// What is to be done about the oldest request of a connection.
+/// The result of checking a connection's oldest request.
 enum Verdict {
     Fine,
     Doubtful,
@@ -54,7 +54,7 @@ impl Relay {
         }
     }
 
-    /// A pool's timeout is passed by a quarter at most.
+    /// Returns the check interval. A pool's timeout is exceeded by at most a quarter.
     fn period(&self) -> Span {
         let timeouts = self.behind.iter().filter_map(|behind| match behind {
             Behind::Pool(members) => members.pool.timeout,
@@ -63,7 +63,7 @@ impl Relay {
         timeouts.map(|timeout| Span(timeout.0 / 4)).fold(EVERY, Span::min).max(Span::millis(1))
     }
 
-    /// When they are looked for next.
+    /// Returns the time of the next check.
     pub(super) fn next_look(&self) -> Option<Instant> {
         self.links.is_busy().then(|| self.looked + self.period())
     }

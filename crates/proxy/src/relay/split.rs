@@ -1,4 +1,4 @@
-//! Requests for keys of several spots: taken apart, to be joined again.
+//! Routes multi-key requests, splitting those that span shards.
 
 use super::dispatch::Sending;
 use super::join::{How, Join};
@@ -11,7 +11,7 @@ use wire::command::{Command, CommandId, KeyPositions, flag};
 use wire::request::{put_count, put_word};
 
 impl Relay {
-    /// A request with keys, as it came.
+    /// Dispatches a request with keys. Returns false if it must wait.
     pub(super) fn of_keys(
         &mut self,
         row: &Command,
@@ -48,7 +48,7 @@ impl Relay {
         } else if can_be_split(row) {
             self.split(row, args, &spots, visit);
         } else if matches!(behind, Behind::Pool(_)) && row.id != CommandId::Msetnx {
-            // As nutcracker does it: whoever uses this has its reasons, and tags in its keys.
+            // Like nutcracker, route by the first key and rely on the client to use hash tags.
             self.pass_on(&Sending { spot: spots[0], writes, request: raw }, visit);
         } else {
             visit.refuse("CROSSSLOT Keys in request don't hash to the same slot");
@@ -56,7 +56,7 @@ impl Relay {
         true
     }
 
-    /// One request a spot. Keys keep their order, and take what belongs to them along.
+    /// Sends one fragment per shard. Keys keep their order and their values.
     fn split(&mut self, row: &Command, args: &[&[u8]], spots: &[u16], visit: &mut Visit<'_>) {
         let step = if row.id == CommandId::Mset { 2 } else { 1 };
         if !(args.len() - 1).is_multiple_of(step) {
@@ -96,13 +96,13 @@ impl Relay {
     }
 }
 
-/// Whether each key's server can do its part alone. MSETNX sets all or none.
+/// Returns whether a command can be split by key. MSETNX cannot, because it is all-or-nothing.
 fn can_be_split(row: &Command) -> bool {
     use CommandId::{Del, Exists, Mget, Mset, Touch, Unlink};
     matches!(row.id, Mget | Mset | Del | Unlink | Exists | Touch)
 }
 
-/// Whether a request may wait for what other clients do.
+/// Returns whether a request may block.
 fn may_wait(row: &Command, args: &[&[u8]]) -> bool {
     let reads = matches!(row.id, CommandId::Xread | CommandId::Xreadgroup);
     row.flags.has(flag::BLOCKING)

@@ -1,4 +1,4 @@
-//! What is counted, and told to whoever connects to the port for it.
+//! Collects statistics and serves the stats port.
 
 use super::Relay;
 use super::behind::Behind;
@@ -7,20 +7,20 @@ use crate::pools::Pool;
 use crate::pools::counts::{PoolCounts, Process, ServerCounts, json};
 use machine::{ConnId, Instant, NetError, Now, Out, Token};
 
-/// The listener for whoever wants to know.
+/// Listener token of the stats port.
 pub(super) const STATISTICS: Token = Token(u64::MAX);
 
-/// What is counted of the process as a whole.
+/// Process-wide counters.
 #[derive(Default)]
 pub(super) struct Counted {
-    /// Since when it serves.
+    /// The start time.
     pub(super) began: Option<Instant>,
     /// How many listeners there have been.
     pub(super) listeners: u64,
 }
 
 impl PoolCounts {
-    /// A connection to a server is over, or could not be made.
+    /// Adds the counters of a server connection that failed or was closed.
     pub(super) fn count_end(&mut self, server: usize, link: &Link, why: Option<NetError>) {
         let counts = &mut self.servers[server];
         counts.add(link);
@@ -40,7 +40,7 @@ impl ServerCounts {
         self.response_bytes += link.traffic.reply_bytes;
     }
 
-    /// What a connection that stands adds, and what waits in it.
+    /// Adds the counters and queue sizes of a current connection.
     fn add_open(&mut self, link: &Link) {
         self.add(link);
         let (waiting, bytes) = (link.expected.len() as u64, link.kept.len() as u64);
@@ -69,7 +69,7 @@ impl Relay {
         members.counts.client_eof += u64::from(!failed);
     }
 
-    /// Answers whoever connects, and ends the connection.
+    /// Sends the statistics and closes the connection.
     pub(super) fn tell_statistics(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         let pools: Vec<(&Pool, PoolCounts)> =
             (0..self.behind.len()).filter_map(|front| self.counts_of(front)).collect();

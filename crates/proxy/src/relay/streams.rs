@@ -1,7 +1,8 @@
-//! Clients that listen: what a server tells them is passed on as it comes.
+//! Pub/sub: forwards server messages to subscribers as they arrive.
 //!
-//! Each of them has a connection of its own to a server. Behind a request about channels goes a
-//! PING with a mark: its reply says that all is answered, and whether the client still listens.
+//! Each subscriber has a dedicated server connection. Every subscription command is followed by a
+//! marker PING, whose reply shows that the command is fully answered and whether the client is
+//! still subscribed.
 
 use super::dispatch::Sending;
 use super::join::is_error;
@@ -15,13 +16,13 @@ use machine::{Level, Now, Out};
 use wire::command::{self, Command, CommandId};
 use wire::reply::Protocol;
 
-/// What the PING says.
+/// The argument of the marker PING.
 const MARK: &str = "holdfast-proxy:answered";
 /// A subscriber with more unread output than this, in bytes, is disconnected.
 const MAX_OUTPUT: usize = 32 << 20;
 
 impl Relay {
-    /// SUBSCRIBE and its like.
+    /// Dispatches a subscribe or unsubscribe command.
     pub(super) fn listen_to(
         &mut self,
         row: &Command,
@@ -76,7 +77,7 @@ impl Relay {
         true
     }
 
-    /// A server has said something to a client that listens.
+    /// Handles a reply or message on a subscriber's connection.
     pub(super) fn heard(&mut self, id: LinkId, owner: Owner, said: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         let kind = kind_of(said);
@@ -95,7 +96,7 @@ impl Relay {
             link.pass();
             link.passed = 0;
             let refusal = link.omen.take();
-            // Where PING itself is refused it tells nothing.
+            // A rejected PING does not reveal the subscription state.
             let listens = if is_error(said) { refusal.is_none() } else { kind == b"pong" };
             let again = refusal.as_ref().and_then(|why| self.learn_from(id, why, now.mono));
             self.set_listening(id, owner, listens, out);
@@ -125,7 +126,7 @@ impl Relay {
         out.close(owner.conn);
     }
 
-    /// In RESP2 a client that listens over any connection may do little else.
+    /// Updates the subscribed state, which restricts a RESP2 client while any subscription remains.
     fn set_listening(&mut self, id: LinkId, owner: Owner, mut listens: bool, out: &mut Out) {
         let Some(session) = self.sessions.get_mut(owner.conn) else { return };
         if session.protocol == Protocol::Resp2 {

@@ -1,4 +1,4 @@
-//! Hashes that are checksums by trade.
+//! Hashes based on CRC and MD5.
 
 use crc::{CRC_16_XMODEM, CRC_32_ISO_HDLC, Crc};
 use md5::{Digest, Md5};
@@ -10,8 +10,8 @@ pub(super) fn crc32(key: &[u8]) -> u32 {
     CRC_32.checksum(key)
 }
 
-/// A CRC-16 in a register of 32 bits that nobody cuts: above the checksum stand the upper bytes
-/// of what it was one byte and two bytes before the end.
+/// CRC-16 in a 32-bit register that is never masked: the upper half holds the high bytes of the
+/// checksum as it was one and two bytes before the end.
 pub(super) fn crc16(key: &[u8]) -> u32 {
     let (start, last) = key.split_at(key.len().saturating_sub(2));
     let mut digest = CRC_16.digest();

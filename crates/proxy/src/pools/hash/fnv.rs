@@ -1,11 +1,11 @@
-//! The hashes of Fowler, Noll and Vo.
+//! The Fowler-Noll-Vo hashes.
 //!
-//! Of those with 64 bits only the lower half is kept. No upper bit ever reaches it, so it is worked
-//! out alone.
+//! Only the lower half of the 64-bit variants is used. It does not depend on the upper half, so it
+//! is computed in 32 bits.
 
 use super::widened;
 
-/// What a hash starts with, and what it is multiplied by for each byte.
+/// Offset basis and prime.
 type Constants = (u32, u32);
 
 pub(super) const OF_32: Constants = (0x811c_9dc5, 0x0100_0193);

@@ -14,12 +14,12 @@ pub(super) fn one_at_a_time(key: &[u8]) -> u32 {
     hash.wrapping_add(hash << 15)
 }
 
-/// Added to the length, it is what each of the three words starts with.
+/// Initial value of the three state words, before the length is added.
 const START: u32 = 0xdead_beef + 13;
 
 pub(super) fn lookup3(key: &[u8]) -> u32 {
     let mut state = [START.wrapping_add(key.len() as u32); 3];
-    // The last block is mixed in another way, even if it is whole.
+    // The last block is mixed differently, even if it is full.
     let whole = key.len().saturating_sub(1) / 12 * 12;
     let (blocks, last) = key.split_at(whole);
     for block in blocks.as_chunks::<12>().0 {

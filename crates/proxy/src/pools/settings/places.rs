@@ -1,16 +1,16 @@
-//! Places of pools and servers, taken apart as nutcracker does it: from the end.
+//! Parses listen and server addresses, from the right as nutcracker does.
 
 use super::wrong::quoted;
 use super::{Place, Server};
 use client::Target;
 
-/// A Unix socket's path is shorter, in bytes.
+/// A Unix socket path must be shorter than this many bytes.
 const PATH_END: usize = 108;
 
-/// The port at which a server's name is its host alone, for libmemcached's sake.
+/// On this port a server's default name is just its host, for libmemcached compatibility.
 const PLAIN_PORT: u16 = 11211;
 
-/// `hostname:port`, or a path and perhaps its file's permissions.
+/// Parses `hostname:port`, or a socket path with optional permissions.
 pub(super) fn listen(text: &str) -> Result<(Place, Option<u32>), String> {
     if !text.starts_with('/') {
         let form = "has an invalid \"hostname:port\" format string";
@@ -24,7 +24,7 @@ pub(super) fn listen(text: &str) -> Result<(Place, Option<u32>), String> {
     Ok((unix(path)?, Some(mode).filter(|mode| *mode > 0)))
 }
 
-/// `hostname:port:weight` or `path:weight`, and perhaps a name.
+/// Parses `hostname:port:weight` or `path:weight`, with an optional name.
 pub(super) fn server(text: &str) -> Result<Server, String> {
     let form = "has an invalid \"hostname:port:weight [name]\" or \"/path/unix_socket:weight \
                 [name]\" format string";
@@ -53,7 +53,7 @@ pub(super) fn server(text: &str) -> Result<Server, String> {
     Ok(Server { name: String::from(name.unwrap_or(own_name)), place, weight })
 }
 
-/// `hostname:port`, or several with commas between them.
+/// Parses a comma-separated list of `hostname:port`.
 pub(super) fn nodes(text: &str) -> Result<Vec<Target>, String> {
     let form = "has an invalid \"hostname:port[,hostname:port]\" format string";
     let node =
@@ -61,7 +61,7 @@ pub(super) fn nodes(text: &str) -> Result<Vec<Target>, String> {
     text.split(',').map(node).collect()
 }
 
-/// Digits, and nothing else, up to the most that nutcracker can hold.
+/// Parses a digits-only number up to nutcracker's maximum, `i32::MAX`.
 pub(super) fn number(text: &str) -> Option<u32> {
     let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|number| is_plain && *number <= i32::MAX as u32)
@@ -73,7 +73,7 @@ fn target((host, port): (&str, &str), text: &str) -> Result<Target, String> {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let host = match bare {
         "" => return Err(says("has no host in front of the port, such as 127.0.0.1", text)),
-        // Not every address, as one might think: that is 0.0.0.0.
+        // `*` does not mean all addresses; 0.0.0.0 does.
         "*" => "localhost",
         host => host,
     };

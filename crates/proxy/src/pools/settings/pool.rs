@@ -1,4 +1,4 @@
-//! From directives to a pool: their names, their defaults, and what each may say.
+//! A pool's directives: names, defaults and validation.
 
 use super::places::{self, number};
 use super::tree::{Item, Section, Value};
@@ -31,7 +31,7 @@ pub(super) const KEYS: [&str; 20] = [
     "filter_commands",
 ];
 
-/// The pool of a section, and whether its servers are Redis's.
+/// Parses a section into a pool. Also returns whether it is a Redis pool.
 pub(super) fn read(section: &Section) -> Result<(Pool, bool), Wrong> {
     let said = Said { section };
     said.check_names()?;
@@ -66,12 +66,12 @@ pub(super) fn read(section: &Section) -> Result<(Pool, bool), Wrong> {
     Ok((pool, redis))
 }
 
-/// The order in which nutcracker keeps pools and servers: it shows, and it decides where keys are.
+/// nutcracker's order of pools and servers. It is visible in statistics and affects key placement.
 pub(super) fn order(a: &str, b: &str) -> Ordering {
     a.len().cmp(&b.len()).then_with(|| a.cmp(b))
 }
 
-/// What a section says.
+/// Typed access to the directives of a section.
 struct Said<'a> {
     section: &'a Section,
 }
@@ -96,7 +96,7 @@ impl<'a> Said<'a> {
         self.section.directives.iter().find(|(said, _)| said.text == key)
     }
 
-    /// The one value of a directive.
+    /// Returns a directive's scalar value.
     fn one(&self, key: &str) -> Result<Option<&'a Item>, Wrong> {
         match self.directive(key) {
             None => Ok(None),
@@ -108,7 +108,7 @@ impl<'a> Said<'a> {
         }
     }
 
-    /// What `read` makes of a directive's value; None: it is not there. `read` says what is wrong.
+    /// Parses a directive's value with `read`. Returns `None` if the directive is absent.
     fn read<T>(
         &self,
         key: &str,

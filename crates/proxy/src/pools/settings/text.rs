@@ -1,14 +1,14 @@
-//! From a file's bytes to its text, however an editor saved it.
+//! Decodes the configuration file from UTF-8 or UTF-16 and checks for invisible mistakes.
 
 use super::pool::KEYS;
 use super::wrong::{Wrong, quoted};
 
-/// The text without a byte order mark.
+/// Returns the text without a byte order mark.
 pub(super) fn decode(file: &[u8]) -> Result<String, Wrong> {
     let text = match *file {
         [0xff, 0xfe, ..] => utf_16(&file[2..], u16::from_le_bytes)?,
         [0xfe, 0xff, ..] => utf_16(&file[2..], u16::from_be_bytes)?,
-        // Without a mark: every other byte of plain letters is zero.
+        // UTF-16 without a byte order mark: every other byte of ASCII text is zero.
         [_, 0, ..] => utf_16(file, u16::from_le_bytes)?,
         [0, ..] => utf_16(file, u16::from_be_bytes)?,
         _ => utf_8(file)?,
@@ -21,7 +21,7 @@ fn utf_8(file: &[u8]) -> Result<String, Wrong> {
     let file = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
     let text = str::from_utf8(file).map_err(|error| {
         let line = 1 + file[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-        Wrong::at(line, "holds a letter that is not UTF-8: save the file as UTF-8")
+        Wrong::at(line, "contains a character that is not UTF-8: save the file as UTF-8")
     })?;
     Ok(String::from(text))
 }
@@ -33,7 +33,7 @@ fn utf_16(file: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Wrong> {
         .map_err(|_| Wrong::whole("is neither UTF-8 nor UTF-16: save the file as UTF-8"))
 }
 
-/// Names what looks right on a screen, and is something else to YAML.
+/// Rejects text that looks correct on screen but means something else in YAML.
 fn check(text: &str) -> Result<(), Wrong> {
     for (line, at) in text.lines().zip(1..) {
         let control = |c: &char| c.is_control() && !matches!(c, '\t' | '\r');
@@ -56,7 +56,7 @@ fn check(text: &str) -> Result<(), Wrong> {
             }
         }
         if let Some(key) = glued(bare) {
-            return Err(Wrong::at(at, format!("lacks a space behind \"{key}:\"")));
+            return Err(Wrong::at(at, format!("lacks a space after \"{key}:\"")));
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! From text to pools and their directives, by the few forms of YAML that the file knows.
+//! Parses the YAML subset of nutcracker.yml into sections and directives.
 
 use super::wrong::{Wrong, quoted};
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
@@ -14,14 +14,14 @@ pub(super) enum Value {
     List(Vec<Item>),
 }
 
-/// What stands at the left margin, and what is indented below it.
+/// A top-level key and its directives.
 pub(super) struct Section {
     pub(super) name: Item,
     pub(super) directives: Vec<(Item, Value)>,
 }
 
 impl Section {
-    /// Where its clients come in, as the file has it.
+    /// Returns the unparsed value of the `listen` directive.
     pub(super) fn listen(&self) -> Option<&Item> {
         self.directives.iter().find_map(|(key, value)| match value {
             Value::One(item) if key.text == "listen" => Some(item),
@@ -30,14 +30,14 @@ impl Section {
     }
 }
 
-/// All sections of a file.
+/// Parses all sections of a file.
 pub(super) fn sections(text: &str) -> Result<Vec<Section>, Wrong> {
     let mut steps = Steps { text, parser: Parser::new_from_str(text) };
     let mut sections = Vec::new();
     match steps.next()? {
         (_, Step::End) => return Err(Wrong::whole("has no pools")),
         (_, Step::Map) => {}
-        (line, _) => return Err(Wrong::at(line, "belongs to no pool: a file begins with a pool")),
+        (line, _) => return Err(Wrong::at(line, "belongs to no pool: start with a pool name")),
     }
     while let Some(name) = steps.key()? {
         let directives = steps.directives(&name)?;
@@ -46,7 +46,7 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section>, Wrong> {
     match steps.next()? {
         (_, Step::End) => Ok(sections),
         (line, _) => {
-            Err(Wrong::at(line, "begins another document: a file is one, without \"---\""))
+            Err(Wrong::at(line, "begins a second YAML document: remove the \"---\""))
         }
     }
 }
@@ -66,7 +66,7 @@ struct Steps<'a> {
 }
 
 impl Steps<'_> {
-    /// The next step, and its line.
+    /// Returns the next YAML event and its line number.
     fn next(&mut self) -> Result<(usize, Step), Wrong> {
         loop {
             let Some(event) = self.parser.next_event() else { return Ok((0, Step::End)) };
@@ -98,8 +98,8 @@ impl Steps<'_> {
         }
     }
 
-    /// What is wrong with a line. A first character that means something to YAML is the likely
-    /// cause of anything else.
+    /// Builds the error for a line. If the value starts with a YAML indicator character, reports
+    /// that as the likely cause instead of `what`.
     fn refused(&self, line: usize, what: &str) -> Wrong {
         let text = self.text.lines().nth(line.saturating_sub(1)).unwrap_or_default().trim_start();
         let element = text.strip_prefix("- ").map(str::trim_start);
@@ -124,7 +124,7 @@ impl Steps<'_> {
 
     fn directives(&mut self, pool: &Item) -> Result<Vec<(Item, Value)>, Wrong> {
         if !matches!(self.next()?, (_, Step::Map)) {
-            let what = "has no directives: they stand below it, indented";
+            let what = "has no directives: indent them below the pool name";
             return Err(Wrong::at(pool.line, format!("pool {} {what}", quoted(&pool.text))));
         }
         let mut directives = Vec::new();
@@ -144,7 +144,7 @@ impl Steps<'_> {
             )),
             (_, Step::Scalar(item)) => Ok(Value::One(item)),
             (_, Step::List) => self.list(&key).map(Value::List),
-            (line, _) => Err(self.refused(line, &format!("directive {key} has others below it"))),
+            (line, _) => Err(self.refused(line, &format!("directive {key} has nested directives"))),
         }
     }
 
@@ -158,7 +158,7 @@ impl Steps<'_> {
                     return Err(Wrong::at(line, format!("directive {key} has an empty element")));
                 }
                 (line, _) => {
-                    let what = "has an element with a space behind a colon, or with others below";
+                    let what = "has an element with a space after a colon, or with nested items";
                     return Err(self.refused(line, &format!("directive {key} {what}")));
                 }
             }
@@ -166,7 +166,7 @@ impl Steps<'_> {
     }
 }
 
-/// Quotation marks that word processors and web pages make of plain ones.
+/// Typographic quotes, which word processors and web pages substitute for plain ones.
 const POLISHED: &str = "“”„‟‘’‚‛«»‹›";
 
 fn item(text: &str, style: ScalarStyle, line: usize) -> Result<Item, Wrong> {

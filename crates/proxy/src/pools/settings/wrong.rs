@@ -1,11 +1,11 @@
-//! What is wrong with a file, said to whoever wrote it.
+//! Errors in the configuration file.
 
 use core::fmt;
 
-/// What is wrong with a file, and what would be right.
+/// A configuration error and how to fix it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Wrong {
-    /// The line, from 1. None: the file as a whole.
+    /// The 1-based line number, or `None` if the error concerns the whole file.
     pub line: Option<usize>,
     /// A sentence without a full stop, in printable characters.
     pub what: String,
@@ -32,10 +32,10 @@ impl fmt::Display for Wrong {
 
 impl core::error::Error for Wrong {}
 
-/// The most of a user's text that is repeated, in characters.
+/// Maximum number of characters of user input quoted in an error.
 const MOST_SHOWN: usize = 80;
 
-/// A user's text in quotes: nothing in it can move a terminal's cursor, or fill its screen.
+/// Quotes user input, escaped and truncated so that it is safe to print on a terminal.
 pub(super) fn quoted(text: &str) -> String {
     let mut shown = String::from("\"");
     for c in text.chars().take(MOST_SHOWN) {
