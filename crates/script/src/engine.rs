@@ -1,4 +1,4 @@
-//! The machine that runs all scripts of a server.
+//! The scripting engine: sets up the Luau VM, and compiles and runs scripts.
 
 use crate::Outcome;
 use crate::host::{Host, Passed};
@@ -14,26 +14,26 @@ use std::fmt::Write;
 use std::rc::Rc;
 use wire::reply::{Protocol, Reply};
 
-/// Bytes that scripts may take, all together.
+/// Memory limit of the VM in bytes, shared by all its scripts.
 pub(crate) const MEMORY: usize = 1 << 30;
 
-/// See the crate's documentation. Its fields are dropped in their order.
+/// A sandboxed Luau VM that runs one script at a time. The field order is the required drop order.
 pub struct Engine {
     runner: Runner,
     pub(crate) lua: Lua,
     pub(crate) shared: Rc<Shared>,
-    /// The protocol in which the script that runs talks to commands.
+    /// The protocol that the running script has selected with `redis.setresp`.
     spoken: Rc<Cell<Protocol>>,
     pub(crate) compiler: Compiler,
-    /// It runs functions: keys and arguments are handed to them, and are no globals.
+    /// It runs functions, which receive keys and arguments as parameters instead of globals.
     functions: bool,
 }
 
-/// A script that is ready to run, until it is let go of.
+/// Handle of a compiled script, valid until [`Engine::forget`].
 #[derive(Clone, Copy, Debug)]
 pub struct Script(pub(crate) std::ffi::c_int);
 
-/// What a script is called with.
+/// The inputs of one script invocation.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'c> {
     /// Its name in errors.
@@ -45,12 +45,12 @@ pub struct Call<'c> {
 }
 
 impl Engine {
-    /// A machine without scripts, for a server that passes for this version of Redis.
+    /// Creates an engine for EVAL scripts. `version` is reported as `redis.REDIS_VERSION`.
     pub fn new(version: &str) -> std::result::Result<Self, String> {
         Engine::make(version).map_err(|error| error.to_string())
     }
 
-    /// The same for functions.
+    /// Creates an engine for FCALL functions.
     pub fn for_functions(version: &str) -> std::result::Result<Self, String> {
         let engine = Engine { functions: true, ..Engine::new(version)? };
         let globals = engine.lua.globals();
@@ -62,7 +62,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Whether it is one for functions.
+    /// Returns whether this engine runs functions.
     pub fn is_for_functions(&self) -> bool {
         self.functions
     }
@@ -92,14 +92,14 @@ impl Engine {
         let compiler = Compiler::new()
             .set_optimization_level(1)
             .set_debug_level(1)
-            // The machine would bypass the checks of `raw::positions`.
+            // These builtins would bypass the checks of `raw::positions`.
             .set_disabled_builtins(["string.sub", "string.byte"])
             // Their fields are looked up each time.
             .set_mutable_globals(["KEYS", "ARGV"]);
         Ok(Engine { runner, lua, shared, spoken, compiler, functions: false })
     }
 
-    /// Makes a script of its text; else what is wrong with it.
+    /// Compiles a script, or returns the compiler's error message.
     pub fn compile(&mut self, text: &[u8]) -> std::result::Result<Script, String> {
         let compiler = self.compiler.clone();
         let source = (text, "@user_script");
@@ -107,12 +107,12 @@ impl Engine {
         raw::hold(&self.lua, &function).map(Script).map_err(|error| plain(&error))
     }
 
-    /// Lets go of a script.
+    /// Frees a compiled script.
     pub fn forget(&mut self, script: Script) {
         raw::let_go(&self.lua, script.0);
     }
 
-    /// Begins a script. Its reply is written when it ends.
+    /// Starts a script. Its reply is written when it finishes.
     pub fn start(
         &mut self,
         script: &Script,
@@ -126,7 +126,7 @@ impl Engine {
         self.run(Some((script.0, given)), call.name, host, reply)
     }
 
-    /// Goes on with the script that has paused.
+    /// Resumes the paused script.
     pub fn go_on(&mut self, name: &str, host: &mut dyn Host, reply: &mut Reply<'_>) -> Outcome {
         self.run(None, name, host, reply)
     }
@@ -143,13 +143,13 @@ impl Engine {
         let mut ending = Ending { name, spoken, reply };
         let outcome = shared.lend(host, || runner.run(lua, begins, &mut ending));
         if outcome != Outcome::Paused && lua.used_memory() > MEMORY / 2 {
-            // The next one has room for its own. What cannot be let go of stays.
+            // Free memory for the next script. Whatever is still referenced stays.
             drop(lua.gc_collect());
         }
         outcome
     }
 
-    /// Has the script that has paused end with an error when it goes on, whatever it catches.
+    /// Makes the paused script fail when it is resumed, even if it catches errors.
     pub fn kill(&mut self) {
         self.shared.pace.set_killed(Some(match self.functions {
             true => "Script killed by user with FUNCTION KILL...",
@@ -157,18 +157,18 @@ impl Engine {
         }));
     }
 
-    /// Lets go of the script that has paused.
+    /// Discards the paused script.
     pub fn abandon(&mut self) {
         self.runner.reset(&self.lua);
     }
 
-    /// Bytes that the machine takes.
+    /// Returns the VM's memory usage in bytes.
     pub fn memory(&self) -> usize {
         self.lua.used_memory()
     }
 }
 
-/// Has nobody change a table, nor what can be reached from it.
+/// Makes a table, and all tables reachable from it, read-only.
 fn lock(table: &Table) -> Result<()> {
     if table.is_readonly() {
         return Ok(());
@@ -176,7 +176,7 @@ fn lock(table: &Table) -> Result<()> {
     table.set_readonly(true);
     for pair in table.pairs::<Value, Value>() {
         let (name, value) = pair?;
-        // What a script is given is its own.
+        // A script may modify its own `KEYS` and `ARGV`.
         let given = matches!(&name, Value::String(name) if *name == "KEYS" || *name == "ARGV");
         if let Value::Table(inner) = value
             && !given
@@ -187,7 +187,7 @@ fn lock(table: &Table) -> Result<()> {
     table.metatable().map_or(Ok(()), |metatable| lock(&metatable))
 }
 
-/// `redis` with what is no function of the prelude.
+/// Builds the `redis` table, without the functions that the prelude adds.
 fn constants(lua: &Lua, version: &str, shared: &Shared) -> Result<Table> {
     let redis = lua.create_table()?;
     let (call, pcall) = raw::commands(lua, shared)?;
@@ -207,7 +207,7 @@ fn constants(lua: &Lua, version: &str, shared: &Shared) -> Result<Table> {
     Ok(redis)
 }
 
-/// What the prelude cannot do by itself.
+/// Builds the table of native helper functions for the prelude.
 fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result<Table> {
     let native = lua.create_table()?;
     let text = |_: &Lua, error: Value| Ok(error.as_error().map(plain));
@@ -258,7 +258,7 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
     Ok(native)
 }
 
-/// A text's digest as scripts are known by it.
+/// Returns the SHA-1 of a script in hexadecimal, as used by EVALSHA.
 pub fn digest(text: &[u8]) -> String {
     let mut digits = String::with_capacity(40);
     for byte in Sha1::digest(text) {
@@ -268,7 +268,7 @@ pub fn digest(text: &[u8]) -> String {
     digits
 }
 
-/// An error's text with a code: what has a `-`, or more than a word, brings its own.
+/// Normalizes an error message: strips a leading `-`, and prefixes `ERR` if it is a single word.
 fn coded(text: &[u8]) -> Vec<u8> {
     let text = text.strip_prefix(b"-").unwrap_or(text);
     let (code, rest) = match text.iter().position(|byte| *byte == b' ') {

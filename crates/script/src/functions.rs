@@ -1,9 +1,9 @@
-//! Libraries: texts that register functions while they load.
+//! Function libraries (FUNCTION LOAD): scripts that register functions while they load.
 //!
-//! All functions of a library have one table of globals. While the library loads, there is only
-//! `redis` in it, with little; afterwards what scripts have. Members of globals are looked up when
-//! a text is compiled, and these are found only while the table counts as safe: so a function runs
-//! as quickly as a script.
+//! All functions of a library share one table of globals. During loading it contains only a reduced
+//! `redis` table, and afterwards the same globals as scripts have. Luau resolves members of globals
+//! at load time, and uses the results only while the table is marked safe, which makes functions as
+//! fast as scripts.
 
 use crate::engine::{Engine, Script};
 use crate::library::plain;
@@ -17,7 +17,7 @@ use std::rc::Rc;
 use wire::reply::Protocol;
 use wire::words;
 
-/// What libraries find in `redis` beside `register_function`.
+/// The members of `redis` available during loading, in addition to `register_function`.
 const OFFERED: [&str; 7] = [
     "log",
     "LOG_DEBUG",
@@ -31,29 +31,29 @@ const OFFERED: [&str; 7] = [
 const BAD_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and \
                         must be at least one character long";
 
-/// A function as its library has registered it.
+/// A function registered by a library.
 #[derive(Clone, Debug)]
 pub struct Function {
-    /// Its name. Callers may write it in small or capital letters.
+    /// Its name, which is matched case-insensitively.
     pub name: String,
-    /// What its author says of it.
+    /// The optional description.
     pub description: Option<Vec<u8>>,
-    /// What it does.
+    /// The declared flags.
     pub flags: Flags,
-    /// It itself, ready to run.
+    /// The compiled function.
     pub script: Script,
 }
 
-/// The first line of a library, `#!lua name=shop`.
+/// A library's shebang line, such as `#!lua name=shop`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Title {
     /// The library's name.
     pub name: String,
-    /// The line's length without its break.
+    /// The line's length without its line break.
     pub len: usize,
 }
 
-/// Reads the first line of a library.
+/// Parses a library's shebang line.
 pub fn title(text: &[u8]) -> std::result::Result<Title, String> {
     if !text.starts_with(b"#!") {
         return Err("Missing library metadata".into());
@@ -82,26 +82,26 @@ pub fn title(text: &[u8]) -> std::result::Result<Title, String> {
     Ok(Title { name, len })
 }
 
-/// A name, if it is one that libraries and functions may have.
+/// Returns the name if it is valid for a library or function.
 fn word(name: &[u8]) -> Option<String> {
     let right = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     let right = !name.is_empty() && name.iter().all(right);
     right.then(|| String::from_utf8_lossy(name).into_owned())
 }
 
-/// What a library that loads has registered; none: it has loaded.
+/// The functions registered so far; `None` once loading has finished.
 type Registered = Rc<RefCell<Option<Register>>>;
 
 #[derive(Default)]
 struct Register {
     functions: Vec<(Function, LuaFunction)>,
-    /// Their names in small letters.
+    /// Their lowercase names.
     names: BTreeSet<String>,
 }
 
 impl Engine {
-    /// Runs a library's text, which is what follows its first line, and gives the functions that it
-    /// registers; else what is wrong. `log` takes what it says meanwhile.
+    /// Runs a library's code (without its shebang line) and returns the functions that it
+    /// registers, or an error message. `log` receives its `redis.log` output.
     pub fn load(
         &mut self,
         text: &[u8],
@@ -109,7 +109,7 @@ impl Engine {
     ) -> std::result::Result<Vec<Function>, String> {
         let registered: Registered = Rc::new(RefCell::new(Some(Register::default())));
         let loaded = self.run_library(text, &registered, log);
-        // Whoever has kept `register_function` is refused from here on.
+        // Later calls through a saved reference to `register_function` fail.
         let functions = registered.take().unwrap_or_default().functions;
         loaded.unwrap_or_else(|error| Err(plain(&error)))?;
         let mut kept = Vec::with_capacity(functions.len());
@@ -129,7 +129,7 @@ impl Engine {
         Ok(kept)
     }
 
-    /// Lets go of functions.
+    /// Frees functions.
     pub fn unload(&mut self, functions: impl IntoIterator<Item = Function>) {
         functions.into_iter().for_each(|function| self.forget(function.script));
     }
@@ -140,7 +140,7 @@ impl Engine {
         registered: &Registered,
         log: &mut dyn FnMut(Level, &[u8]),
     ) -> Result<std::result::Result<(), String>> {
-        // Ours count, too.
+        // The setup code below also counts against the budget.
         self.shared.pace.begin_loading();
         let lua = &self.lua;
         let globals = lua.create_table()?;
@@ -173,7 +173,7 @@ impl Engine {
     }
 }
 
-/// `redis` as a library that loads finds it.
+/// Builds the `redis` table that is available during loading.
 fn offered(lua: &Lua, register: LuaFunction) -> Result<Table> {
     let redis = lua.create_table()?;
     let scripts: Table = lua.globals().raw_get("redis")?;
@@ -186,7 +186,7 @@ fn offered(lua: &Lua, register: LuaFunction) -> Result<Table> {
     Ok(redis)
 }
 
-/// Takes a function with its description and the names of its flags; says what is wrong.
+/// Creates the native side of `register_function`, which returns an error message or nil.
 fn register(lua: &Lua, registered: &Registered, shared: &Rc<Shared>) -> Result<LuaFunction> {
     type Given = (LuaString, LuaFunction, Option<LuaString>, Vec<LuaString>);
     let (registered, shared) = (registered.clone(), shared.clone());
@@ -211,7 +211,7 @@ fn register(lua: &Lua, registered: &Registered, shared: &Rc<Shared>) -> Result<L
     })
 }
 
-/// The server as a library sees it that loads: there is only the log.
+/// The [`Host`] during library loading, which supports only logging.
 struct Log<'l>(&'l mut dyn FnMut(Level, &[u8]));
 
 impl Host for Log<'_> {

@@ -1,31 +1,31 @@
-//! A door for `fuzz/`: the libraries, without a server around them.
+//! Entry points for `fuzz/`: the Lua libraries without a server.
 
 use crate::library;
 use mlua::{Function, Lua, LuaString, MultiValue, Result, Table};
 
-/// A machine with Redis's libraries.
+/// A VM with Redis's Lua libraries.
 pub struct Libraries(Lua);
 
 impl Libraries {
-    /// A new one.
-    #[expect(clippy::new_without_default, reason = "it is no value, but a machine")]
+    /// Creates the VM.
+    #[expect(clippy::new_without_default, reason = "creating a VM is not a default value")]
     pub fn new() -> Self {
         let lua = Lua::new();
         library::open(&lua).expect("there is memory");
         Self(lua)
     }
 
-    /// What `cjson` makes of a text, and writes again.
+    /// Decodes the input with `cjson` and encodes it again.
     pub fn json(&self, text: &[u8]) -> Option<Vec<u8>> {
         self.again("cjson", "decode", "encode", text)
     }
 
-    /// The same for `cmsgpack`.
+    /// Unpacks the input with `cmsgpack` and packs it again.
     pub fn message_pack(&self, text: &[u8]) -> Option<Vec<u8>> {
         self.again("cmsgpack", "unpack", "pack", text)
     }
 
-    /// What `struct` finds in a text by a format, and packs by it again.
+    /// Unpacks the input with `struct` and packs it again with the same format.
     pub fn structure(&self, format: &[u8], text: &[u8]) -> Option<Vec<u8>> {
         let call = || -> Result<Vec<u8>> {
             let (unpack, pack) =
@@ -40,7 +40,7 @@ impl Libraries {
         call().ok()
     }
 
-    /// Why Luau does not compile a text, if it does not.
+    /// Returns Luau's compile error for the input, if any.
     pub fn compile_error(&self, text: &[u8]) -> Option<String> {
         let chunk = self.0.load(text).set_mode(mlua::chunk::ChunkMode::Text);
         chunk.into_function().err().map(|error| error.to_string())

@@ -1,28 +1,28 @@
-//! What a running script asks of its server.
+//! The interface through which a running script calls its server.
 
 use machine::Level;
 use wire::reply::Protocol;
 
-/// The server as a script sees it.
+/// The server operations available to a script.
 pub trait Host {
-    /// Runs a command. Its reply is appended, in the protocol that the script has chosen; a command
-    /// that may not run is answered with an error, too.
+    /// Runs a command and appends its reply in the script's protocol. A rejected command also
+    /// produces an error reply.
     fn call(&mut self, args: &[&[u8]], reply: &mut Vec<u8>);
 
-    /// The replies to commands are in this protocol from here on.
+    /// Sets the protocol of later replies (`redis.setresp`).
     fn set_protocol(&mut self, protocol: Protocol);
 
-    /// What the script changes is passed on to these from here on.
+    /// Sets where later writes are propagated (`redis.set_repl`).
     fn set_passed(&mut self, passed: Passed);
 
-    /// Whether the script's user may run this command; none: there is no such command.
+    /// Returns whether the script's user may run a command, or `None` if the command is unknown.
     fn may_run(&mut self, args: &[&[u8]]) -> Option<bool>;
 
     /// Writes to the log.
     fn log(&mut self, level: Level, text: &[u8]);
 }
 
-/// Who is told of a change.
+/// Where a script's writes are propagated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Passed {
     /// The append-only file.

@@ -1,9 +1,8 @@
-//! Scripts: the Luau machine, what Redis gives scripts beside the language, and how values become
-//! replies. It knows no command: what a script wants done, its [`Host`] does.
+//! Lua scripting: the Luau VM, Redis's Lua libraries, and conversion between Lua values and
+//! replies. Commands are executed by the [`Host`].
 //!
-//! A script runs until it ends, or until it has taken its share ([`Outcome::Paused`]); then the
-//! host goes on with it when it likes. All scripts of an [`Engine`] share one machine, so one runs
-//! at a time.
+//! A script runs until it finishes or uses up its time slice ([`Outcome::Paused`]), after which the
+//! host can resume it. All scripts of an [`Engine`] share one VM, so only one runs at a time.
 
 mod engine;
 mod functions;

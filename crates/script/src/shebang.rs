@@ -1,15 +1,15 @@
-//! A script's first line, `#!lua name=shop flags=no-writes,allow-stale`.
+//! Parses a script's shebang line, such as `#!lua flags=no-writes,allow-stale`.
 
 use wire::words;
 
-/// What a script says of itself.
+/// The flags that a script or function declares.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Flags {
-    /// It says something: one that has no such line may do what its commands may.
+    /// Flags were declared. A script without a shebang is restricted only per command.
     pub declared: bool,
     /// It only reads.
     pub no_writes: bool,
-    /// It may run when memory is short.
+    /// It may run when `maxmemory` is exceeded.
     pub allow_oom: bool,
     /// It may run on a replica that has lost its primary.
     pub allow_stale: bool,
@@ -20,7 +20,7 @@ pub struct Flags {
 }
 
 impl Flags {
-    /// Sets a flag by its name; whether there is one.
+    /// Sets a flag by name. Returns false if the name is unknown.
     pub fn set(&mut self, name: &[u8]) -> bool {
         let flag = match name {
             b"no-writes" => &mut self.no_writes,
@@ -47,16 +47,16 @@ impl Flags {
     }
 }
 
-/// The first line of a script, if it is one of these, and what follows.
+/// A script's parsed shebang line; the default if it has none.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Header {
-    /// What it says.
+    /// The declared flags.
     pub flags: Flags,
-    /// Its length; its line break, which stays so that lines keep their numbers, not counted.
+    /// The line's length. Its line break is excluded, so that line numbers are preserved.
     pub len: usize,
 }
 
-/// Reads the first line of a script.
+/// Parses a script's shebang line, if it has one.
 pub fn header(text: &[u8]) -> Result<Header, String> {
     if !text.starts_with(b"#!") {
         return Ok(Header::default());

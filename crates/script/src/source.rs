@@ -6,7 +6,7 @@ use mlua::chunk::{Chunk, ChunkMode};
 use mlua::{Function, Lua};
 
 /// Compiles a text under a chunk name; `prepare` sets further options. Only text is accepted,
-/// because the machine trusts bytecode.
+/// because the VM trusts bytecode.
 ///
 /// A text that is not Lua 5.1 is compiled as Luau, whose extensions earlier releases accepted.
 pub(crate) fn compile(

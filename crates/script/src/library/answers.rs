@@ -1,15 +1,15 @@
-//! What redis-server 7.0.15 answers to small expressions, and whether we do as well.
+//! Tests that compare expressions with the results recorded from redis-server 7.0.15.
 //!
-//! Its answer to `> EXPRESSION` is the line behind it: what `all(EXPRESSION)` gives with the
-//! functions of `answers/show.lua`, or the error without the place where it arose. A new one is
-//! asked for with `EVAL` and these functions.
+//! The line after `> EXPRESSION` is Redis's result: the value of `all(EXPRESSION)` with the
+//! functions of `answers/show.lua`, or the error without its source location. Record a new one by
+//! running these functions with `EVAL`.
 
 use super::{plain, reword};
 use mlua::Lua;
 
 const SHOW: &str = include_str!("answers/show.lua");
 
-/// What we answer.
+/// Evaluates an expression in Holdfast's VM.
 fn answer(lua: &Lua, expression: &str) -> String {
     let source = format!("{SHOW} return all({expression})");
     let compiled = crate::source::compile(lua, (source.as_bytes(), "=user_script"), |chunk| chunk);
@@ -17,15 +17,14 @@ fn answer(lua: &Lua, expression: &str) -> String {
     answer.unwrap_or_else(|error| format!("error: {}", text(&error)))
 }
 
-/// The text of an error in the words of Lua 5.1, without the place.
+/// Returns an error in Lua 5.1's wording, without the source location.
 fn text(error: &str) -> String {
     let placed = error.strip_prefix("user_script:").and_then(|rest| rest.split_once(": "));
     let text = placed.map_or(error, |(_, text)| text);
     reword(text).unwrap_or_else(|| text.to_owned())
 }
 
-/// Compares the answers of a list. Where we differ on purpose, or because Luau does, the list has
-/// Redis's answer and ours.
+/// Checks a list of expressions. With `differing`, the list has both Redis's and Holdfast's result.
 fn compare(list: &str, differing: bool) {
     let lua = Lua::new();
     super::open(&lua).expect("there is memory");

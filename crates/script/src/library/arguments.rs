@@ -1,4 +1,4 @@
-//! What a function was called with, and Lua 5.1's words for what is wrong with it.
+//! Argument access for library functions, with Lua 5.1's error messages.
 
 use mlua::{Error, Function, Lua, LuaString, MultiValue, Result, Value};
 
@@ -30,7 +30,7 @@ impl<'a> Arguments<'a> {
         self.values.push_back(value);
     }
 
-    /// An argument, the first being 1, if there is one.
+    /// Returns the argument at 1-based position `n`.
     pub(super) fn get(&self, n: usize) -> Option<&Value> {
         self.values.get(n - 1)
     }
@@ -40,7 +40,7 @@ impl<'a> Arguments<'a> {
         self.get(n).is_none_or(Value::is_nil)
     }
 
-    /// An argument that is a number, or the text of one.
+    /// Returns an argument that is a number or a numeric string.
     pub(super) fn number(&self, n: usize) -> Result<f64> {
         match self.get(n) {
             Some(Value::Number(number)) => Ok(*number),
@@ -53,17 +53,17 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// An argument as a whole number.
+    /// Returns an argument truncated to an integer.
     pub(super) fn integer(&self, n: usize) -> Result<i64> {
         self.number(n).map(truncate)
     }
 
-    /// The same for one that may be left out.
+    /// Returns an optional integer argument, or `default`.
     pub(super) fn integer_or(&self, n: usize, default: i64) -> Result<i64> {
         if self.is_nil(n) { Ok(default) } else { self.integer(n) }
     }
 
-    /// An argument that is a string, or a number as text.
+    /// Returns a string argument, converting a number.
     pub(super) fn string(&self, n: usize) -> Result<LuaString> {
         match self.get(n) {
             Some(Value::String(text)) => Ok(text.clone()),
@@ -98,7 +98,7 @@ pub(super) fn error(text: impl Into<String>) -> Error {
     Error::RuntimeError(text.into())
 }
 
-/// What `type` says of a value.
+/// Returns a value's type name as Lua's `type` does.
 fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Nil => "nil",
@@ -112,8 +112,7 @@ fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// A number as C casts it to 64 bits on x86-64, where Redis's answers come from: what does not fit
-/// becomes the least of all.
+/// Casts to `i64` as C does on x86-64: out-of-range values become `i64::MIN`.
 pub(super) fn truncate(number: f64) -> i64 {
     const LIMIT: f64 = (1u64 << 63) as f64;
     if (-LIMIT..LIMIT).contains(&number) { number as i64 } else { i64::MIN }

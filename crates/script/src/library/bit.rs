@@ -1,13 +1,12 @@
-//! `bit`: numbers as 32 bits.
+//! The `bit` library: 32-bit bitwise operations.
 
 use super::arguments::Arguments;
 use mlua::{Lua, MultiValue, Result, Table};
 
-/// Adding this to a number leaves it rounded in the lower bits: halves go to the even neighbour,
-/// and what is beyond 32 bits is cut off.
+/// Adding this leaves the rounded integer (ties to even) in the low 32 bits of the double.
 const ROUNDING: f64 = 6_755_399_441_055_744.0;
 
-/// The library.
+/// Builds the library table.
 pub(super) fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     add(lua, &table, "tobit", |bits| bits.get(1))?;
@@ -36,7 +35,7 @@ impl Bits<'_> {
 
     fn fold(&self, join: impl Fn(u32, u32) -> u32) -> Result<u32> {
         let first = self.get(1)?;
-        // From the last one on, since the first that is wrong is named.
+        // In reverse, so that the error names the same bad argument as Redis does.
         (2..=self.0.len()).rev().try_fold(first, |bits, n| Ok(join(bits, self.get(n)?)))
     }
 
@@ -58,7 +57,7 @@ fn add(
     table.raw_set(name, lua.create_function(call)?)
 }
 
-/// The last digits, eight unless told, and capitals for a negative number of them.
+/// `bit.tohex`: the last `n` hex digits (default 8), in uppercase if `n` is negative.
 fn hex(bits: &Bits) -> Result<String> {
     let number = bits.get(1)?;
     let count = if bits.0.len() < 2 { 8 } else { bits.get(2)? as i32 };

@@ -1,4 +1,4 @@
-//! `math.random` as Redis has it: the same numbers in the same order on every server that starts.
+//! Redis's `math.random`, which yields the same sequence after every server start.
 
 use super::arguments::{Arguments, error};
 use mlua::{Lua, MultiValue, Result, Table, Value};
@@ -8,10 +8,10 @@ use std::rc::Rc;
 /// The state of C's `lrand48`, which has 48 bits.
 struct State(Cell<u64>);
 
-/// Where it begins.
+/// The initial state.
 const BEGINNING: u64 = 0x1234_ABCD_330E;
 
-/// The largest of its numbers, which is never drawn here.
+/// The generator's maximum output, which the modulo excludes.
 const DRAWN_MAX: f64 = i32::MAX as f64;
 
 /// Adds `random` and `randomseed`.
@@ -28,7 +28,7 @@ pub(super) fn open(lua: &Lua, math: &Table) -> Result<()> {
     math.raw_set("randomseed", lua.create_function(seed)?)
 }
 
-/// A number from 0 to 1, or a whole one from 1 or another to a last.
+/// `math.random`: a float in [0, 1), or an integer in the given range.
 fn random(given: &Arguments, state: &State) -> Result<Value> {
     let drawn = state.draw();
     let (low, high) = match given.len() {

@@ -1,4 +1,4 @@
-//! `cjson`: values as JSON text and back.
+//! The `cjson` library: JSON encoding and decoding.
 
 mod decode;
 mod encode;
@@ -11,10 +11,10 @@ use settings::Settings;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// What an encoder keeps between calls. Longer texts give their memory back.
+/// Maximum capacity of the buffer that an encoder keeps between calls.
 const KEPT_MAX: usize = 1 << 16;
 
-/// The library. `cjson.new` gives another, with settings of its own.
+/// Builds the library table. `cjson.new` returns another one with its own settings.
 pub(super) fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     let settings = Rc::new(Settings::default());

@@ -1,4 +1,4 @@
-//! `cmsgpack`: values as MessagePack and back.
+//! The `cmsgpack` library: MessagePack encoding and decoding.
 
 mod pack;
 mod unpack;
@@ -8,7 +8,7 @@ use crate::raw::Builder;
 use mlua::{Lua, MultiValue, Result, Table, Value};
 use std::rc::Rc;
 
-/// The library.
+/// Builds the library table.
 pub(super) fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     let pack = |lua: &Lua, values| pack(&Arguments::new(lua, "pack", values));
@@ -34,7 +34,7 @@ pub(super) fn open(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// Which values of a text are wanted: how many, and from which byte on. Twice 0 means all.
+/// How many values to unpack, and from which byte offset. If both are 0, all values.
 struct Request {
     limit: i64,
     offset: i64,
@@ -51,7 +51,7 @@ fn pack(arguments: &Arguments) -> Result<mlua::LuaString> {
     arguments.lua().create_string(out)
 }
 
-/// The values, behind the place where the next one begins unless all were wanted.
+/// Returns the values, preceded by the next offset unless all values were requested.
 fn unpack(arguments: &Arguments, request: &Request, builder: &Builder) -> Result<MultiValue> {
     let text = arguments.string(1)?;
     let text = &*text.as_bytes();

@@ -1,5 +1,5 @@
-//! `string.gsub` with the replacements of Lua 5.1, where `%` before any letter or sign stands for
-//! that. Luau refuses all but digits and `%` itself.
+//! `string.gsub` with Lua 5.1's replacement syntax, in which `%` escapes any character. Luau
+//! accepts only digits and `%` after it.
 
 use mlua::chunk::Compiler;
 use mlua::{Function, Lua, LuaString, Result};
@@ -14,26 +14,26 @@ const WRAPPER: &str = "
         return gsub(text, pattern, with, count)
     end";
 
-/// The function, on top of Luau's own.
+/// Returns the wrapper around Luau's `gsub`.
 pub(super) fn open(lua: &Lua, string: &mlua::Table) -> Result<Function> {
     let rewrite = |lua: &Lua, text: LuaString| match rewrite(&text.as_bytes()) {
         Some(written) => lua.create_string(written),
         None => Ok(text),
     };
     let rewrite = lua.create_function(rewrite)?;
-    // Without lines, errors do not name one that is not the script's.
+    // Without debug info, errors report the script's line instead of the wrapper's.
     let chunk = lua.load(WRAPPER).set_compiler(Compiler::new().set_debug_level(0));
     let (gsub, find) = (string.raw_get::<Function>("gsub")?, string.raw_get::<Function>("find")?);
     chunk.call((gsub, find, lua.globals().raw_get::<Function>("type")?, rewrite))
 }
 
-/// The replacement as Luau takes it, if it would not take this one.
+/// Rewrites a replacement string for Luau, or returns `None` if it is already valid.
 fn rewrite(text: &[u8]) -> Option<Vec<u8>> {
     let mut written = None;
     let mut at = 0;
     while let Some(found) = text[at..].iter().position(|&byte| byte == b'%') {
         at += found;
-        // As with C's strings, a zero byte is behind the end.
+        // As in a C string, the byte after the end is NUL.
         let next = text.get(at + 1).copied().unwrap_or(0);
         if !next.is_ascii_digit() && next != b'%' {
             let written = written.get_or_insert_with(|| (Vec::new(), 0));

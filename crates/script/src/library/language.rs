@@ -1,5 +1,5 @@
-//! The language as Redis has it: what Luau has beyond Lua 5.1 is taken away, and what it lacks or
-//! has otherwise is added. `answers/differences.txt` lists what stays different.
+//! Adapts Luau's standard library to Redis's Lua 5.1 by removing extensions and adding or replacing
+//! functions. `answers/differences.txt` lists the remaining differences.
 
 use super::arguments::{Arguments, error};
 use super::{TEXT_MAX, chance, gsub, plain};
@@ -7,9 +7,8 @@ use crate::translate::{EXPONENT, LENGTH, PACK};
 use mlua::chunk::Compiler;
 use mlua::{Function, Lua, MultiValue, Result, Table, Value};
 
-/// The globals that stay, beside those of our own libraries. Redis 7.0.15 removes `getfenv`,
-/// `setfenv` and `newproxy` since its security fixes of 2025; `os` is from later versions, which
-/// have its clock.
+/// The globals that are kept, in addition to Redis's libraries. Redis 7.0.15 removes `getfenv`,
+/// `setfenv` and `newproxy` since its security fixes of 2025; `os.clock` is from later versions.
 const GLOBALS: &[&str] = &[
     "_G",
     "_VERSION",
@@ -41,7 +40,7 @@ const GLOBALS: &[&str] = &[
     "xpcall",
 ];
 
-/// The members of the language's own libraries.
+/// The members of the standard libraries that are kept.
 const MEMBERS: &[(&str, &[&str])] = &[
     ("coroutine", &["create", "resume", "running", "status", "wrap", "yield"]),
     ("os", &["clock"]),
@@ -94,7 +93,7 @@ const MEMBERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Makes the globals those of Redis.
+/// Adjusts the globals to match Redis.
 pub(super) fn bridge(lua: &Lua) -> Result<()> {
     let globals = lua.globals();
     globals.raw_set("_VERSION", "Lua 5.1")?;
@@ -117,7 +116,7 @@ pub(super) fn bridge(lua: &Lua) -> Result<()> {
     keep(&globals, GLOBALS)
 }
 
-/// The functions that translated scripts call. Without lines, errors name the script's own.
+/// Helpers that translated scripts call. They have no debug info, so errors name the script's line.
 const HIDDEN: &str = "
     local select, type, length = ...
     return function(...) return { n = select('#', ...), ... } end,
@@ -137,7 +136,7 @@ pub(super) fn hidden_globals(lua: &Lua) -> Result<Table> {
     Ok(hidden)
 }
 
-/// Takes all others away.
+/// Removes all members of a table except `names`.
 fn keep(table: &Table, names: &[&str]) -> Result<()> {
     for pair in table.pairs::<mlua::LuaString, Value>() {
         let (name, _) = pair?;
@@ -160,7 +159,7 @@ fn one(value: impl Into<Value>) -> Result<MultiValue> {
     Ok([value.into()].into_iter().collect())
 }
 
-/// `collectgarbage`. The pace of the collector is the machine's own matter.
+/// `collectgarbage`. Options that tune or stop the collector are ignored.
 fn collect(given: &Arguments) -> Result<MultiValue> {
     let lua = given.lua();
     let option = if given.is_nil(1) { lua.create_string("collect")? } else { given.string(1)? };
@@ -178,14 +177,14 @@ fn collect(given: &Arguments) -> Result<MultiValue> {
     one(Value::Integer(0))
 }
 
-/// `loadstring`: a function, or nil and what is wrong.
+/// `loadstring`: returns a function, or nil and an error message.
 fn load_text(given: &Arguments) -> Result<MultiValue> {
     let text = given.string(1)?;
     let name = if given.is_nil(2) { text.clone() } else { given.string(2)? };
     Ok(compile(given.lua(), &text.as_bytes(), &name.to_string_lossy()))
 }
 
-/// `load`: the same for a text that a function gives in parts.
+/// `load`: like `loadstring`, with the source supplied in pieces by a function.
 fn load(given: &Arguments) -> Result<MultiValue> {
     let reader = given.function(1)?;
     let name = if given.is_nil(2) { None } else { Some(given.string(2)?.to_string_lossy()) };
@@ -217,7 +216,7 @@ fn failure(lua: &Lua, why: &str) -> MultiValue {
     [Value::Nil, why].into_iter().collect()
 }
 
-/// `string.dump`: a text that begins as it does in Lua, and that nothing here reads.
+/// `string.dump`: returns only Lua's bytecode signature, which cannot be loaded.
 fn dump(given: &Arguments) -> Result<MultiValue> {
     if given.function(1)?.info().what == "C" {
         return Err(error("unable to dump given function"));

@@ -1,4 +1,4 @@
-//! The libraries that Redis gives scripts beside the language's own.
+//! The Lua libraries that Redis provides to scripts.
 
 #[cfg(test)]
 mod answers;
@@ -18,16 +18,16 @@ mod wording;
 use mlua::{Lua, Result, Table};
 pub(crate) use wording::{plain, reword};
 
-/// What `cjson` and `cmsgpack` write at most, in bytes: a table that is in itself many times over
-/// has a text that no memory holds.
+/// Maximum output size of `cjson` and `cmsgpack` in bytes. Repeated references to a table can
+/// expand to more than fits in memory.
 const TEXT_MAX: usize = 512 << 20;
 
-/// The slots that Lua 5.1 gives a function, `LUAI_MAXCSTACK`. They bound how deep Redis's libraries
-/// go into tables, and how many values they give at once.
+/// Lua 5.1's stack limit for a C function (`LUAI_MAXCSTACK`). It limits the nesting depth and the
+/// number of results in Redis's libraries.
 pub(crate) const SLOTS_MAX: usize = 8000;
 
-/// Puts all of them into the globals. Returns the table of hidden globals, in which names are
-/// looked up that the globals lack.
+/// Installs all libraries. Returns the table of hidden globals, which is the fallback for global
+/// lookups.
 pub(crate) fn open(lua: &Lua) -> Result<Table> {
     language::bridge(lua)?;
     let globals = lua.globals();

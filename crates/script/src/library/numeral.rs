@@ -1,6 +1,6 @@
-//! Numbers read from text as C's `strtod` reads them, which is what Lua 5.1 and its JSON do.
+//! Parses numbers like C's `strtod`, as Lua 5.1 and cjson do.
 
-/// Reads a number at the beginning of a text, and says how long it is.
+/// Parses the number at the start of `text`, and returns it with its length.
 pub(super) fn read(text: &[u8]) -> Option<(f64, usize)> {
     let sign = usize::from(matches!(text.first(), Some(b'+' | b'-')));
     let rest = &text[sign..];
@@ -41,7 +41,7 @@ fn digits(text: &[u8]) -> usize {
     text.iter().take_while(|byte| byte.is_ascii_digit()).count()
 }
 
-/// An exponent behind this letter, with its length. What is beyond all floats is cut.
+/// Parses an exponent introduced by `letter`, and returns it (saturated) with its length.
 fn exponent(text: &[u8], letter: u8) -> Option<(i32, usize)> {
     text.first().filter(|first| first.eq_ignore_ascii_case(&letter))?;
     let sign = usize::from(matches!(text.get(1), Some(b'+' | b'-')));
@@ -59,7 +59,7 @@ fn hexadecimal(text: &[u8]) -> Option<(f64, usize)> {
     let mut len = 0;
     for &byte in text {
         match (byte as char).to_digit(16) {
-            // The lowest bit tells that there was more, for the sake of rounding.
+            // A sticky low bit records dropped digits, for rounding.
             Some(digit) if bits >> 60 != 0 => {
                 bits |= u64::from(digit != 0);
                 scale += 4;

@@ -1,4 +1,4 @@
-//! What is written and read again is what it was.
+//! Property tests: encoding and then decoding a value returns the same value.
 
 use mlua::{Function, Lua, Result, Table, Value};
 use proptest::prelude::*;
@@ -81,7 +81,7 @@ impl Tree {
     }
 }
 
-/// What comes back from a library.
+/// Encodes and decodes a value with a library.
 fn back(library: &str, write: &str, read: &str, tree: &Tree) -> Result<Tree> {
     let lua = Lua::new();
     super::open(&lua)?;

@@ -1,4 +1,4 @@
-//! `struct`: numbers and strings as C keeps them in memory.
+//! The `struct` library: packs and unpacks C-style binary data.
 
 mod format;
 
@@ -7,7 +7,7 @@ use super::{SLOTS_MAX, TEXT_MAX};
 use format::{Field, Format, Kind};
 use mlua::{Lua, LuaString, MultiValue, Result, Table, Value};
 
-/// The library.
+/// Builds the library table.
 pub(super) fn open(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     let pack = |lua: &Lua, values| pack(Arguments::new(lua, "pack", values));
@@ -41,7 +41,7 @@ fn pack(mut arguments: Arguments) -> Result<LuaString> {
                 let text = arguments.string(n)?;
                 let text = text.as_bytes();
                 let len = if field.size == 0 { text.len() } else { field.size };
-                // Redis names the argument behind the one that is too short.
+                // Redis's error names the argument after the one that is too short.
                 let part = text.get(..len).ok_or_else(|| arguments.bad(n + 1, "string too short"));
                 out.extend_from_slice(part?);
                 out.extend((field.kind == Kind::Terminated).then_some(0));
@@ -55,7 +55,7 @@ fn pack(mut arguments: Arguments) -> Result<LuaString> {
     arguments.lua().create_string(out)
 }
 
-/// The values that were found, and the place of the next one.
+/// `struct.unpack`: returns the values and the next position.
 fn unpack(arguments: &Arguments) -> Result<MultiValue> {
     let (text, data) = (arguments.string(1)?, arguments.string(2)?);
     let (text, data) = (text.as_bytes(), &*data.as_bytes());
@@ -113,7 +113,7 @@ fn float(field: &Field, bytes: &[u8]) -> f64 {
     }
 }
 
-/// The length of a string that the value before it says.
+/// Returns the length for `c0`, which is the previously unpacked value.
 fn counted(arguments: &Arguments, value: Option<Value>) -> Result<usize> {
     let number = value.map_or(Ok(None), |value| arguments.lua().coerce_number(value))?;
     match number {
@@ -131,7 +131,7 @@ fn unsigned(number: f64) -> u64 {
     }
 }
 
-/// How long a packed text is.
+/// `struct.size`: returns the packed length of a format.
 fn size(arguments: &Arguments) -> Result<i64> {
     let text = arguments.string(1)?;
     let text = text.as_bytes();
@@ -144,7 +144,7 @@ fn size(arguments: &Arguments) -> Result<i64> {
             Kind::Chars if field.size == 0 => {
                 return Err(arguments.bad(1, "option 'c0' has no fixed size"));
             }
-            // Redis takes letters and digits that mean nothing.
+            // Redis ignores unknown letters and digits here.
             Kind::Control(option) if !option.is_ascii_alphanumeric() => format.control(option)?,
             _ => len += field.size,
         }

@@ -1,8 +1,8 @@
-//! Luau's errors in the words of Lua 5.1, which clients and their authors know.
+//! Rewrites Luau's error messages to Lua 5.1's wording, which clients expect.
 
 use mlua::Error;
 
-/// The text of an error without the way to it.
+/// Returns an error's message without the stack traceback.
 pub(crate) fn plain(error: &Error) -> String {
     let text = match error {
         Error::CallbackError { cause, .. } => return plain(cause),
@@ -12,7 +12,7 @@ pub(crate) fn plain(error: &Error) -> String {
     text.split("\nstack traceback:").next().unwrap_or(text).to_owned()
 }
 
-/// The error in Lua 5.1's words, if it has others. A place in front of it stays.
+/// Returns the message in Lua 5.1's wording if that differs. A location prefix is kept.
 pub(crate) fn reword(text: &str) -> Option<String> {
     let start = text.find(": ").filter(|_| is_placed(text)).map_or(0, |at| at + 2);
     let (place, text) = text.split_at(start);
@@ -62,7 +62,7 @@ fn operation(text: &str) -> Option<String> {
     Some(format!("attempt to {text}"))
 }
 
-/// The operand that is no number. A string may be one, so it is blamed last.
+/// Returns the non-numeric operand type. Strings can be numeric, so they are blamed last.
 fn culprit<'a>(left: &'a str, right: &'a str) -> &'a str {
     let wrong = [left, right].into_iter().find(|name| !matches!(*name, "number" | "string"));
     wrong.unwrap_or(if left == "string" { left } else { right })

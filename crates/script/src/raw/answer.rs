@@ -1,31 +1,32 @@
-//! From the value that a script gives back to a reply.
+//! Converts a script's return value to a reply.
 
 use super::call::bytes;
 use mlua::ffi;
 use std::ffi::{CStr, c_int};
 use wire::reply::{CRLF, Protocol, Reply};
 
-/// Tables within tables that Redis's stack has room for.
+/// Maximum table nesting, as limited by Redis's Lua stack.
 const DEEPEST: usize = 7995;
 
-/// A table that is being written. It stands on the stack.
+/// A partly written table, which is on the Lua stack.
 enum Table {
     /// The next index, and the last one.
     Array(c_int, c_int),
-    /// Where to go on; whether the value of the name that was written stands on the stack.
+    /// The iterator position, and whether the value of the last written key is on the stack.
     Map(c_int, bool),
-    /// Where to go on.
+    /// The iterator position.
     Set(c_int),
 }
 
-/// Takes the value at the top and writes it. `spoken`: the protocol in which the script has talked
-/// to commands, which decides what `true` is.
+/// Pops the top value and writes it. `spoken` is the script's protocol (`redis.setresp`), which
+/// determines how booleans are converted.
 ///
 /// # Safety
-/// `state` has a value, and its caller catches errors.
+///
+/// `state` has a value on its stack, and the caller catches Lua errors.
 pub(super) unsafe fn write(state: *mut ffi::lua_State, spoken: Protocol, reply: &mut Reply<'_>) {
     let mut open: Vec<Table> = Vec::new();
-    // SAFETY: each table takes its own place and those of one entry.
+    // SAFETY: the stack is grown for each table and one of its entries.
     unsafe {
         loop {
             ffi::luaL_checkstack(state, 8, c"value nests too deep".as_ptr());
@@ -54,7 +55,7 @@ pub(super) unsafe fn write(state: *mut ffi::lua_State, spoken: Protocol, reply: 
     }
 }
 
-/// Writes the value at the top, unless it holds others.
+/// Writes the top value, or returns it as a table if it is an aggregate.
 unsafe fn one(
     state: *mut ffi::lua_State,
     spoken: Protocol,
@@ -77,13 +78,13 @@ unsafe fn one(
     None
 }
 
-/// As C's cast makes an integer of it on most machines.
+/// Casts to `i64` as C does on x86-64.
 fn whole(number: f64) -> i64 {
     let fits = number >= i64::MIN as f64 && number < i64::MAX as f64;
     if fits { number as i64 } else { i64::MIN }
 }
 
-/// Writes a table that stands for one value.
+/// Writes a table that represents a scalar, or returns it if it is an aggregate.
 unsafe fn table(state: *mut ffi::lua_State, reply: &mut Reply<'_>) -> Option<Table> {
     // SAFETY: as for `write`.
     unsafe {
@@ -106,12 +107,12 @@ unsafe fn table(state: *mut ffi::lua_State, reply: &mut Reply<'_>) -> Option<Tab
 
 enum Named {
     Written,
-    /// The table that the name stands for has taken its place.
+    /// The inner `map` or `set` table has replaced the outer one on the stack.
     Table(Table),
     Not,
 }
 
-/// Looks for the names by which tables stand for something else, in Redis's order.
+/// Checks for the special fields (`err`, `ok`, `double` and others) in Redis's order.
 unsafe fn named(state: *mut ffi::lua_State, reply: &mut Reply<'_>) -> Named {
     // SAFETY: as for `write`. `field` has left the value at the top.
     unsafe {
@@ -157,7 +158,7 @@ unsafe fn field(state: *mut ffi::lua_State, name: &CStr, kind: c_int) -> bool {
     }
 }
 
-/// A text of one line: up to the first zero byte, as C reads it.
+/// Writes a single-line reply, truncated at the first NUL as in C.
 fn line(kind: u8, text: &[u8], reply: &mut Reply<'_>) {
     let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
     let text: Vec<u8> =
@@ -167,7 +168,7 @@ fn line(kind: u8, text: &[u8], reply: &mut Reply<'_>) {
     reply.raw(CRLF);
 }
 
-/// Writes a text with its format; whether it has both.
+/// Writes a verbatim string. Returns false if `format` or `string` is missing.
 unsafe fn verbatim(state: *mut ffi::lua_State, reply: &mut Reply<'_>) -> bool {
     // SAFETY: as for `write`.
     unsafe {
@@ -188,7 +189,7 @@ unsafe fn verbatim(state: *mut ffi::lua_State, reply: &mut Reply<'_>) -> bool {
     }
 }
 
-/// Writes how much a table holds.
+/// Writes an aggregate's header.
 unsafe fn begin(state: *mut ffi::lua_State, table: &Table, reply: &mut Reply<'_>) {
     // SAFETY: as for `write`.
     let entries = || unsafe {
@@ -209,7 +210,7 @@ unsafe fn begin(state: *mut ffi::lua_State, table: &Table, reply: &mut Reply<'_>
     }
 }
 
-/// Pushes the next value of the table at the top; whether there is one.
+/// Pushes the next element of the top table. Returns false at the end.
 unsafe fn next(state: *mut ffi::lua_State, table: &mut Table) -> bool {
     // SAFETY: as for `write`.
     unsafe {
@@ -221,7 +222,7 @@ unsafe fn next(state: *mut ffi::lua_State, table: &mut Table) -> bool {
                 ffi::lua_rawgeti_(state, -1, *index);
                 *index += 1;
             }
-            // The value lies below the name that has been written and taken.
+            // The key has been written and popped, so its value is on top.
             Table::Map(_, pending @ true) => *pending = false,
             Table::Map(at, pending) => {
                 *at = ffi::lua_rawiter(state, -1, *at);

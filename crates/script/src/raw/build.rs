@@ -1,6 +1,6 @@
-//! Values built on the machine's stack, all of a text in one protected call. A plan says first
-//! what there will be: every table then begins with the size that it ends with, and what is wrong
-//! with a text is found before the machine is at work.
+//! Builds decoded values on the Lua stack in one protected call. Decoders first produce a plan, so
+//! that tables are allocated at their final size and invalid input is rejected before the VM is
+//! involved.
 
 use mlua::ffi::{self, lua_State};
 use mlua::{FromLuaMulti, Function, LightUserData, Lua};
@@ -8,16 +8,16 @@ use std::ffi::c_int;
 use std::ops::Range;
 use std::ptr;
 
-/// What to build: values one behind the other, tables with what is in them.
+/// A flat description of the values to build, in depth-first order.
 pub(crate) struct Plan<'a> {
-    /// The text that is read: most strings are parts of it.
+    /// The input. Most strings are slices of it.
     source: &'a [u8],
-    /// Strings that are not, one behind the other.
+    /// The other strings, concatenated.
     written: Vec<u8>,
     steps: Vec<Step>,
     /// The tables that are begun and not ended.
     open: Vec<Open>,
-    /// How many of them there were at most, and the values outside of all tables.
+    /// The maximum nesting depth, and the number of top-level values.
     depth_max: usize,
     values: usize,
 }
@@ -39,7 +39,7 @@ enum Step {
     End,
 }
 
-/// A table on the way: the step that began it, and what it has.
+/// An open table: the index of its first step, and its item count so far.
 #[derive(Clone, Copy)]
 struct Open {
     step: usize,
@@ -48,7 +48,7 @@ struct Open {
 }
 
 impl<'a> Plan<'a> {
-    /// For a text of less than 4 GB: the machine has none of more than one.
+    /// Creates an empty plan. The source must be under 4 GB; VM strings are at most 1 GB.
     pub(crate) fn new(source: &'a [u8]) -> Self {
         assert!(u32::try_from(source.len()).is_ok(), "a string of the machine");
         let steps = Vec::with_capacity(16);
@@ -91,7 +91,7 @@ impl<'a> Plan<'a> {
         self.begin(Step::Array(0), false);
     }
 
-    /// A table whose keys and values follow, up to [`Self::end`]. No key is nil or no number.
+    /// A table whose keys and values follow, up to [`Self::end`]. Keys must not be nil or NaN.
     pub(crate) fn map(&mut self) {
         self.begin(Step::Map(0), true);
     }
@@ -121,7 +121,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// The function of the machine that follows plans. No script may ever hold it.
+/// The Lua C function that executes plans. It must never be exposed to scripts.
 pub(crate) struct Builder(Function);
 
 impl Builder {
@@ -130,23 +130,22 @@ impl Builder {
         unsafe { lua.create_c_function(follow) }.map(Self)
     }
 
-    /// The values of a plan without open tables.
+    /// Builds the values of a plan, all of whose tables must be closed.
     pub(crate) fn build<R: FromLuaMulti>(&self, mut plan: Plan<'_>) -> mlua::Result<R> {
         assert!(plan.open.is_empty(), "all tables have ended");
-        // `follow` may not allocate: the machine's errors pass through it.
+        // `follow` must not allocate, because Lua errors unwind through it.
         plan.open.reserve(plan.depth_max);
         self.0.call(LightUserData(ptr::from_mut(&mut plan).cast()))
     }
 }
 
-/// Leaves the values of a plan on the stack. This frame owns nothing, since a lack of memory
-/// unwinds it, and it calls the machine's functions itself: `extern "C-unwind"` lets an error pass
-/// even where Rust's own panics abort.
+/// Pushes the values of a plan. This frame owns nothing, because an out-of-memory error unwinds it.
+/// It calls the VM directly: `extern "C-unwind"` lets a Lua error pass even where Rust panics
+/// abort.
 unsafe extern "C-unwind" fn follow(state: *mut lua_State) -> c_int {
-    // SAFETY: `build` gives a plan that nobody else has before the call has ended. Its tables are
-    // balanced and its texts are parts of what it has, so that nothing here panics. The stack gets
-    // a slot for each value outside of tables, and for each table inside of another one slot, a
-    // key and a value.
+    // SAFETY: `build` passes a plan that is exclusively borrowed for the call. Its tables are
+    // balanced and its string ranges are in bounds, so nothing here panics. The stack is grown by
+    // one slot per top-level value, plus room for each nested table, a key and a value.
     unsafe {
         let plan = &mut *ffi::lua_touserdata(state, 1).cast::<Plan<'_>>();
         ffi::lua_settop(state, 0);
@@ -168,7 +167,7 @@ unsafe extern "C-unwind" fn follow(state: *mut lua_State) -> c_int {
     }
 }
 
-/// Puts a value that is no table on the stack.
+/// Pushes a scalar value.
 ///
 /// # Safety
 ///

@@ -1,14 +1,14 @@
-//! `redis.call` and `redis.pcall`: from a stack to a command, and back.
+//! `redis.call` and `redis.pcall`: converts Lua arguments to a command and runs it.
 
 use super::result;
 use super::shared::Shared;
 use mlua::{Function, Lua, Result, ffi};
 use std::ffi::c_int;
 
-/// `redis.call` and `redis.pcall`.
+/// Creates `redis.call` and `redis.pcall`.
 pub(crate) fn commands(lua: &Lua, shared: &Shared) -> Result<(Function, Function)> {
     let data = std::ptr::from_ref(shared).cast_mut();
-    // SAFETY: both functions have the address of what outlives the machine.
+    // SAFETY: both closures capture the address of `shared`, which outlives the VM.
     unsafe {
         lua.exec_raw((), |state| {
             ffi::lua_pushlightuserdata(state, data.cast());
@@ -20,7 +20,7 @@ pub(crate) fn commands(lua: &Lua, shared: &Shared) -> Result<(Function, Function
 }
 
 unsafe extern "C-unwind" fn call(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: the machine has called us.
+    // SAFETY: called by the VM.
     unsafe {
         if run(state) {
             ffi::lua_error(state);
@@ -30,25 +30,26 @@ unsafe extern "C-unwind" fn call(state: *mut ffi::lua_State) -> c_int {
 }
 
 unsafe extern "C-unwind" fn pcall(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: the machine has called us.
+    // SAFETY: called by the VM.
     unsafe { run(state) };
     1
 }
 
-/// Runs the command on the stack and leaves its result there; whether that is an error.
+/// Runs the command on the stack and replaces it with its result. Returns whether that is an error.
 ///
 /// # Safety
-/// `state` runs one of the functions above.
+///
+/// `state` is running `call` or `pcall`.
 unsafe fn run(state: *mut ffi::lua_State) -> bool {
-    // SAFETY: the upvalue is what `commands` gave. Arguments stay on the stack until the command
-    // has run, and the reply is in a buffer of ours.
+    // SAFETY: the upvalue was set by `commands`. Arguments stay on the stack until the command has
+    // run, and the reply is in a Rust buffer.
     unsafe {
         let upvalue = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
         let shared = &*upvalue.cast_const().cast::<Shared>();
         shared.pace.charge();
         let mut numbers = Vec::new();
         let Some(args) = arguments(state, &mut numbers) else { return true };
-        // Whoever is raised over this frame lets go of it.
+        // If a Lua error unwinds this frame, the buffer is dropped.
         let mut reply = shared.reply.take();
         reply.clear();
         if shared.ask(|host| host.call(&args, &mut reply)).is_none() {
@@ -65,12 +66,13 @@ unsafe fn run(state: *mut ffi::lua_State) -> bool {
     }
 }
 
-/// The arguments on the stack; if they are none, an error is there instead.
+/// Returns the arguments on the stack. If they are missing or invalid, pushes an error instead.
 ///
 /// # Safety
-/// `state` is a running thread; its stack stays as it is while the arguments are used.
+///
+/// `state` is a running thread whose stack is unchanged while the arguments are used.
 unsafe fn arguments(state: *mut ffi::lua_State, numbers: &mut Vec<Vec<u8>>) -> Option<Vec<&[u8]>> {
-    // SAFETY: as promised; strings are bytes of the machine's that do not move.
+    // SAFETY: guaranteed by the caller; the VM does not move strings.
     unsafe {
         let count = ffi::lua_gettop(state);
         if count == 0 {
@@ -120,7 +122,7 @@ fn write_argument(number: f64, text: &mut Vec<u8>) {
 /// There is a string, and it stays there while they are used.
 pub(super) unsafe fn bytes<'a>(state: *mut ffi::lua_State, index: c_int) -> &'a [u8] {
     let mut len = 0;
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe {
         let text = ffi::lua_tolstring(state, index, &raw mut len);
         std::slice::from_raw_parts(text.cast(), len)
@@ -133,25 +135,27 @@ pub(super) unsafe fn bytes<'a>(state: *mut ffi::lua_State, index: c_int) -> &'a 
 /// `state` has room for it; errors of memory are caught outside.
 #[inline]
 pub(super) unsafe fn push_bytes(state: *mut ffi::lua_State, bytes: &[u8]) {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe { ffi::lua_pushlstring_(state, bytes.as_ptr().cast(), bytes.len()) };
 }
 
-/// Pushes an error as commands give it, with the code that has no other.
+/// Pushes an error table with the generic `ERR` code.
 ///
 /// # Safety
+///
 /// As for [`push_bytes`].
 unsafe fn push_error(state: *mut ffi::lua_State, text: &str) {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe { result::push_error(state, format!("ERR {text}").as_bytes(), false) };
 }
 
-/// Raises an error of ours.
+/// Raises a Lua error with this message.
 ///
 /// # Safety
-/// `state` is the thread that runs.
+///
+/// `state` is the running thread.
 pub(super) unsafe fn raise(state: *mut ffi::lua_State, text: &str) {
-    // SAFETY: as promised. An interrupt may come when the stack is full.
+    // SAFETY: guaranteed by the caller. An interrupt may come when the stack is full.
     unsafe {
         ffi::lua_rawcheckstack(state, 4);
         push_error(state, text);

@@ -1,13 +1,12 @@
-//! Where scripts meet the Luau machine below mlua: the only `unsafe` code of this crate.
+//! Direct use of the Luau C API, below mlua. This is the crate's only `unsafe` code.
 //!
-//! mlua makes and fills the machine. What every script does, to call commands, to take keys and
-//! arguments in and to give a value back, goes the short way here: an `EVALSHA` is as quick as
-//! these are. The rules:
+//! mlua creates and populates the VM. The hot paths of `EVALSHA` bypass it: calling commands,
+//! passing keys and arguments, and returning a value. The rules are:
 //!
-//! - The machine raises errors as C++ exceptions. They may pass our frames, which the linker's
-//!   tables unwind like a panic; so whatever is raised here is raised from `extern "C-unwind"`
-//!   functions, and everything else runs within [`mlua::Lua::exec_raw`], which catches it.
-//! - A value on a stack keeps its bytes in place. They are borrowed no longer than it stands there.
+//! - The VM raises errors as C++ exceptions, which unwind Rust frames like a panic. Errors are
+//!   therefore raised only from `extern "C-unwind"` functions, and everything else runs within
+//!   [`mlua::Lua::exec_raw`], which catches them.
+//! - The bytes of a value do not move while it is on a Lua stack, and are not borrowed for longer.
 #![allow(unsafe_code)]
 
 mod answer;
@@ -29,13 +28,14 @@ pub(crate) use run::{Ending, Given, Runner, hold, let_go};
 pub(crate) use shared::Shared;
 pub(crate) use stack::{Item, Stack};
 
-/// How far a script has come.
+/// The result of starting or resuming a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// It has ended, and its reply is written.
+    /// It has finished, and its reply is written.
     Done,
-    /// It has ended by an error of a command, or gives it back: that was told when it happened.
+    /// It has raised or returned a command's error, which is already counted in the error
+    /// statistics.
     Failed,
-    /// It has taken its share, and goes on when it is told to.
+    /// It has used up its time slice and can be resumed.
     Paused,
 }

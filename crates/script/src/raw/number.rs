@@ -1,11 +1,11 @@
-//! Numbers as text. Lua 5.1 writes `%.14g`, and Luau as many digits as tell a number from all
-//! others: scripts would answer `0.1 + 0.2` with `0.30000000000000004`.
+//! Formats numbers as Lua 5.1 does, with `%.14g`. Luau prints the shortest round-trip form, so `0.1
+//! + 0.2` would become `0.30000000000000004`.
 //!
-//! Luau has no setting for this. It calls one C++ function, `luai_num2str`, wherever a number
-//! becomes text, and this file exports a function of that name. The linker takes a member of a
-//! static library only for a symbol that is still missing, and ours is there first: rustc keeps
-//! exported symbols of every crate of a program. `luai_int2str` lives in the same member and has to
-//! be here too, or the member would come for its sake and bring a second `luai_num2str`.
+//! Luau has no option for this, but formats all numbers through one C++ function, `luai_num2str`,
+//! which this file overrides. The linker pulls a member from a static library only for an
+//! unresolved symbol, and this definition comes first, because rustc keeps the exported symbols of
+//! every crate. `luai_int2str` is in the same member and must be overridden too; otherwise the
+//! member would be linked for it and bring a second `luai_num2str`.
 
 use std::ffi::c_char;
 use std::fmt;
@@ -24,7 +24,7 @@ pub(crate) fn write(number: f64, precision: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&text[..len]);
 }
 
-/// Writes the text to the front, and says how long it is.
+/// Formats a number at the start of `out` and returns the length.
 fn render(number: f64, precision: usize, out: &mut [u8; LEN_MAX]) -> usize {
     debug_assert!((1..=17).contains(&precision));
     let sign = usize::from(number.is_sign_negative());
@@ -39,15 +39,15 @@ fn render(number: f64, precision: usize, out: &mut [u8; LEN_MAX]) -> usize {
     sign + 3
 }
 
-/// The same for a number that has digits and no sign.
+/// Formats a finite, non-negative number.
 fn finite(number: f64, precision: usize, out: &mut [u8]) -> usize {
-    // Most numbers of scripts are whole, and their digits need no rounding.
+    // Most numbers in scripts are integers, which need no rounding.
     if number < 1e14 && precision >= PRECISION && number.trunc() == number {
         return whole(number as u64, out);
     }
     let mut text = [0; LEN_MAX];
-    // Few digits that tell a number from all others are also its digits rounded to more, which
-    // take longer to find. Subnormal numbers are too far from their neighbours for that.
+    // If the shortest round-trip digits fit the precision, they equal the rounded digits, which are
+    // slower to compute. That does not hold for subnormal numbers.
     let (mut count, mut exponent) = digits(format_args!("{number:e}"), &mut text);
     if count > precision.min(15) || precision > 15 || number.is_subnormal() {
         (count, exponent) = digits(format_args!("{number:.*e}", precision - 1), &mut text);
@@ -60,8 +60,8 @@ fn finite(number: f64, precision: usize, out: &mut [u8]) -> usize {
     }
 }
 
-/// Writes the digits of a text such as `1.50e-7` to the front, without the zeros behind them. Gives
-/// their number and the exponent.
+/// Extracts the digits of a number such as `1.50e-7` into `text`, without trailing zeros. Returns
+/// their count and the exponent.
 fn digits(number: fmt::Arguments, text: &mut [u8; LEN_MAX]) -> (usize, i32) {
     let mut free = &mut text[..];
     free.write_fmt(number).expect("17 digits and an exponent fit");
@@ -116,7 +116,7 @@ fn positional(digits: &[u8], exponent: i32, out: &mut [u8]) -> usize {
     count + 1
 }
 
-/// A number below one, with zeros behind its point.
+/// Formats a number below one, with zeros after the decimal point.
 fn fraction(digits: &[u8], exponent: i32, out: &mut [u8]) -> usize {
     let start = exponent.unsigned_abs() as usize + 1;
     out[..start].fill(b'0');
@@ -158,7 +158,7 @@ unsafe extern "C" fn luai_int2str(buffer: *mut c_char, number: i64) -> *mut c_ch
 ///
 /// The buffer has room for the text and a zero byte behind it.
 unsafe fn put(buffer: *mut c_char, text: &[u8]) -> *mut c_char {
-    // SAFETY: there is room, and the text is a variable of ours, which cannot overlap.
+    // SAFETY: the buffer has room, and `text` is a Rust local, which cannot overlap it.
     unsafe {
         buffer.cast::<u8>().copy_from_nonoverlapping(text.as_ptr(), text.len());
         let end = buffer.add(text.len());
@@ -178,7 +178,7 @@ mod tests {
         String::from_utf8(text).expect("digits are ASCII")
     }
 
-    /// Whether the machine writes numbers in the same way.
+    /// Whether the VM writes numbers in the same way.
     fn in_use() -> bool {
         let lua = Lua::new();
         let text = lua.coerce_string(Value::Number(1.0 / 3.0));

@@ -1,28 +1,28 @@
-//! How long a script runs at a stretch, and how it is stopped.
+//! Time slicing and killing of scripts.
 //!
-//! The machine calls [`interrupt`] at every turn of a loop and at every call. It counts; no clock
-//! is asked, so the same script pauses at the same places on every machine. What takes longer than
-//! a turn counts for several: commands, lines of the log, memory.
+//! The VM calls [`interrupt`] on every loop iteration and function call. It counts these steps
+//! instead of reading a clock, so a script pauses at the same points on every host. Commands, log
+//! lines and allocations count as several steps.
 
 use super::shared::Shared;
 use mlua::ffi;
 use std::cell::Cell;
 use std::ffi::c_int;
 
-/// Turns and calls at a stretch: some milliseconds.
+/// Steps per time slice: a few milliseconds.
 const SHARE: u32 = 200_000;
-/// What a command counts for, a line of the log, or a function that is registered.
+/// Cost in steps of a command, a log line or a function registration.
 const COMMAND: u32 = 50;
-/// So many new bytes count for one.
+/// Allocating this many bytes costs one step.
 const BYTES: usize = 64;
-/// Shares that a script may take where it cannot pause: inside the function that `table.sort` or
-/// `string.gsub` was given.
+/// Maximum slices a script may use where it cannot yield, such as in a callback of `table.sort` or
+/// `string.gsub`.
 const MOST: u32 = 500;
-/// Shares that a library may take to load: others wait meanwhile, and there is nothing for it to do
-/// but to register its functions. Redis gives it half a second.
+/// Maximum slices for loading a library, which blocks other clients and only needs to register
+/// functions. Redis allows half a second.
 const LOADING: u32 = 20;
 
-/// Turns and calls that are left to handlers of errors.
+/// Steps granted to error handlers.
 const HANDLING: u32 = 2048;
 
 const STUCK: &str = "Script runs too long inside a function that a library calls";
@@ -31,21 +31,21 @@ const TIMEOUT: &str = "FUNCTION LOAD timeout";
 #[derive(Default)]
 pub(crate) struct Pace {
     left: Cell<u32>,
-    /// Bytes that the machine took when it last collected some.
+    /// The VM's memory usage at the last garbage collection step.
     bytes: Cell<usize>,
-    /// Shares taken since it last could have paused.
+    /// Slices used without being able to yield.
     stuck: Cell<u32>,
     paused: Cell<bool>,
-    /// How many of the coroutines that run were resumed where the script cannot pause.
+    /// Number of running coroutines that were resumed where the script cannot yield.
     pinned: Cell<i32>,
-    /// What the script is told that is to end.
+    /// The error to raise in a killed script.
     killed: Cell<Option<&'static str>>,
-    /// A library loads.
+    /// A library is loading.
     loading: Cell<bool>,
 }
 
 impl Pace {
-    /// Begins a stretch.
+    /// Starts a time slice.
     pub(crate) fn begin(&self) {
         self.left.set(SHARE);
         self.stuck.set(0);
@@ -54,47 +54,48 @@ impl Pace {
         self.loading.set(false);
     }
 
-    /// The same for a library, which cannot pause.
+    /// Starts the budget for loading a library, which cannot yield.
     pub(crate) fn begin_loading(&self) {
         self.begin();
         self.killed.set(None);
         self.loading.set(true);
     }
 
-    /// A command runs, or something else that takes as long.
+    /// Charges for a command, or an operation of similar cost.
     pub(crate) fn charge(&self) {
         self.left.set(self.left.get().saturating_sub(COMMAND));
     }
 
-    /// The machine takes so many bytes now.
+    /// Charges for memory growth, given the VM's current usage.
     fn weigh(&self, bytes: usize) {
         let grown = bytes.saturating_sub(self.bytes.replace(bytes)) / BYTES;
         self.left.set(self.left.get().saturating_sub(u32::try_from(grown).unwrap_or(u32::MAX)));
     }
 
-    /// Such a coroutine is resumed (1), or has returned (-1).
+    /// Records that a coroutine was resumed where the script cannot yield (1), or has returned
+    /// (-1).
     pub(crate) fn pin(&self, change: i32) {
         self.pinned.set(self.pinned.get() + change);
     }
 
-    /// Whether the script has stopped because its share was used up.
+    /// Returns whether the script has yielded because its slice was used up.
     pub(crate) fn is_paused(&self) -> bool {
         self.paused.get()
     }
 
-    /// Has the script end with an error wherever it goes on, and whatever it catches; or lets the
-    /// next one run.
+    /// Sets the uncatchable error that ends the script when it resumes, or clears it.
     pub(crate) fn set_killed(&self, why: Option<&'static str>) {
         self.killed.set(why);
     }
 }
 
-/// Has the machine count.
+/// Installs the interrupt callback.
 ///
 /// # Safety
-/// `state` is a live machine that `shared` outlives.
+///
+/// `state` is a live VM that `shared` outlives.
 pub(super) unsafe fn install(state: *mut ffi::lua_State, shared: &Shared) {
-    // SAFETY: as promised. mlua leaves the main thread's data to us.
+    // SAFETY: guaranteed by the caller. mlua does not use the main thread's data pointer.
     unsafe {
         let main = ffi::lua_mainthread(state);
         ffi::lua_setthreaddata(main, std::ptr::from_ref(shared).cast_mut().cast());
@@ -109,31 +110,33 @@ unsafe extern "C-unwind" fn interrupt(state: *mut ffi::lua_State, collecting: c_
         &*data.cast_const().cast::<Shared>()
     };
     if collecting >= 0 {
-        // Nothing may be stopped here, but a loop that makes large strings has few turns.
-        // SAFETY: the machine has called us; the number asks for all of its memory.
+        // The script cannot be stopped during GC, but is charged for memory, because a loop that
+        // builds large strings has few steps.
+        // SAFETY: called by the VM; category -1 requests its total memory.
         return shared.pace.weigh(unsafe { ffi::lua_totalbytes(state, -1) });
     }
     match shared.pace.left.get() {
-        // SAFETY: the machine has called us with its running thread.
+        // SAFETY: called by the VM with its running thread.
         0 => unsafe { rest(state, &shared.pace) },
         left => shared.pace.left.set(left - 1),
     }
 }
 
-/// The share is used up.
+/// Handles an exhausted time slice: yields, raises an error or grants another slice.
 ///
 /// # Safety
-/// `state` is the thread that runs.
+///
+/// `state` is the running thread.
 #[cold]
 unsafe fn rest(state: *mut ffi::lua_State, pace: &Pace) {
     if pace.paused.get() {
-        // A thread within the script has paused, and the others pass it on.
+        // A coroutine of the script has yielded, and the outer ones are propagating that.
         return;
     }
-    // SAFETY: the machine allows for errors and for yielding here.
+    // SAFETY: the VM allows for errors and for yielding here.
     unsafe {
         if let Some(why) = pace.killed.get() {
-            // What is left stays 0: who catches this is told again.
+            // The budget stays 0, so the error is raised again if it is caught.
             super::call::raise(state, why);
         }
         if ffi::lua_isyieldable(state) != 0 && pace.pinned.get() == 0 {
@@ -145,7 +148,7 @@ unsafe fn rest(state: *mut ffi::lua_State, pace: &Pace) {
         let (most, why) = if pace.loading.get() { (LOADING, TIMEOUT) } else { (MOST, STUCK) };
         let over = pace.stuck.get().saturating_sub(most);
         if over > 0 {
-            // Enough for handlers of errors; less each time, so that who catches it ends, too.
+            // Enough for error handlers, but halved each time so that catching it cannot loop.
             pace.left.set(HANDLING.checked_shr(over).unwrap_or(0));
             super::call::raise(state, why);
         }

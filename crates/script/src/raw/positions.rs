@@ -24,7 +24,7 @@ pub(crate) fn clamp_positions(lua: &Lua, string: &Table) -> Result<()> {
 
 /// `sub` and `byte`.
 unsafe extern "C-unwind" fn range(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: the machine has called us.
+    // SAFETY: called by the VM.
     unsafe {
         clamp(state, 2, f64::from(c_int::MAX - 1));
         clamp(state, 3, f64::from(c_int::MAX - 1));
@@ -34,7 +34,7 @@ unsafe extern "C-unwind" fn range(state: *mut ffi::lua_State) -> c_int {
 
 /// `find` and `match`.
 unsafe extern "C-unwind" fn search(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: the machine has called us; the length of a number is that of its text.
+    // SAFETY: called by the VM; the length of a number is that of its text.
     unsafe {
         if ffi::lua_gettop(state) >= 3 && ffi::lua_isstring(state, 1) != 0 {
             clamp(state, 3, super::call::bytes(state, 1).len() as f64 + 1.0);
@@ -49,12 +49,12 @@ unsafe extern "C-unwind" fn search(state: *mut ffi::lua_State) -> c_int {
 /// `state` runs a function, which has room for one more value.
 unsafe fn clamp(state: *mut ffi::lua_State, index: c_int, most: f64) {
     let mut is_number = 0;
-    // SAFETY: as promised; an index beyond the arguments is no number.
+    // SAFETY: guaranteed by the caller; an index beyond the arguments is no number.
     unsafe {
         let position = ffi::lua_tonumberx(state, index, &raw mut is_number);
         let least = f64::from(c_int::MIN / 2);
         if is_number != 0 && !(least..=most).contains(&position) {
-            // Lua's conversion makes the lowest integer of what has no 64-bit value.
+            // Lua converts a value outside the 64-bit range to the lowest integer.
             let is_high = position > most && position < i64::MAX as f64;
             ffi::lua_pushnumber(state, if is_high { most } else { least });
             ffi::lua_replace(state, index);
@@ -65,6 +65,6 @@ unsafe fn clamp(state: *mut ffi::lua_State, index: c_int, most: f64) {
 /// # Safety
 /// `state` runs one of the functions above, whose originals have no upvalues of their own.
 unsafe fn run_original(state: *mut ffi::lua_State) -> c_int {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe { ffi::lua_tocfunction(state, ffi::lua_upvalueindex(1)).map_or(0, |run| run(state)) }
 }

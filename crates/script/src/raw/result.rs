@@ -1,4 +1,4 @@
-//! From a command's reply to a value of the script's.
+//! Converts a command's reply to a Lua value.
 
 use super::call::push_bytes;
 use mlua::ffi;
@@ -10,16 +10,17 @@ use wire::number;
 /// # Safety
 /// `state` is a running thread, whose caller catches errors.
 pub(super) unsafe fn push(state: *mut ffi::lua_State, reply: &[u8]) {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe { Reader { rest: reply }.push(state) };
 }
 
-/// Pushes an error: a table with its text. `told`: it has been counted when the command failed.
+/// Pushes an error table. `told` marks an error that is already counted in the error statistics.
 ///
 /// # Safety
+///
 /// As for [`push`].
 pub(super) unsafe fn push_error(state: *mut ffi::lua_State, text: &[u8], told: bool) {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe {
         push_field(state, c"err", text);
         if told {
@@ -34,7 +35,7 @@ pub(super) unsafe fn push_error(state: *mut ffi::lua_State, text: &[u8], told: b
 /// # Safety
 /// As for [`push`].
 unsafe fn push_field(state: *mut ffi::lua_State, name: &CStr, text: &[u8]) {
-    // SAFETY: as promised.
+    // SAFETY: guaranteed by the caller.
     unsafe {
         ffi::lua_createtable(state, 0, 1);
         push_bytes(state, text);
@@ -42,7 +43,7 @@ unsafe fn push_field(state: *mut ffi::lua_State, name: &CStr, text: &[u8]) {
     }
 }
 
-/// A reply that our own commands have written: it is whole, and nests no deeper than they do.
+/// Reads a reply written by this server, which is therefore complete and of bounded depth.
 struct Reader<'r> {
     rest: &'r [u8],
 }
@@ -61,7 +62,7 @@ impl<'r> Reader<'r> {
         number::parse_i64(self.line()).unwrap_or_default()
     }
 
-    /// So many bytes and the end of their line.
+    /// Reads `len` bytes and skips the line ending.
     fn bulk(&mut self, len: i64) -> &'r [u8] {
         let (bulk, rest) = self.rest.split_at((len as usize).min(self.rest.len()));
         self.rest = rest.get(2..).unwrap_or_default();
@@ -107,7 +108,7 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// What only RESP3 has.
+    /// Pushes a RESP3-only type.
     unsafe fn push_rare(&mut self, kind: u8, state: *mut ffi::lua_State) {
         // SAFETY: as for `push` above.
         unsafe {
@@ -130,7 +131,7 @@ impl<'r> Reader<'r> {
                 }
                 b'%' | b'~' => self.pairs(kind == b'%', state),
                 b'|' => {
-                    // About the value that follows: scripts do not see it.
+                    // Attributes are hidden from scripts.
                     for _ in 0..self.integer() * 2 {
                         self.push(state);
                         ffi::lua_settop(state, -2);
@@ -146,10 +147,10 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// A map, or a set, whose members are names of `true`.
+    /// Pushes a map, or a set as a table whose values are `true`.
     unsafe fn pairs(&mut self, map: bool, state: *mut ffi::lua_State) {
         let len = self.integer();
-        // SAFETY: as for `push` above. No command has null for a name.
+        // SAFETY: as for `push` above. No command returns a null key.
         unsafe {
             ffi::lua_createtable(state, 0, 1);
             ffi::lua_createtable(state, 0, i32::try_from(len).unwrap_or(0));

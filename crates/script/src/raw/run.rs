@@ -1,4 +1,4 @@
-//! The thread on which scripts run.
+//! Starts and resumes scripts on a dedicated Lua thread.
 
 use super::call::{bytes, push_bytes};
 use super::shared::Shared;
@@ -8,29 +8,29 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use wire::reply::{Protocol, Reply};
 
-/// See the module's documentation. It belongs to one machine, and is dropped before it.
+/// The Lua thread that runs scripts. It belongs to one VM and must be dropped before it.
 pub(crate) struct Runner {
-    /// Kept alive by the machine's registry.
+    /// Kept alive by the VM's registry.
     thread: *mut ffi::lua_State,
-    /// The function that runs all scripts, by its number in the registry.
+    /// Registry reference of the wrapper function that runs scripts.
     run: c_int,
-    /// `KEYS` and `ARGV`, in the same way. Scripts find them once, when they are loaded, so they
-    /// stay the same tables.
+    /// Registry references of `KEYS` and `ARGV`. Scripts resolve these once at load time, so the
+    /// tables are reused.
     globals: [c_int; 2],
 }
 
-/// What a script is given.
+/// The keys and arguments of a script invocation.
 #[derive(Clone, Copy)]
 pub(crate) struct Given<'g> {
     pub(crate) keys: &'g [&'g [u8]],
     pub(crate) args: &'g [&'g [u8]],
-    /// As globals, not as arguments.
+    /// Pass them as globals instead of parameters.
     pub(crate) global: bool,
 }
 
 impl Runner {
-    /// A thread of `lua`, whose globals are still open. `run` calls a script and says `true` and
-    /// what it gave, or `false` and its error. `shared` outlives the machine.
+    /// Creates the thread. The globals of `lua` must still be writable, and `shared` must outlive
+    /// the VM. `run` calls a script and returns `true` and its result, or `false` and its error.
     pub(crate) fn new(lua: &Lua, run: &Function, shared: &Shared) -> Result<Self> {
         let run = hold(lua, run)?;
         let global = |name| {
@@ -40,7 +40,7 @@ impl Runner {
         };
         let globals = [global("KEYS")?, global("ARGV")?];
         let mut thread = std::ptr::null_mut();
-        // SAFETY: the new thread stays in the registry for as long as the machine lives.
+        // SAFETY: the new thread stays in the registry for as long as the VM lives.
         unsafe {
             lua.exec_raw::<()>((), |state| {
                 thread = ffi::lua_newthread(state);
@@ -52,7 +52,7 @@ impl Runner {
         Ok(Runner { thread, run, globals })
     }
 
-    /// Begins a script, which is a number in the registry, with what it is given; or goes on.
+    /// Starts the script in `begins` (a registry reference), or resumes the paused one if `None`.
     pub(crate) fn run(
         &mut self,
         lua: &Lua,
@@ -61,7 +61,7 @@ impl Runner {
     ) -> Outcome {
         let thread = self.thread;
         let (mut outcome, mut clean) = (Outcome::Done, false);
-        // SAFETY: the thread is at rest or has paused, and errors are caught by `exec_raw`.
+        // SAFETY: the thread is idle or paused, and errors are caught by `exec_raw`.
         let ran = unsafe {
             lua.exec_raw::<()>((), |state| {
                 let count = begins.map_or(0, |(script, given)| self.load(script, given));
@@ -87,14 +87,15 @@ impl Runner {
         outcome
     }
 
-    /// Puts a script on the thread, and what it is given; how many arguments its runner has.
+    /// Pushes a script and its inputs on the thread. Returns the wrapper's argument count.
     ///
     /// # Safety
-    /// The thread is at rest, and whoever calls catches errors of memory.
+    ///
+    /// The thread is idle, and the caller catches out-of-memory errors.
     unsafe fn load(&self, script: c_int, given: Given<'_>) -> c_int {
         let (thread, registry) = (self.thread, ffi::LUA_REGISTRYINDEX);
         let mut count = 1;
-        // SAFETY: as promised; the numbers are those of what `new` has put there.
+        // SAFETY: guaranteed by the caller; the registry references were created by `new`.
         unsafe {
             ffi::lua_rawcheckstack(thread, 8);
             ffi::lua_rawgeti_(thread, registry, self.run);
@@ -117,7 +118,7 @@ impl Runner {
         count
     }
 
-    /// Lets go of what runs.
+    /// Resets the thread, discarding any paused script.
     pub(crate) fn reset(&mut self, lua: &Lua) {
         let thread = self.thread;
         // SAFETY: nothing runs on the thread now.
@@ -126,11 +127,11 @@ impl Runner {
     }
 }
 
-/// Where and how the end of a script is told.
+/// Writes a finished script's result or error as a reply.
 pub(crate) struct Ending<'e, 'r> {
     /// Its name in errors.
     pub(crate) name: &'e str,
-    /// The protocol in which it has talked to commands.
+    /// The protocol that the script has selected.
     pub(crate) spoken: &'e Cell<Protocol>,
     pub(crate) reply: &'e mut Reply<'r>,
 }
@@ -138,8 +139,8 @@ pub(crate) struct Ending<'e, 'r> {
 impl Ending<'_, '_> {
     /// Writes what the script gave back, or its error.
     unsafe fn write(&mut self, thread: *mut ffi::lua_State) -> Outcome {
-        // SAFETY: the function that runs scripts leaves whether it went well, and what was given
-        // back: only the first value counts.
+        // SAFETY: the wrapper returns a success flag and the script's results, of which only the
+        // first is used.
         unsafe {
             ffi::lua_settop(thread, 2);
             if ffi::lua_toboolean(thread, -2) != 0 {
@@ -157,7 +158,7 @@ impl Ending<'_, '_> {
         unsafe {
             if ffi::lua_type(thread, -1) != ffi::LUA_TTABLE {
                 let text = ffi::lua_type(thread, -1) == ffi::LUA_TSTRING;
-                // Without memory not even the handler of errors runs.
+                // When memory is exhausted, even the error handler cannot run.
                 let full = ffi::lua_totalbytes(thread, -1) > crate::engine::MEMORY / 4 * 3;
                 self.fail(match (full, text) {
                     (true, _) => b"not enough memory",
@@ -218,7 +219,7 @@ unsafe fn fill(state: *mut ffi::lua_State, items: &[&[u8]]) {
     }
 }
 
-/// Keeps a function or a table in the registry, and gives its number there.
+/// Stores a value in the registry and returns its reference.
 pub(crate) fn hold(lua: &Lua, value: impl IntoLua) -> Result<c_int> {
     let mut number = 0;
     // SAFETY: it is the only value on the stack.
@@ -226,7 +227,7 @@ pub(crate) fn hold(lua: &Lua, value: impl IntoLua) -> Result<c_int> {
     Ok(number)
 }
 
-/// Lets go of such a function.
+/// Releases a reference returned by [`hold`].
 pub(crate) fn let_go(lua: &Lua, number: c_int) {
     // SAFETY: the number came from `hold`.
     let done = unsafe {

@@ -1,14 +1,14 @@
-//! What the machine and the engine share while a script runs.
+//! State shared between the engine and VM callbacks while a script runs.
 
 use super::pace::Pace;
 use crate::host::Host;
 use std::cell::{Cell, RefCell};
 use std::ptr::NonNull;
 
-/// Functions of the machine have its address, so it stands where it is until the machine is gone.
+/// State that VM callbacks access by pointer, so it must not move while the VM exists.
 #[derive(Default)]
 pub(crate) struct Shared {
-    /// The host, while it is lent and nobody talks to it.
+    /// The host, while it is lent and not in use.
     host: Cell<Option<NonNull<dyn Host>>>,
     pub(crate) pace: Pace,
     /// Where replies to commands are written.
@@ -16,7 +16,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Lends the host to whatever is called meanwhile.
+    /// Makes the host available to callbacks for the duration of `run`.
     pub(crate) fn lend<R>(&self, host: &mut dyn Host, run: impl FnOnce() -> R) -> R {
         let host: NonNull<dyn Host + '_> = NonNull::from(host);
         // SAFETY: only the lifetime is changed. `Lent` takes the pointer back before the borrow
@@ -28,9 +28,9 @@ impl Shared {
         run()
     }
 
-    /// Asks the host, if there is one.
+    /// Calls `ask` with the host, if one is lent.
     pub(crate) fn ask<R>(&self, ask: impl FnOnce(&mut dyn Host) -> R) -> Option<R> {
-        // Who asks has it alone: it is put back afterwards.
+        // Taking the pointer makes the access exclusive; the guard puts it back.
         let mut host = self.host.take()?;
         let _lent = Lent(self, Some(host));
         // SAFETY: the pointer is there only while `lend` borrows the host, and nobody else has it.
@@ -38,7 +38,7 @@ impl Shared {
     }
 }
 
-/// Puts back what was there before.
+/// Guard that restores the host pointer on drop.
 struct Lent<'s>(&'s Shared, Option<NonNull<dyn Host>>);
 
 impl Drop for Lent<'_> {

@@ -1,5 +1,5 @@
-//! Values read where they lie. mlua gives every string and table that it hands out a place in a
-//! list of its own, which costs more than writing the value as JSON does.
+//! Reads Lua values in place on the stack. mlua registers a reference for every string and table
+//! that it returns, which costs more than encoding the value as JSON.
 
 use crate::library::SLOTS_MAX;
 use mlua::ffi::{self, lua_State};
@@ -7,8 +7,8 @@ use mlua::{Lua, Value};
 use std::ffi::c_int;
 use std::marker::PhantomData;
 
-/// The part of the machine's stack above where it was when this began, which it leaves as it was.
-/// Whoever else puts something there meanwhile takes it off again, as all of mlua does.
+/// A scoped section on top of the Lua stack, popped on drop. Other code that pushes values
+/// meanwhile must pop them again, as mlua does.
 pub(crate) struct Stack<'lua> {
     state: *mut lua_State,
     /// How many values there are.
@@ -16,7 +16,7 @@ pub(crate) struct Stack<'lua> {
     lua: PhantomData<&'lua Lua>,
 }
 
-/// A value, with the text of a string where the machine has it.
+/// A Lua value. Strings are borrowed from the VM.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Item<'a> {
     Nil,
@@ -41,7 +41,7 @@ impl<'lua> Stack<'lua> {
             let state = raw.state();
             // SAFETY: the state is that of the running function, or the main one, and alive. A
             // failing `lua_checkstack` changes nothing, and after it there is room for the value,
-            // which is of this machine, or mlua panics.
+            // which is of this VM, or mlua panics.
             unsafe {
                 if ffi::lua_checkstack(state, 4) == 0 {
                     return Err(mlua::Error::StackError);
@@ -80,17 +80,17 @@ impl<'lua> Stack<'lua> {
     /// Takes that many values off.
     pub(crate) fn pop(&mut self, count: usize) {
         assert!(count <= self.len, "a stack gives what it has");
-        // SAFETY: the values are ours.
+        // SAFETY: this `Stack` owns the values.
         unsafe { ffi::lua_settop(self.state, -(count as c_int) - 1) };
         self.len -= count;
     }
 
-    /// Puts the next key and value of the table on top there, and says where to go on. The first
-    /// place is 0. [`Self::reserve`] has made room.
+    /// Pushes the next key and value of the top table, and returns the next iterator position. The
+    /// first position is 0. Call [`Self::reserve`] first.
     pub(crate) fn next(&mut self, place: c_int) -> Option<c_int> {
         assert!(place >= 0 && self.is_table(), "a walk goes forth, through a table");
-        // SAFETY: a table is on top, and the place need not be one of it: those beyond its end
-        // are its end. There are two slots.
+        // SAFETY: a table is on top, any position past its end ends the iteration, and two slots
+        // are reserved.
         let next = unsafe { ffi::lua_rawiter(self.state, -1, place) };
         if next < 0 {
             return None;
@@ -99,7 +99,7 @@ impl<'lua> Stack<'lua> {
         Some(next)
     }
 
-    /// Puts an element of the table on top there. [`Self::reserve`] has made room.
+    /// Pushes an element of the top table. Call [`Self::reserve`] first.
     pub(crate) fn element(&mut self, index: c_int) {
         assert!(self.is_table(), "only tables have elements");
         // SAFETY: a table is on top, and there is a slot.
@@ -112,7 +112,7 @@ impl<'lua> Stack<'lua> {
         self.len > 0 && unsafe { ffi::lua_type(self.state, -1) == ffi::LUA_TTABLE }
     }
 
-    /// The value at this depth. It stays where it is while the item is borrowed, and the machine
+    /// The value at this depth. It stays where it is while the item is borrowed, and the VM
     /// moves no strings.
     fn item(&self, depth: usize) -> Item<'_> {
         assert!(depth <= self.len, "a value is ours");
@@ -142,7 +142,7 @@ impl<'lua> Stack<'lua> {
 
 impl Drop for Stack<'_> {
     fn drop(&mut self) {
-        // SAFETY: the values are ours.
+        // SAFETY: this `Stack` owns the values.
         unsafe { ffi::lua_settop(self.state, -(self.len as c_int) - 1) };
     }
 }

@@ -5,7 +5,7 @@ use super::{EXPONENT, LENGTH, PACK, SyntaxError};
 
 /// How deep Lua lets blocks and expressions nest.
 const MAX_DEPTH: u32 = 200;
-/// So many operands of `and` or `or`, or branches of an `if`, make a group.
+/// Number of `and` or `or` operands, or `if` branches, per group.
 const GROUP: usize = 32;
 /// The local variable that says whether a group of branches has had a match.
 const MATCHED: &str = "__holdfast_matched";
@@ -18,7 +18,7 @@ type Parsed<T = ()> = Result<T, SyntaxError>;
 struct Function {
     is_variadic: bool,
     uses_dots: bool,
-    /// It, or a function within it, has the name `arg`.
+    /// It, or a nested function, uses the name `arg`.
     names_arg: bool,
     /// How many loops enclose the current statement.
     loops: u32,
@@ -368,7 +368,7 @@ impl Parser<'_> {
         self.name()
     }
 
-    /// A name or an expression in parentheses, with its fields and calls; whether it is a call.
+    /// Parses a name or parenthesized expression with its suffixes. Returns whether it is a call.
     fn suffixed(&mut self) -> Parsed<bool> {
         let first = self.at();
         if self.current().kind == Kind::Name {
@@ -399,7 +399,7 @@ impl Parser<'_> {
         }
     }
 
-    /// The arguments of a call; whether any follow.
+    /// Parses call arguments. Returns false if none follow.
     fn arguments(&mut self) -> Parsed<bool> {
         let first = self.at();
         match (self.symbol(), &self.current().kind) {

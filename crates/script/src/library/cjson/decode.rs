@@ -1,5 +1,5 @@
-//! JSON becomes values. As with Redis, a zero byte ends the text, and what C takes for a number is
-//! one unless a setting says otherwise.
+//! The JSON decoder. As in Redis, a NUL byte ends the input, and all of C's number formats are
+//! accepted unless `decode_invalid_numbers` is off.
 
 use super::settings::{REFUSED, Settings};
 use crate::library::arguments::error;
@@ -7,7 +7,7 @@ use crate::library::{SLOTS_MAX, numeral};
 use crate::raw::Plan;
 use mlua::{Error, Result};
 
-/// What a text says.
+/// Parses JSON into a plan for building the Lua value.
 pub(super) fn decode<'a>(text: &'a [u8], settings: &Settings) -> Result<Plan<'a>> {
     if let [0, _, ..] | [_, 0, ..] = text {
         return Err(error("JSON parser does not support UTF-16 or UTF-32"));
@@ -26,20 +26,20 @@ struct Decoder<'a> {
     lax: bool,
     depth_max: usize,
     plan: Plan<'a>,
-    /// The tables around what comes next: whether each is an object.
+    /// For each enclosing table, whether it is an object.
     open: Vec<bool>,
-    /// What they take of Lua 5.1's stack, one slot or two each.
+    /// Lua 5.1 stack slots that the enclosing tables would use, one or two each.
     slots: usize,
 }
 
-/// A part of the text, and what Redis's errors call it.
+/// A JSON token, corresponding to the token names in Redis's errors.
 #[derive(Clone, Copy, PartialEq)]
 enum Token {
     ObjectBegin,
     ObjectEnd,
     ArrayBegin,
     ArrayEnd,
-    /// Its end, behind the quote, and whether it is what is between its quotes.
+    /// The offset after the closing quote, and whether the string has no escapes.
     String {
         end: usize,
         plain: bool,
@@ -154,7 +154,7 @@ impl Decoder<'_> {
         self.plan.write(|out| unescape(inner, out));
     }
 
-    /// What comes behind white space, and where it starts.
+    /// Skips whitespace and returns the next token with its offset.
     fn token(&mut self) -> (usize, Token) {
         let mut start = self.at;
         while let Some(b' ' | b'\t' | b'\n' | b'\r') = self.text.get(start) {
@@ -185,7 +185,7 @@ impl Decoder<'_> {
     }
 }
 
-/// A string, checked up to its last quote.
+/// Scans and validates a string up to its closing quote.
 fn quoted(text: &[u8], start: usize) -> (usize, Token) {
     let (mut at, mut plain) = (1, true);
     loop {
@@ -214,7 +214,7 @@ fn unescape(mut text: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// What a text stands for that begins with a backslash, and how long that is.
+/// Decodes the escape sequence at the start of `text`, and returns its length too.
 fn escape(text: &[u8]) -> std::result::Result<(char, usize), &'static str> {
     let letter = match text.get(1) {
         Some(&byte @ (b'"' | b'\\' | b'/')) => byte.into(),
@@ -229,7 +229,7 @@ fn escape(text: &[u8]) -> std::result::Result<(char, usize), &'static str> {
     Ok((letter, 2))
 }
 
-/// `\u00e4`, or two of them for a letter beyond 16 bits.
+/// Decodes `\u00e4`, or a surrogate pair.
 fn unicode(text: &[u8]) -> Option<(char, usize)> {
     let high = unit(text)?;
     if !(0xD800..0xE000).contains(&high) {
@@ -254,8 +254,8 @@ fn number(text: &[u8], lax: bool) -> (usize, Token) {
     }
 }
 
-/// Whether a text looks like a number of C that JSON does not have: with a plus, in hexadecimal,
-/// with zeros before it, infinite, or none.
+/// Returns whether the text starts with a number that C accepts but JSON does not: a plus sign,
+/// hexadecimal, leading zeros, infinity or NaN.
 fn is_foreign(text: &[u8]) -> bool {
     match text.strip_prefix(b"-").unwrap_or(text) {
         [b'+', ..] => !text.starts_with(b"-"),

@@ -1,4 +1,4 @@
-//! Values become JSON.
+//! The JSON encoder.
 
 use super::settings::{AS_NULL, REFUSED, Settings};
 use crate::library::TEXT_MAX;
@@ -6,7 +6,7 @@ use crate::library::arguments::error;
 use crate::raw::{Item, Stack, write};
 use mlua::{Error, Lua, Result, Value};
 
-/// Appends the text of a value.
+/// Appends a value as JSON.
 pub(super) fn encode(
     lua: &Lua,
     value: &Value,
@@ -16,8 +16,7 @@ pub(super) fn encode(
     Stack::with(lua, value, |stack| Encoder { stack, settings, out, open: vec![] }.run())?
 }
 
-/// Tables in tables are kept in a list: as deep as scripts may go, recursion would need more than
-/// a thread's stack.
+/// Tracks nested tables in a list, because recursion could overflow the thread's stack.
 struct Encoder<'a, 'lua> {
     stack: &'a mut Stack<'lua>,
     settings: &'a Settings,
@@ -25,7 +24,7 @@ struct Encoder<'a, 'lua> {
     open: Vec<Table>,
 }
 
-/// A table of which a part is written. While it is the innermost, it is on top of the stack.
+/// A partly written table. The innermost one is on top of the Lua stack.
 enum Table {
     Array {
         written: i32,
@@ -72,7 +71,7 @@ impl Encoder<'_, '_> {
         }
     }
 
-    /// Writes the value on top and takes it off, or begins the table that it is.
+    /// Writes and pops the top value, or opens it if it is a table.
     fn value(&mut self) -> Result<()> {
         match self.stack.top() {
             Item::Nil | Item::Null => self.out.extend_from_slice(b"null"),
@@ -87,7 +86,7 @@ impl Encoder<'_, '_> {
         Ok(())
     }
 
-    /// Takes a written value off, with its key if it has one.
+    /// Pops a written value, and its key if it has one.
     fn leave(&mut self) {
         let key = matches!(self.open.last(), Some(Table::Object { .. }));
         self.stack.pop(1 + usize::from(key));
@@ -103,7 +102,7 @@ impl Encoder<'_, '_> {
             1.. => (b'[', Table::Array { written: 0, len }),
             _ => (b'{', Table::Object { place: 0 }),
         };
-        // What a sparse array claims is not written to find out that it is too much.
+        // Reject a huge sparse array before writing it.
         if usize::try_from(len).is_ok_and(|len| len > TEXT_MAX / 2) {
             return Err(error("Cannot serialise, text too long"));
         }
@@ -117,8 +116,8 @@ impl Encoder<'_, '_> {
         self.leave();
     }
 
-    /// How many elements the table on top has as an array. An empty table is an object, like any
-    /// with other keys than whole numbers from one on.
+    /// Returns the array length of the top table, or 0 if it is an object: empty, or with keys
+    /// other than positive integers.
     fn array_len(&mut self) -> Result<i32> {
         let (mut len, mut count, mut place) = (0, 0i32, 0);
         while let Some(next) = self.stack.next(place) {
@@ -217,7 +216,7 @@ fn string(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// The letter behind a backslash that stands for a byte, or 0 for one that stands for itself.
+/// The escape letter for each byte, or 0 if the byte needs no escape.
 const ESCAPED: [u8; 256] = {
     let mut letters = [0; 256];
     let mut byte = 0;

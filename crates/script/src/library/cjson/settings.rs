@@ -1,11 +1,11 @@
-//! What a script can set, each by a function that gives the setting back.
+//! The `cjson` options. Each has a function that optionally sets it and returns its value.
 
 use crate::library::arguments::Arguments;
 use mlua::{Lua, MultiValue, Result, Table, Value};
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The settings of one library. Redis's are C's `int`s.
+/// The options of one `cjson` instance. Numbers are `i32`, like Redis's C `int`s.
 pub(super) struct Settings {
     /// Sparse arrays become objects, rather than errors.
     pub(super) sparse_convert: Cell<usize>,
@@ -15,12 +15,12 @@ pub(super) struct Settings {
     pub(super) sparse_safe: Cell<i32>,
     pub(super) encode_depth: Cell<i32>,
     pub(super) decode_depth: Cell<i32>,
-    /// What becomes of infinity and what is no number: [`REFUSED`], [`WRITTEN`] or [`AS_NULL`].
+    /// How infinity and NaN are encoded: [`REFUSED`], [`WRITTEN`] or [`AS_NULL`].
     pub(super) encode_invalid: Cell<usize>,
-    /// Whether they may be read, and other numbers that C knows and JSON does not.
+    /// Whether those, and other non-JSON number formats, are decoded.
     pub(super) decode_invalid: Cell<usize>,
     pub(super) precision: Cell<i32>,
-    /// A promise about memory, without effect on what is written.
+    /// Accepted for compatibility; it has no effect on the output.
     keep_buffer: Cell<usize>,
 }
 
@@ -28,7 +28,7 @@ pub(super) const REFUSED: usize = 0;
 pub(super) const WRITTEN: usize = 1;
 pub(super) const AS_NULL: usize = 2;
 
-/// Names of the values of a setting. The first two are also said as `false` and `true`.
+/// Names of option values. `false` and `true` also select the first two.
 const SWITCH: &[&str] = &["off", "on"];
 const INVALID: &[&str] = &["off", "on", "null"];
 
@@ -48,7 +48,7 @@ impl Default for Settings {
     }
 }
 
-/// Adds the functions that set them.
+/// Adds the option functions to the library table.
 pub(super) fn open(lua: &Lua, table: &Table, settings: &Rc<Settings>) -> Result<()> {
     let add = |name, arguments, set: fn(&Settings, &Arguments) -> Result<MultiValue>| {
         let settings = Rc::clone(settings);
@@ -91,7 +91,7 @@ fn one(value: Result<Value>) -> Result<MultiValue> {
     value.map(|value| [value].into_iter().collect())
 }
 
-/// Sets a number if there is an argument, and gives what holds.
+/// Sets a numeric option if the argument is present, and returns its value.
 fn number(given: &Arguments, n: usize, setting: &Cell<i32>, min: i32, max: i32) -> Result<Value> {
     if !given.is_nil(n) {
         let value = given.integer(n)? as i32;
@@ -104,7 +104,7 @@ fn number(given: &Arguments, n: usize, setting: &Cell<i32>, min: i32, max: i32) 
     Ok(Value::Number(setting.get().into()))
 }
 
-/// The same for the first argument, one of some names.
+/// Sets an enumerated option if the first argument is present, and returns its value.
 fn choice(given: &Arguments, setting: &Cell<usize>, names: &[&str]) -> Result<Value> {
     match given.get(1) {
         None | Some(Value::Nil) => {}

@@ -1,11 +1,11 @@
-//! Values become MessagePack, each in its shortest form.
+//! The MessagePack encoder, which uses the shortest form of each value.
 
 use crate::library::TEXT_MAX;
 use crate::library::arguments::{error, truncate};
 use crate::raw::{Item, Stack};
 use mlua::{Lua, Result, Value};
 
-/// Tables within so many others become nil: it is what ends one that is in itself.
+/// Tables nested deeper than this are encoded as nil, which also ends cycles.
 const DEPTH_MAX: usize = 16;
 
 /// Appends a value.
@@ -13,7 +13,7 @@ pub(super) fn pack(lua: &Lua, value: &Value, out: &mut Vec<u8>) -> Result<()> {
     Stack::with(lua, value, |stack| self::value(stack, out, 0))?
 }
 
-/// Appends the value on top and takes it off.
+/// Encodes and pops the top value.
 fn value(stack: &mut Stack, out: &mut Vec<u8>, depth: usize) -> Result<()> {
     match stack.top() {
         Item::Boolean(value) => out.push(if value { 0xC3 } else { 0xC2 }),
@@ -54,7 +54,7 @@ fn table(stack: &mut Stack, out: &mut Vec<u8>, depth: usize) -> Result<()> {
     Ok(())
 }
 
-/// How many values the table on top has, and whether they are elements from 1 on without a gap.
+/// Returns the top table's entry count, and whether it is a sequence without gaps.
 fn measure(stack: &mut Stack) -> (u32, bool) {
     let (mut count, mut max, mut place, mut array) = (0, 0.0, 0, true);
     while let Some(next) = stack.next(place) {
@@ -70,7 +70,7 @@ fn measure(stack: &mut Stack) -> (u32, bool) {
     (count, array && max == f64::from(count))
 }
 
-/// The head of a table, whose forms are for up to 15 values, for 16 bits and for 32.
+/// Writes an array or map header in its 4-bit, 16-bit or 32-bit form.
 fn head(count: u32, [short, medium, long]: [u8; 3], out: &mut Vec<u8>) {
     match count {
         0..16 => out.push(short | count as u8),

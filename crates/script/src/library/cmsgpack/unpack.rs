@@ -1,13 +1,13 @@
-//! MessagePack becomes values.
+//! The MessagePack decoder.
 
 use crate::library::SLOTS_MAX;
 use crate::library::arguments::error;
 use crate::raw::Plan;
 use mlua::{Error, Result};
 
-/// Reads up to so many values from a place on, and says where they end. `slots` are those of
-/// Lua 5.1's stack that the call has taken: they bound how many values Redis gives at once, and how
-/// deep tables are.
+/// Decodes up to `limit` values from `start`, and also returns the end offset. `slots` is the
+/// number of Lua 5.1 stack slots already in use; as in Redis, the stack size limits nesting and the
+/// number of results.
 pub(super) fn unpack(
     text: &[u8],
     start: usize,
@@ -31,35 +31,35 @@ struct Reader<'a> {
     slots: usize,
 }
 
-/// A table of which a part is read.
+/// A partly decoded table.
 struct Table {
-    /// Values that are still to come, keys being some too.
+    /// Remaining items, counting keys and values.
     left: u64,
     map: bool,
-    /// What Lua 5.1 says of the last key when its value comes.
+    /// The error for an invalid last key, raised once its value has been read.
     fault: Option<&'static str>,
 }
 
-/// What a value is as a key.
+/// The error that a value would cause if used as a table key.
 type Key = Option<&'static str>;
 
 const NIL: Key = Some("table index is nil");
 const NAN: Key = Some("table index is NaN");
 
 impl Reader<'_> {
-    /// A value with all that is in it.
+    /// Decodes one value, including nested ones.
     fn value(&mut self) -> Result<()> {
         loop {
             let open = self.open.len();
             let key = self.item()?;
-            // A table that has begun is no value yet.
+            // A newly opened table is not complete yet.
             if open == self.open.len() && self.complete(key)? {
                 return Ok(());
             }
         }
     }
 
-    /// A value is there, which may end the tables around it. Whether it is outside of all.
+    /// Counts a complete value and closes the tables it completes. Returns whether none is open.
     fn complete(&mut self, mut key: Key) -> Result<bool> {
         while let Some(table) = self.open.last_mut() {
             table.left -= 1;
@@ -82,7 +82,7 @@ impl Reader<'_> {
         Ok(true)
     }
 
-    /// A value, or the head of a table that has some.
+    /// Decodes a scalar or a table header.
     fn item(&mut self) -> Result<Key> {
         let tag = self.take::<1>()?[0];
         self.reserve("too many return values at once; use unpack_one or unpack_limit instead.")?;
@@ -117,7 +117,7 @@ impl Reader<'_> {
         Ok(if number.is_nan() { NAN } else { None })
     }
 
-    /// A string or a table that says its length in bytes of its own.
+    /// Decodes a string or table with a separate length field.
     fn long(&mut self, tag: u8) -> Result<Key> {
         let len = match tag {
             0xD9 => u32::from(self.take::<1>()?[0]),
@@ -159,7 +159,7 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// Room for another value on Lua 5.1's stack, or the error that says what for.
+    /// Fails with a stack overflow if Lua 5.1's stack would be full.
     fn reserve(&self, what: &str) -> Result<()> {
         match self.slots < SLOTS_MAX {
             true => Ok(()),

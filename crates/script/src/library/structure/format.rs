@@ -1,9 +1,9 @@
-//! What a format string says, option by option.
+//! Parses `struct` format strings.
 
 use crate::library::arguments::{Arguments, error};
 use mlua::Result;
 
-/// The largest integer, in bytes, of which eight count.
+/// Maximum integer size in bytes. Only eight of them are significant.
 const INTEGER_MAX: usize = 32;
 
 /// The alignment of C's `double`, which `!` alone means.
@@ -14,11 +14,11 @@ pub(super) struct Format<'a> {
     /// Low bytes first.
     little: bool,
     align: usize,
-    /// For errors: the format is the first of them.
+    /// Used for errors; the format is the first argument.
     arguments: &'a Arguments<'a>,
 }
 
-/// An option with its size, and what held when it came.
+/// A format option with its size, byte order and alignment.
 pub(super) struct Field {
     pub(super) kind: Kind,
     pub(super) size: usize,
@@ -34,11 +34,11 @@ pub(super) enum Kind {
     Float,
     Double,
     Pad,
-    /// So many bytes, or what there is when it says 0.
+    /// A fixed number of bytes; size 0 means variable length.
     Chars,
     /// A string and a zero byte.
     Terminated,
-    /// What holds for those behind it, or nothing known: [`Format::control`] tells.
+    /// A modifier or an unknown option, handled by [`Format::control`].
     Control(u8),
 }
 
@@ -72,7 +72,7 @@ impl<'a> Format<'a> {
         Ok(Some(Field { kind, size, little: self.little, align: self.align }))
     }
 
-    /// An option that is no value: byte order, alignment, or a space.
+    /// Applies a modifier: byte order, alignment or a space.
     pub(super) fn control(&mut self, option: u8) -> Result<()> {
         match option {
             b' ' => {}
@@ -93,7 +93,7 @@ impl<'a> Format<'a> {
         Ok(())
     }
 
-    /// The number behind an option, if there is one.
+    /// Parses the optional number after an option.
     fn number(&mut self, default: usize) -> Result<usize> {
         let count = self.text.iter().take_while(|byte| byte.is_ascii_digit()).count();
         let (digits, rest) = self.text.split_at(count);
@@ -110,17 +110,17 @@ impl<'a> Format<'a> {
 }
 
 impl Field {
-    /// How many bytes come before it, behind so many.
+    /// Returns the padding needed before this field at offset `len`.
     pub(super) fn padding(&self, len: usize) -> usize {
         if self.size == 0 || self.kind == Kind::Chars {
             return 0;
         }
         let size = self.size.min(self.align);
-        // Sizes that are no power of two have a padding too, if an odd one.
+        // Sizes that are not a power of two are padded by the same formula.
         (size.wrapping_sub(len & (size - 1))) & (size - 1)
     }
 
-    /// Bytes in the field's order, from those whose low ones are first, or back.
+    /// Converts between little-endian and the field's byte order.
     pub(super) fn ordered<const N: usize>(&self, mut bytes: [u8; N]) -> [u8; N] {
         if !self.little {
             bytes.reverse();
@@ -149,7 +149,7 @@ impl Field {
         if !signed {
             return value as f64;
         }
-        // For more than eight bytes the processor takes the shift modulo 64, and so do we.
+        // Beyond eight bytes the shift wraps modulo 64, as it does on the CPU in Redis.
         let sign = u64::MAX.wrapping_shl((self.size as u32 * 8).wrapping_sub(1));
         (if value & sign == 0 { value } else { value | sign }) as i64 as f64
     }
