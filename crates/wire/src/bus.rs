@@ -1,9 +1,10 @@
-//! Packets of the cluster bus: what the nodes of a cluster say to one another.
+//! Packet format of the cluster bus.
 //!
-//! Every packet is a header of [`HEADER`] bytes, which says who its sender is and what it claims,
-//! and a body by its type. Numbers are big-endian. The layout is that of Redis 7.0 (fields stand
-//! where a C compiler aligns them), extensions those of 7.2. The thirty bytes that Redis reserves
-//! carry our own facts behind a magic; nodes of other makes send zeros there and ignore ours.
+//! Every packet has a header of [`HEADER`] bytes, which describes the sender and its slots, and a
+//! body that depends on its type. Numbers are big-endian. The layout is that of Redis 7.0 (with C
+//! struct alignment), and the extensions are those of 7.2. The thirty bytes that Redis reserves
+//! carry Holdfast's fields after a magic number; Redis and Valkey nodes send zeros there and ignore
+//! them.
 
 mod decode;
 mod encode;
@@ -21,43 +22,43 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// Length of the header, and the least length of a packet.
+/// Length of the header, which is also the minimum length of a regular packet.
 pub const HEADER: usize = 2256;
 /// Length of one entry of the gossip section.
 pub const GOSSIP: usize = 104;
-/// Room for an address: what C's `INET6_ADDRSTRLEN` is.
+/// Size of an IP address field (C's `INET6_ADDRSTRLEN`).
 pub const IP_ROOM: usize = 46;
 /// The protocol's version.
 pub const VERSION: u16 = 1;
 
-/// The name of a node: forty hexadecimal digits.
+/// A node ID: forty hexadecimal digits.
 pub type Name = [u8; 40];
 
-/// What a node is, as flags in headers and gossip.
+/// Node flags, used in headers and gossip.
 pub mod flag {
     /// A primary.
     pub const PRIMARY: u16 = 1;
     /// A replica.
     pub const REPLICA: u16 = 2;
-    /// Suspected to be dead by whoever says so.
+    /// The sender suspects that the node has failed.
     pub const PFAIL: u16 = 4;
-    /// Dead by the word of a majority.
+    /// A majority has agreed that the node has failed.
     pub const FAIL: u16 = 8;
-    /// The speaker itself.
+    /// The sender itself.
     pub const MYSELF: u16 = 16;
-    /// Being greeted; its name is made up.
+    /// The handshake is in progress; the node ID is a placeholder.
     pub const HANDSHAKE: u16 = 32;
     /// Its address is unknown.
     pub const NO_ADDRESS: u16 = 64;
     /// To be sent MEET first.
     pub const MEET: u16 = 128;
-    /// A primary that may be given replicas of others.
+    /// A primary that is eligible for replica migration.
     pub const MIGRATE_TO: u16 = 256;
-    /// A replica that will not take over.
+    /// A replica that does not fail over.
     pub const NO_FAILOVER: u16 = 512;
     /// Understands extensions of any type (7.2 and later).
     pub const EXTENSIONS: u16 = 1024;
-    /// Understands messages to subscribers that come without a header (Valkey 8 and later).
+    /// Supports pub/sub packets with a light header (Valkey 8 and later).
     pub const LIGHT: u16 = 2048;
 }
 
@@ -71,27 +72,27 @@ pub mod packet_flag {
     pub const EXTENSIONS: u8 = 4;
 }
 
-/// Flags in the unused bytes of a gossip entry. Nodes of other makes send zero.
+/// Holdfast's flags in the unused bytes of a gossip entry. Redis and Valkey nodes send zero.
 pub mod gossip_flag {
-    /// The speaker holds evidence that the process is gone.
+    /// The sender has evidence that the node's process has exited.
     pub const GONE: u16 = 1;
 }
 
-/// Flags in the bytes that are ours.
+/// Flags in Holdfast's header fields.
 pub mod own_flag {
-    /// This request for votes rests on evidence that the primary's process is gone.
+    /// This vote request is based on evidence that the primary's process has exited.
     pub const GONE: u16 = 1;
     /// The sender started as a primary whose data may be behind its replicas'.
     pub const RECOVERING: u16 = 2;
-    /// The sender's data plane is in a long turn.
+    /// The sender's data plane is in a long event-loop iteration.
     pub const BUSY: u16 = 4;
     /// Replies wait for replicas.
     pub const LOSSLESS: u16 = 8;
-    /// This PONG is no ground for a lease: the sender has given, or knows of, a newer claim.
+    /// This PONG does not renew a lease: the sender has voted for, or knows of, a newer claim.
     pub const WITHHELD: u16 = 16;
     /// The sender of this PONG holds a lease from a majority of the voters.
     pub const LEASED: u16 = 32;
-    /// The sender is a replica that cannot serve: it loads, or waits for its first snapshot.
+    /// The sender is a replica that is loading, or waiting for its first snapshot.
     pub const LOADING: u16 = 64;
     /// The sender understands [`Body::Handoff`](super::Body::Handoff).
     pub const HANDOFF: u16 = 256;
@@ -106,25 +107,25 @@ pub mod own_flag {
     pub const LEAVING: u16 = 4096;
 }
 
-/// What Holdfast nodes tell one another beyond Redis's header.
+/// Holdfast's fields in the reserved bytes of the header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Own {
-    /// Drawn at each start of the process; never zero.
+    /// Random ID generated at each process start; never zero.
     pub boot: u64,
     /// See [`own_flag`].
     pub flags: u16,
-    /// Epoch in which the data's history began.
+    /// Epoch in which the data's replication history began.
     pub history: u64,
     /// Epoch that the sender has promised to.
     pub promised: u64,
 }
 
-/// What every packet says of its sender.
+/// The packet header, which describes the sender.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Header {
-    /// Clients' port.
+    /// The client port.
     pub port: u16,
-    /// Clients' port without TLS, where `port` is the one with.
+    /// The plaintext client port, if `port` uses TLS.
     pub plain_port: u16,
     /// Bus port.
     pub bus_port: u16,
@@ -132,84 +133,84 @@ pub struct Header {
     pub current_epoch: u64,
     /// Epoch of the claim in `slots`.
     pub config_epoch: u64,
-    /// Position of the sender's replication stream.
+    /// The sender's replication offset.
     pub offset: u64,
-    /// The sender's name.
+    /// The sender's node ID.
     pub sender: Name,
-    /// What the sender owns; of a replica: what its primary does.
+    /// The sender's slots, or its primary's if it is a replica.
     pub slots: SlotSet,
     /// The primary it is a replica of.
     pub primary: Option<Name>,
-    /// The address it wants to be known by; empty: the one it connects from.
+    /// The announced IP address. If empty, the connection's source address is used.
     pub ip: String,
-    /// What only Holdfast nodes say.
+    /// Present only if the sender is a Holdfast node.
     pub own: Option<Own>,
     /// See [`flag`].
     pub flags: u16,
-    /// Whether the sender takes the cluster for down.
+    /// Whether the sender considers the cluster down.
     pub down: bool,
     /// Flags of this packet; the first byte's are in [`packet_flag`].
     pub packet_flags: [u8; 3],
 }
 
-/// What the sender knows of a third node.
+/// A gossip entry: the sender's view of another node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Gossip {
-    /// Whom it is about.
+    /// The node's ID.
     pub name: Name,
-    /// When the pending PING was sent, in seconds since 1970; zero: none is.
+    /// When the pending PING was sent, in Unix seconds; zero if there is none.
     pub ping_sent: u32,
     /// When the last PONG came, in seconds since 1970.
     pub pong_received: u32,
     /// Address.
     pub ip: String,
-    /// Clients' port.
+    /// The client port.
     pub port: u16,
     /// Bus port.
     pub bus_port: u16,
     /// See [`flag`].
     pub flags: u16,
-    /// Clients' port without TLS.
+    /// The plaintext client port.
     pub plain_port: u16,
     /// See [`gossip_flag`].
     pub own: u16,
 }
 
-/// A fact that newer nodes append to PING, PONG and MEET.
+/// An extension that newer nodes append to PING, PONG and MEET.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Extension {
     /// `cluster-announce-hostname`.
     Hostname(String),
     /// `cluster-announce-human-nodename`.
     HumanName(String),
-    /// A node was forgotten, and is to stay so for some seconds.
+    /// A node was removed with CLUSTER FORGET and must not be re-added for a while.
     Forgotten {
-        /// Which.
+        /// The node's ID.
         name: Name,
         /// For how long, in seconds.
         seconds: u64,
     },
-    /// The shard's name.
+    /// The shard ID.
     Shard(Name),
-    /// One we do not know: its type and content.
+    /// An unknown extension: its type and content.
     Other(u16, Vec<u8>),
 }
 
-/// Whether a node may have this name for people: in any language, but without what separates words
-/// in nodes.conf. Newer makes let nothing else in either.
+/// Returns whether this is a valid human-readable node name. Non-ASCII text is allowed, but no
+/// character that is a separator in nodes.conf. Newer Redis and Valkey versions have the same rule.
 pub fn is_human_name(name: &str) -> bool {
     let separates = |byte: u8| byte <= b',' || b";<=>?@[]^{|}~\\\x7F".contains(&byte);
     !name.bytes().any(separates)
 }
 
-/// The three packets that keep nodes in touch.
+/// The type of a heartbeat packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Touch {
     /// Asks for a PONG.
     Ping,
     /// Answers a PING or MEET, or announces a change.
     Pong,
-    /// A PING that also asks to be taken into the cluster.
+    /// A PING that also asks the receiver to add the sender to its cluster.
     Meet,
 }
 
@@ -224,21 +225,21 @@ pub enum Handoff {
     Declined,
 }
 
-/// What a packet is about.
+/// The type-specific part of a packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
-    /// Keeping in touch.
+    /// PING, PONG or MEET.
     Touch {
         /// Which of the three.
         touch: Touch,
-        /// What the sender knows of others.
+        /// The sender's view of other nodes.
         gossip: Vec<Gossip>,
-        /// Further facts of the sender.
+        /// Optional information about the sender.
         extensions: Vec<Extension>,
     },
-    /// This node is dead by the word of a majority.
+    /// A majority has agreed that this node has failed.
     Fail(Name),
-    /// A message to subscribers.
+    /// A pub/sub message.
     Publish {
         /// Whether the channel belongs to a slot (SPUBLISH).
         sharded: bool,
@@ -247,11 +248,11 @@ pub enum Body {
         /// Message.
         message: Vec<u8>,
     },
-    /// Asks primaries for their vote.
+    /// Requests a failover vote from the primaries.
     AuthRequest,
-    /// Gives it.
+    /// Grants a failover vote.
     AuthAck,
-    /// The receiver's claim is old: these slots have a newer owner.
+    /// The receiver's configuration is stale: these slots have a newer owner.
     Update {
         /// Epoch of the newer claim.
         config_epoch: u64,
@@ -271,9 +272,9 @@ pub enum Body {
         /// The slots concerned.
         slots: SlotSet,
     },
-    /// A message between modules; we run none.
+    /// A module message. Holdfast does not support modules.
     Module(Vec<u8>),
-    /// A type we do not know.
+    /// An unknown packet type.
     Unknown(u16),
 }
 
@@ -286,28 +287,28 @@ pub struct Packet {
     pub body: Body,
 }
 
-/// Why bytes are no packet.
+/// An error in decoding a packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BusError {
-    /// They do not begin with `RCmb`: framing is lost.
+    /// The packet does not start with `RCmb`. Framing is lost.
     Signature,
-    /// A length no packet has, or more than we are willing to hold: framing is lost.
+    /// The length is invalid or exceeds the limit. Framing is lost.
     Length(u32),
-    /// Another version of the protocol: the packet is to be skipped.
+    /// Unsupported protocol version. The packet can be skipped.
     Version(u16),
-    /// Its length does not fit its type: to be skipped.
+    /// The length does not match the type. The packet can be skipped.
     Mismatch {
         /// The type.
         kind: u16,
-        /// What the packet says.
+        /// The declared length.
         length: u32,
     },
-    /// A name or address in it is not text: to be skipped.
+    /// A node ID or address contains invalid characters. The packet can be skipped.
     Text,
 }
 
 impl BusError {
-    /// Whether nothing after it can be read.
+    /// Returns whether framing is lost, so that the connection must be closed.
     pub fn is_fatal(self) -> bool {
         matches!(self, BusError::Signature | BusError::Length(_))
     }
@@ -322,7 +323,7 @@ impl fmt::Display for BusError {
             BusError::Mismatch { kind, length } => {
                 write!(f, "length {length} does not fit type {kind}")
             }
-            BusError::Text => f.write_str("a name or address that is no text"),
+            BusError::Text => f.write_str("invalid node ID or address"),
         }
     }
 }
@@ -353,7 +354,7 @@ mod at {
 }
 
 const SIGNATURE: &[u8; 4] = b"RCmb";
-/// Begins the reserved bytes when they are ours.
+/// Marks the reserved bytes as Holdfast's fields.
 const MAGIC: &[u8; 4] = b"HfB1";
 
 /// Numbers of the types.

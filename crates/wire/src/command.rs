@@ -1,4 +1,4 @@
-//! The commands: one row each, read by everyone who must know a command without running it.
+//! The command table: arity, flags, key specs and documentation of every command.
 
 pub mod arguments;
 mod bits;
@@ -14,14 +14,14 @@ pub use bits::{Categories, Flags, Group, category, flag};
 pub use find::{lookup, lookup_sub};
 pub use id::CommandId;
 
-/// How many rows there are: commands and subcommands.
+/// The number of commands and subcommands.
 pub const COUNT: usize = rows::COUNT;
 pub use keys::{KeyPosition, KeyPositions, KeySpec, key_positions};
 
-/// A command or subcommand.
+/// The specification of a command or subcommand.
 #[derive(Clone, Copy, Debug)]
 pub struct Command {
-    /// Its name among all commands; [`get`] finds the row by it.
+    /// Its ID, by which [`get`] finds it.
     pub id: CommandId,
     /// The command it is a subcommand of.
     pub parent: Option<CommandId>,
@@ -36,19 +36,19 @@ pub struct Command {
     pub categories: Categories,
     /// Where its keys are.
     pub keys: &'static [KeySpec],
-    /// First key, last key (negative: from the end) and step, as far as three numbers can tell.
+    /// First key, last key (negative: from the end) and step, as in the COMMAND reply.
     pub legacy_keys: (i16, i16, i16),
     /// Index of the first key (or shard channel); 0 if there is none or it must be searched for.
     pub first_key: u8,
     /// Exactly one argument is a key (or shard channel): the one at `first_key`.
     pub one_key: bool,
-    /// The version that brought it.
+    /// The Redis version that introduced it.
     pub since: &'static str,
     /// The version that deprecated it.
     pub deprecated: Option<&'static str>,
-    /// What it is about.
+    /// Its documentation group.
     pub group: Group,
-    /// Its cost.
+    /// Its time complexity.
     pub complexity: &'static str,
     /// What it does, in one sentence.
     pub summary: &'static str,
@@ -56,19 +56,19 @@ pub struct Command {
     pub tips: &'static [&'static str],
     /// Its subcommands, by name.
     pub subcommands: &'static [CommandId],
-    /// Spoken between servers, not by people.
+    /// It is an internal command, used between servers.
     pub system: bool,
-    /// Whether it exists here. A row that is not built is to be treated as an unknown command.
+    /// Whether Holdfast implements it. If not, it must be treated as an unknown command.
     pub built: bool,
 }
 
-/// The row of a command.
+/// Returns the specification of a command.
 #[inline]
 pub fn get(id: CommandId) -> &'static Command {
     &rows::TABLE[id as usize]
 }
 
-/// All rows, subcommands among them, in the order of their ids.
+/// Returns all commands and subcommands in ID order.
 pub fn all() -> &'static [Command] {
     &rows::TABLE
 }

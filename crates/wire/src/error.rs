@@ -1,33 +1,33 @@
-//! The ways in which bytes can fail to be the protocol.
+//! RESP protocol errors.
 
 use core::fmt;
 
-/// The peer sent bytes that are not the protocol. Framing is lost: answer if possible, then close.
+/// The peer violated the protocol. Framing is lost: reply if possible, then close the connection.
 ///
 /// `Display` gives the text that follows `ERR Protocol error: `.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProtocolError {
     /// An inline request without a newline in its first 64 KiB.
     InlineTooLong,
-    /// A quoted word without its end, or with something glued to it.
+    /// A quote is unterminated, or is not followed by whitespace.
     UnbalancedQuotes,
-    /// The line with the number of arguments has no end.
+    /// The argument count line is too long.
     CountTooLong,
-    /// The number of arguments is no number, or out of range.
+    /// The argument count is not a number, or out of range.
     InvalidCount,
     /// More arguments than a client may send before it authenticates.
     UnauthenticatedCount,
-    /// The line with the length of an argument has no end.
+    /// An argument's length line is too long.
     LengthTooLong,
     /// An argument does not begin with `$` but with this byte.
     ExpectedBulk(u8),
-    /// The length of an argument is no number, or out of range.
+    /// An argument's length is not a number, or out of range.
     InvalidLength,
     /// A longer argument than a client may send before it authenticates.
     UnauthenticatedLength,
-    /// The unfinished request outgrew the limit on unread input. Redis closes without a word.
+    /// An incomplete request exceeds `client-query-buffer-limit`. Redis closes without a reply.
     QueryTooLong,
-    /// A reply begins with a byte that names no type.
+    /// A reply starts with an unknown type byte.
     UnknownType(u8),
     /// The line of a reply is malformed for its type.
     InvalidReply,
@@ -36,7 +36,7 @@ pub enum ProtocolError {
 }
 
 impl ProtocolError {
-    /// Whether the client is closed without being told why.
+    /// Returns whether the client is disconnected without an error reply.
     pub fn is_silent(self) -> bool {
         self == Self::QueryTooLong
     }

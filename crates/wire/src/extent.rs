@@ -1,24 +1,24 @@
-//! Where replies end: for who passes them on and need not know what they say.
+//! Finds reply boundaries without decoding, for code that only forwards replies.
 
 use crate::{ProtocolError, number};
 
-/// The longest line before it is refused: texts of errors, and of scripts, are lines.
+/// Maximum line length. It is large because errors and scripts' status replies are single lines.
 const LINE_MAX: usize = 64 << 20;
 
-/// Finds the end of a reply that comes in pieces. What was looked at is not looked at again.
+/// Incrementally finds the end of a reply, without rescanning earlier bytes.
 #[derive(Clone, Debug, Default)]
 pub struct Extent {
     /// Where the next element begins.
     at: usize,
     /// How many elements are still to come; 0: a new reply begins.
     left: u64,
-    /// Up to here the line of that element has no end.
+    /// The element's line has been searched for its end up to this offset.
     searched: usize,
 }
 
 impl Extent {
-    /// The length of the reply at the front of `bytes`; none: it is not all here, and is to be
-    /// offered again with what comes after it.
+    /// Returns the length of the first reply in `bytes`. If it is incomplete, returns `None`; call
+    /// again with the same bytes extended.
     pub fn find(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         if self.left == 0 {
             self.left = 1;
@@ -59,7 +59,7 @@ fn promised(kind: u8, line: &[u8]) -> Result<(u64, usize), ProtocolError> {
         b'$' | b'!' | b'=' => (0, count()?.checked_add(2).ok_or(ProtocolError::InvalidReply)?),
         b'*' | b'~' | b'>' => (count()? as u64, 0),
         b'%' => ((count()? as u64).saturating_mul(2), 0),
-        // What is said about a value, and then the value.
+        // Attributes, followed by the value that they describe.
         b'|' => ((count()? as u64).saturating_mul(2).saturating_add(1), 0),
         _ => return Err(ProtocolError::UnknownType(kind)),
     })

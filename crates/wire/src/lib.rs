@@ -1,6 +1,6 @@
-//! What both ends of a socket must agree on.
+//! Wire formats and shared definitions: RESP, the cluster bus, the command table and hash slots.
 //!
-//! Pure and `no_std`: bytes in, values out, and back. It knows nothing of sockets, clocks or data.
+//! The crate is `no_std` and only encodes and decodes. It does no I/O and reads no clock.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;
@@ -23,7 +23,7 @@ pub mod words;
 
 pub use error::ProtocolError;
 
-/// The version of Redis whose behaviour clients find here.
+/// The Redis version that Holdfast is compatible with and reports to clients.
 pub const REDIS_VERSION: &str = "7.2.4";
 
 /// The version of Holdfast.

@@ -1,4 +1,4 @@
-//! Numbers as Redis reads and spells them.
+//! Parses and formats numbers as Redis does.
 
 use alloc::vec::Vec;
 
@@ -36,12 +36,12 @@ pub fn parse_usize(text: &[u8]) -> Option<usize> {
     parse_u64(text).and_then(|value| usize::try_from(value).ok())
 }
 
-/// The number that a text begins with.
+/// The result of parsing an integer prefix with [`leading`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Leading<'a> {
-    /// The number; nought without digits, and the nearest there is if it is too large.
+    /// The value: zero if there are no digits, saturated on overflow.
     pub value: i64,
-    /// Whether the digits say this number.
+    /// False if the value overflowed.
     pub exact: bool,
     /// What follows; without digits, the whole text.
     pub rest: &'a [u8],
@@ -117,7 +117,7 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
                     mantissa = mantissa << 4 | u64::from(digit);
                     scale -= if point { 4 } else { 0 };
                 } else {
-                    // Too fine to be stored, but a half plus this must round up.
+                    // Sticky bit: dropped digits must still round a tie up.
                     mantissa |= u64::from(digit != 0);
                     scale += if point { 0 } else { 4 };
                 }
@@ -164,8 +164,8 @@ fn scaled(mantissa: u64, exponent: i64) -> Option<f64> {
     (value.is_finite() && value != 0.0).then_some(value)
 }
 
-/// Where a floating-point number is spelled: the fewest digits that read back as the same number,
-/// with an exponent only when it is far from 1: `3`, `0.1`, `1e+20`, `inf`.
+/// Buffer for formatting a double with the shortest round-trip digits, using an exponent only for
+/// magnitudes far from 1: `3`, `0.1`, `1e+20`, `inf`.
 #[derive(Clone, Debug)]
 pub struct DoubleBuffer {
     bytes: [u8; 32],
@@ -184,7 +184,7 @@ impl DoubleBuffer {
         Self { bytes: [0; 32], len: 0 }
     }
 
-    /// Spells `value`.
+    /// Formats `value` and returns the text.
     pub fn format(&mut self, value: f64) -> &[u8] {
         self.len = 0;
         if value.is_nan() {
@@ -217,7 +217,7 @@ impl DoubleBuffer {
         let mut digits = [0u8; 20];
         let (count, exponent) = shortest(value, &mut digits);
         let digits = &digits[..count];
-        // The decimal point stands before this digit; what decides about the spelling.
+        // The position of the decimal point determines the notation.
         let point = exponent + count as i32;
         let distance = (point - 1).unsigned_abs() as usize;
         if value < 0.0 {

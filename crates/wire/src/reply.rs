@@ -1,4 +1,4 @@
-//! Replies as servers write them, in either version of the protocol.
+//! Encodes RESP2 and RESP3 replies.
 
 use alloc::vec::Vec;
 
@@ -20,14 +20,14 @@ pub const CRLF: &[u8] = b"\r\n";
 /// The version of the protocol a client asked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
-    /// What a client speaks until it says otherwise.
+    /// The default until the client sends HELLO 3.
     #[default]
     Resp2,
     /// With maps, sets, doubles, null and pushes.
     Resp3,
 }
 
-/// Appends replies to a buffer. What RESP2 lacks is written as its nearest relation.
+/// Appends replies to a buffer. In RESP2, RESP3 types are written as their closest equivalent.
 #[derive(Debug)]
 pub struct Reply<'b> {
     buf: &'b mut Vec<u8>,
@@ -40,7 +40,7 @@ impl<'b> Reply<'b> {
         Self { buf, protocol }
     }
 
-    /// The version written.
+    /// Returns the protocol version in use.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
@@ -50,17 +50,17 @@ impl<'b> Reply<'b> {
         self.protocol = protocol;
     }
 
-    /// Bytes in the buffer; what stood there before included.
+    /// Returns the buffer's length, including its earlier contents.
     pub fn position(&self) -> usize {
         self.buf.len()
     }
 
-    /// Takes back what was written after `position`.
+    /// Discards everything written after `position`.
     pub fn rewind(&mut self, position: usize) {
         self.buf.truncate(position);
     }
 
-    /// Appends bytes that are protocol already.
+    /// Appends already encoded bytes.
     #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
         self.buf.extend_from_slice(encoded);
@@ -78,7 +78,7 @@ impl<'b> Reply<'b> {
         self.line(b'+', line.as_bytes());
     }
 
-    /// Writes at an earlier position: the head of what had to be written to be counted.
+    /// Inserts output at an earlier position, such as a header whose count was not yet known.
     #[inline]
     pub fn insert(&mut self, position: usize, write: impl FnOnce(&mut Self)) {
         let end = self.buf.len();
@@ -123,22 +123,22 @@ impl<'b> Reply<'b> {
         self.bulk(itoa::Buffer::new().format(value).as_bytes());
     }
 
-    /// The beginning of a bulk whose bytes travel beside this buffer.
+    /// The header of a bulk string whose payload is sent outside this buffer.
     pub fn bulk_header(&mut self, len: usize) {
         self.header(b'$', len);
     }
 
-    /// The end of a bulk whose bytes travelled beside this buffer.
+    /// The trailer of a bulk string whose payload was sent outside this buffer.
     pub fn bulk_trailer(&mut self) {
         self.raw(CRLF);
     }
 
-    /// Nothing, where a single value was asked for.
+    /// A null; the null bulk string in RESP2.
     pub fn null(&mut self) {
         self.by_version(b"$-1\r\n", b"_\r\n");
     }
 
-    /// Nothing, where a list was asked for.
+    /// A null; the null array in RESP2.
     pub fn null_array(&mut self) {
         self.by_version(b"*-1\r\n", b"_\r\n");
     }
@@ -162,13 +162,13 @@ impl<'b> Reply<'b> {
         self.aggregate(b'~', len);
     }
 
-    /// The beginning of a message nobody asked for, of `len` values; an array in RESP2.
+    /// The header of a push message of `len` values; an array in RESP2.
     pub fn push(&mut self, len: usize) {
         self.aggregate(b'>', len);
     }
 
-    /// The beginning of `len` pairs about the value that follows. RESP2 has no room for them: if
-    /// this returns false, the caller writes none.
+    /// The header of `len` attribute pairs. Returns false in RESP2, which has no attributes; the
+    /// caller must then omit them.
     #[must_use]
     pub fn attribute(&mut self, len: usize) -> bool {
         let possible = self.protocol == Protocol::Resp3;
@@ -204,7 +204,7 @@ impl<'b> Reply<'b> {
         }
     }
 
-    /// A text for people, with its format in three letters; a bulk string in RESP2.
+    /// A verbatim string with a three-letter format; a bulk string in RESP2.
     pub fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
         if self.protocol == Protocol::Resp2 {
             return self.bulk(text);

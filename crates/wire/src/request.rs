@@ -25,18 +25,18 @@ use bulk::{Bulk, bulk, count};
 /// An inline request must end within this many bytes, and so must every header line.
 const LINE_MAX: usize = 64 * 1024;
 
-/// From this many arguments on, an unfinished request is remembered; below, its few headers are
-/// read again, which costs less than an allocation per session.
+/// Parser state is saved for an incomplete request with at least this many arguments. For fewer,
+/// parsing the headers again costs less than an allocation per session.
 const REMEMBER: usize = 16;
 
-/// What a client may send.
+/// Size limits for a client's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// False until a required authentication succeeded; then only short requests are read.
     pub authenticated: bool,
     /// The longest argument (`proto-max-bulk-len`).
     pub max_bulk: u64,
-    /// The most bytes an unfinished request may keep waiting (`client-query-buffer-limit`).
+    /// Maximum size of an incomplete request in bytes (`client-query-buffer-limit`).
     pub max_query: usize,
 }
 
@@ -46,28 +46,28 @@ impl Default for Limits {
     }
 }
 
-/// What became of the bytes offered. `consumed` bytes are done with; the caller keeps the rest and
-/// offers it again, starting at the same byte, with whatever arrived after it.
+/// The result of decoding. The caller discards the `consumed` bytes and passes the rest again,
+/// followed by any new input.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The batch is full, or the bytes hold no further whole request. If the batch has requests in
-    /// it and bytes are left, handle them, clear the batch and decode again: an assembled request,
-    /// a wanted body or an error waits until the batch before it was delivered.
+    /// The batch is full, or there is no further complete request. If the batch is not empty and
+    /// bytes remain, handle and clear the batch and decode again: the other variants and errors are
+    /// returned only with an empty batch.
     More {
-        /// Bytes done with.
+        /// Number of bytes consumed.
         consumed: usize,
     },
-    /// A bulk of [`BIG_BULK`] bytes or more follows the consumed ones: exactly `len` bytes must be
-    /// gathered and handed over by [`Decoder::body`]; decoding goes on with the bytes after them.
+    /// A bulk string of at least [`BIG_BULK`] bytes follows the consumed bytes. Collect exactly
+    /// `len` bytes and pass them to [`Decoder::body`], then continue decoding after them.
     Want {
-        /// Bytes done with.
+        /// Number of bytes consumed.
         consumed: usize,
         /// Length of the body that follows them.
         len: usize,
     },
     /// One request that owns its arguments; the batch is empty.
     Assembled {
-        /// Bytes done with.
+        /// Number of bytes consumed.
         consumed: usize,
         /// The request.
         request: Assembled,
@@ -82,7 +82,7 @@ pub struct Assembled {
 }
 
 impl<'a> Batch<'a> {
-    /// Takes in a request that is all of `bytes`; whether it is one, and there was room.
+    /// Adds `bytes` to the batch if it is exactly one request and fits. Returns whether it did.
     pub fn take_single(&mut self, bytes: &'a [u8]) -> bool {
         let limits = Limits::default();
         if bytes.first() != Some(&b'*') || self.is_full() {
@@ -101,11 +101,11 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Reads one session's requests. It holds no bytes but those of a request being assembled, and
-/// goes on where it stopped when an unfinished request is offered again.
+/// Incremental decoder for one session's requests. It buffers only the arguments of a request being
+/// assembled, and resumes where it stopped when an incomplete request is passed again.
 ///
-/// Call [`decode`](Self::decode) until it returns an empty batch; after `Want`, gather the body and
-/// call [`body`](Self::body) before the next `decode`. An error is final.
+/// Call [`decode`](Self::decode) until it returns an empty batch. After `Want`, collect the body
+/// and call [`body`](Self::body) before the next `decode`. Errors are not recoverable.
 #[derive(Debug, Default)]
 pub struct Decoder {
     /// Where the next argument of a remembered unfinished request begins.
@@ -115,7 +115,7 @@ pub struct Decoder {
     /// Its arguments so far, as offsets from its first byte.
     spans: Vec<(usize, usize)>,
     assembly: Option<Box<Assembly>>,
-    /// Bytes that its caller keeps, to offer them again.
+    /// Number of unconsumed bytes that the caller is buffering.
     unread: usize,
 }
 
@@ -129,7 +129,7 @@ struct Assembly {
     trailer: bool,
 }
 
-/// Where in a request's arguments the reading stands.
+/// The parser's position within a request's arguments.
 struct Cursor {
     at: usize,
     left: u32,
@@ -142,7 +142,7 @@ enum Walk {
 }
 
 enum Step {
-    /// These bytes are a request (now in the batch) or nothing at all.
+    /// This many bytes were consumed: a request (now in the batch) or an empty one.
     Passed(usize),
     /// The rest waits: for more bytes, or for the batch before it to be delivered.
     Wait,
@@ -155,7 +155,7 @@ impl Decoder {
         Self::default()
     }
 
-    /// Reads as many whole requests as fit into `batch`, which the caller hands over empty.
+    /// Decodes as many complete requests as fit into `batch`, which must be empty.
     pub fn decode<'a>(
         &mut self,
         bytes: &'a [u8],
@@ -183,7 +183,7 @@ impl Decoder {
         Ok(Progress::More { consumed })
     }
 
-    /// Hands over the body that [`Progress::Want`] asked for.
+    /// Supplies the body that [`Progress::Want`] requested.
     pub fn body(&mut self, body: Arc<[u8]>) {
         let Some(assembly) = &mut self.assembly else {
             debug_assert!(false, "a body nobody asked for");
@@ -195,26 +195,26 @@ impl Decoder {
         assembly.push(body);
     }
 
-    /// Forgets an unfinished request that it remembers, because the bytes from an earlier request
-    /// on will be offered again.
+    /// Discards the state of an incomplete request, because input will be passed again from an
+    /// earlier request.
     pub fn rewind(&mut self) {
         self.at = 0;
         self.left = 0;
         self.spans.clear();
     }
 
-    /// Whether nothing is remembered between calls. Bytes not consumed are the caller's to know.
+    /// Returns whether the decoder has no saved state. Unconsumed bytes are not considered.
     pub fn is_idle(&self) -> bool {
         self.left == 0 && self.assembly.is_none()
     }
 
-    /// Notes how many bytes were not consumed, and are kept for it elsewhere.
+    /// Records how many unconsumed bytes the caller is buffering.
     #[inline]
     pub fn set_unread(&mut self, bytes: usize) {
         self.unread = bytes;
     }
 
-    /// Memory held for an unfinished request, here and with the bytes not consumed.
+    /// Returns the memory used by an incomplete request, including unconsumed bytes.
     pub fn held_bytes(&self) -> usize {
         let assembled = self.assembly.as_ref().map_or(0, |a| a.held + a.args.capacity() * 16);
         self.spans.capacity() * size_of::<(usize, usize)>() + assembled + self.unread
@@ -250,8 +250,7 @@ impl Decoder {
         }
     }
 
-    /// Decides how to go on with a request of which not all is here: begun at `at` with `count`
-    /// arguments, `taken` of them seen.
+    /// Handles an incomplete request whose `count` arguments start at `at`, `taken` of them read.
     #[cold]
     fn unfinished<'a>(
         &mut self,
@@ -272,7 +271,7 @@ impl Decoder {
         self.resume(rest, batch, limits)
     }
 
-    /// Goes on with a remembered request.
+    /// Continues a request from its saved state.
     #[cold]
     fn resume<'a>(
         &mut self,
@@ -306,7 +305,7 @@ impl Decoder {
         }
     }
 
-    /// Goes on with a request that owns its arguments.
+    /// Continues a request that owns its arguments.
     #[cold]
     fn assemble(
         &mut self,
@@ -380,7 +379,7 @@ impl Cursor {
 }
 
 impl Progress {
-    /// The same, `before` bytes later.
+    /// Adds `before` to the consumed count.
     fn after(mut self, before: usize) -> Self {
         match &mut self {
             Self::More { consumed }
@@ -391,7 +390,7 @@ impl Progress {
     }
 }
 
-/// Reads a line of words.
+/// Decodes an inline request.
 #[cold]
 fn inline<'a>(rest: &'a [u8], batch: &Batch<'a>) -> Result<Step, ProtocolError> {
     let window = &rest[..rest.len().min(LINE_MAX + 1)];

@@ -1,11 +1,11 @@
-//! Settings files as editors save them.
+//! Normalizes the encoding and line endings of configuration files.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The text as a server reads it: without a byte-order mark, not in UTF-16, and in lines that end
-/// with `\n`. Whatever else its bytes are, they stay.
+/// Removes a byte order mark, converts UTF-16 to UTF-8, and converts CR-only line endings to `\n`.
+/// All other bytes are unchanged.
 pub fn plain(text: &[u8]) -> Cow<'_, [u8]> {
     let text = match text {
         [0xEF, 0xBB, 0xBF, text @ ..] => Cow::Borrowed(text),
@@ -13,7 +13,7 @@ pub fn plain(text: &[u8]) -> Cow<'_, [u8]> {
         [0xFE, 0xFF, text @ ..] => Cow::Owned(wide(text, u16::from_be_bytes)),
         text => Cow::Borrowed(text),
     };
-    // Old Macs ended lines with that alone.
+    // Classic Mac OS line endings.
     if text.contains(&b'\r') && !text.contains(&b'\n') {
         return text.iter().map(|byte| if *byte == b'\r' { b'\n' } else { *byte }).collect();
     }

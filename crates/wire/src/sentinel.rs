@@ -1,4 +1,4 @@
-//! What servers and Sentinels share.
+//! Constants shared by servers and Sentinels.
 
 /// Sentinels subscribe to this channel on every server that they monitor.
 pub const HELLO_CHANNEL: &str = "__sentinel__:hello";

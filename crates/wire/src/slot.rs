@@ -1,8 +1,8 @@
-//! Which of a cluster's slots a key lives in.
+//! Maps keys to cluster hash slots.
 
 use crc::{CRC_16_XMODEM, Crc, Table};
 
-/// How many slots a cluster divides.
+/// The number of hash slots.
 pub const SLOTS: usize = 16384;
 
 static CRC: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
@@ -13,8 +13,8 @@ pub fn slot(key: &[u8]) -> u16 {
     CRC.checksum(hash_tag(key)) % SLOTS as u16
 }
 
-/// The part of a key that decides its slot: what stands between the first `{` and the next `}`, if
-/// anything does, else the whole.
+/// Returns the part of a key that is hashed: the text between the first `{` and the next `}` if it
+/// is not empty, otherwise the whole key.
 #[inline]
 pub fn hash_tag(key: &[u8]) -> &[u8] {
     let Some(open) = memchr::memchr(b'{', key) else { return key };

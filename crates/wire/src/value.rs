@@ -1,4 +1,4 @@
-//! Replies as clients read them: all types of both versions of the protocol.
+//! Decodes RESP2 and RESP3 replies into values.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,10 +8,10 @@ use crate::{ProtocolError, number};
 /// How deep replies may nest.
 const DEPTH: usize = 128;
 
-/// A header may promise any number of elements; no more than these are allocated on its word.
+/// Maximum number of elements preallocated on the basis of an untrusted header.
 const PROMISED: usize = 1024;
 
-/// A reply, read whole.
+/// A decoded reply.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// `+`
@@ -30,7 +30,7 @@ pub enum Value {
     Map(Vec<(Value, Value)>),
     /// `~`
     Set(Vec<Value>),
-    /// `>`: not the answer to a request.
+    /// `>`: a push message.
     Push(Vec<Value>),
     /// `,`: as the server wrote it.
     Double(Vec<u8>),
@@ -45,17 +45,16 @@ pub enum Value {
         /// The text without its format.
         text: Vec<u8>,
     },
-    /// `|`: a value with something said about it.
+    /// `|`: a value with attributes.
     Attributed {
-        /// What is said.
+        /// The attribute pairs.
         attributes: Vec<(Value, Value)>,
         /// The value itself.
         value: Box<Value>,
     },
 }
 
-/// Reads one reply from the front of `bytes`: the reply and its length, or `None` if it is not all
-/// here yet.
+/// Decodes the first reply in `bytes`. Returns it with its length, or `None` if it is incomplete.
 pub fn decode(bytes: &[u8]) -> Result<Option<(Value, usize)>, ProtocolError> {
     let mut reader = Reader { bytes, at: 0 };
     let value = reader.value(DEPTH)?;
@@ -63,7 +62,7 @@ pub fn decode(bytes: &[u8]) -> Result<Option<(Value, usize)>, ProtocolError> {
 }
 
 impl Value {
-    /// The value without what is said about it.
+    /// Returns the value without its attributes.
     pub fn unattributed(self) -> Value {
         match self {
             Value::Attributed { value, .. } => value.unattributed(),

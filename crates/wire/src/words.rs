@@ -1,4 +1,4 @@
-//! Lines of words with shell-like quotes: inline requests and configuration lines.
+//! Splits and quotes arguments with shell-like syntax, for inline requests and configuration lines.
 
 use alloc::vec::Vec;
 
@@ -29,7 +29,7 @@ pub fn quote(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// What [`quote`] puts between the quotes: a long text can be taken piece by piece.
+/// Escapes text like [`quote`] but without the quotes, so that it can be done in pieces.
 pub fn escape(text: &[u8], out: &mut Vec<u8>) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     for &byte in text {

@@ -1,4 +1,4 @@
-//! Bytes to packets. Lengths and counts are checked before anything is allocated.
+//! Decodes bus packets. Lengths and counts are checked before anything is allocated.
 
 use super::{
     Body, BusError, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Name, Own,
@@ -8,12 +8,13 @@ use super::{
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The number of a packet's type, whatever else is in it; one that there is not if it is too short.
+/// Returns a packet's type number without validating it, or `u16::MAX` if it is too short.
 pub fn packet_type(packet: &[u8]) -> u16 {
     packet.get(at::KIND..at::KIND + 2).map_or(u16::MAX, |kind| u16_at(kind, 0) & !light::MARK)
 }
 
-/// The length of the packet at the front, once it can be told. `limit` is the longest we hold.
+/// Returns the length of the first packet, or `None` if more bytes are needed to determine it.
+/// `limit` is the maximum accepted length.
 pub fn frame(bytes: &[u8], limit: usize) -> Result<Option<usize>, BusError> {
     let head = bytes.len().min(SIGNATURE.len());
     if bytes[..head] != SIGNATURE[..head] {
@@ -24,7 +25,7 @@ pub fn frame(bytes: &[u8], limit: usize) -> Result<Option<usize>, BusError> {
     }
     let length = u32_at(bytes, at::LENGTH);
     match usize::try_from(length) {
-        // Whether a packet may be so short is known once its type is there.
+        // Only light packets may be this short, which is known once the type has arrived.
         Ok(usable) if (light::HEAD..HEADER.min(limit)).contains(&usable) => {
             let light = light::is_light(bytes);
             let told = bytes.len() >= light::HEAD;
@@ -35,7 +36,7 @@ pub fn frame(bytes: &[u8], limit: usize) -> Result<Option<usize>, BusError> {
     }
 }
 
-/// Reads a whole packet, as [`frame`] cut it out.
+/// Decodes a complete packet, as delimited by [`frame`].
 pub fn decode(bytes: &[u8]) -> Result<Packet, BusError> {
     if frame(bytes, bytes.len())? != Some(bytes.len()) {
         return Err(BusError::Length(bytes.len() as u32));
@@ -123,7 +124,7 @@ fn body(bytes: &[u8]) -> Result<Body, BusError> {
     }
 }
 
-/// What a packet of `whole` bytes carries, but for those that only keep in touch.
+/// Decodes the body of a non-heartbeat packet whose total length is `whole`.
 pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusError> {
     let exactly = |length: usize| {
         let mismatch = BusError::Mismatch { kind, length: whole as u32 };
@@ -209,8 +210,8 @@ fn gossip(entry: &[u8]) -> Result<Gossip, BusError> {
     })
 }
 
-/// A fact that is not what its type promises is one we do not know: it must not cost the packet,
-/// whose sender would be taken for dead.
+/// Decodes an extension. A malformed one is treated as unknown, because dropping the packet would
+/// make its sender appear to have failed.
 fn extension(entry: &[u8]) -> Extension {
     let (kind, content) = (u16_at(entry, 4), &entry[8..]);
     let known = match kind {

@@ -1,4 +1,4 @@
-//! Packets to bytes.
+//! Encodes bus packets.
 
 use super::{
     Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Packet, SIGNATURE,
@@ -60,7 +60,7 @@ fn put_header(header: &Header, into: &mut [u8]) {
     put(into, at::PACKET_FLAGS, &header.packet_flags);
 }
 
-/// Appends the body; its type, and how many gossip entries and extensions it has.
+/// Appends the body. Returns its type and its numbers of gossip entries and extensions.
 pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
     let kind = match body {
         Body::Touch { touch, gossip, extensions } => {

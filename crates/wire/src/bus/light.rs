@@ -1,24 +1,23 @@
-//! Packets without what a header says of its sender: sixteen bytes in its place. Valkey 8 and later
-//! have them for messages to subscribers, of which there may be very many, and send them to whoever
-//! says that it understands them (see [`flag::LIGHT`](super::flag::LIGHT)).
+//! Light packets, which have a 16-byte header without sender information. Valkey 8 and later use
+//! them for pub/sub messages to nodes that set [`flag::LIGHT`](super::flag::LIGHT).
 
 use super::decode::{body_of, u16_at};
 use super::encode::{put, put_body};
 use super::{Body, BusError, SIGNATURE, VERSION, at, kind};
 use alloc::vec::Vec;
 
-/// What stands before the body.
+/// Length of the light header.
 pub(super) const HEAD: usize = 16;
 
-/// The bit that marks them, in the number of the type.
+/// The bit in the type field that marks a light packet.
 pub(super) const MARK: u16 = 1 << 15;
 
-/// Whether a packet is one of these.
+/// Returns whether a packet has a light header.
 pub fn is_light(packet: &[u8]) -> bool {
     packet.len() >= HEAD && u16_at(packet, at::KIND) & MARK != 0
 }
 
-/// Appends one. It must be a message to subscribers: nothing else goes so.
+/// Appends a light packet. `body` must be a pub/sub message.
 pub fn encode_light(body: &Body, out: &mut Vec<u8>) {
     let start = out.len();
     out.resize(start + HEAD, 0);
@@ -31,10 +30,11 @@ pub fn encode_light(body: &Body, out: &mut Vec<u8>) {
     put(head, at::KIND, &(kind | MARK).to_be_bytes());
 }
 
-/// Reads one, as [`frame`](super::frame) cut it out.
+/// Decodes a light packet, as delimited by [`frame`](super::frame).
 ///
 /// # Errors
-/// When it is none.
+///
+/// If the version is unsupported, or the packet is not a valid pub/sub message.
 pub fn decode_light(bytes: &[u8]) -> Result<Body, BusError> {
     let version = u16_at(bytes, at::VERSION);
     if version != VERSION {

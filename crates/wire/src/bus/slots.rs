@@ -1,4 +1,4 @@
-//! A set of slots as the bus writes it: a bit for each.
+//! A bitmap of hash slots in the cluster bus format.
 
 use crate::slot::SLOTS;
 use alloc::boxed::Box;
@@ -23,30 +23,30 @@ impl fmt::Debug for SlotSet {
 }
 
 impl SlotSet {
-    /// From its bits: slot `n` is bit `n % 8` of byte `n / 8`.
+    /// Creates a set from a bitmap in which slot `n` is bit `n % 8` of byte `n / 8`.
     pub fn from_bytes(bytes: &[u8; BYTES]) -> Self {
         SlotSet(Box::new(*bytes))
     }
 
-    /// Those of which `is_in` says so.
+    /// Creates the set of slots for which `is_in` returns true.
     pub fn of(is_in: impl Fn(usize) -> bool) -> Self {
         let byte =
             |at: usize| (0..8).fold(0, |byte, bit| byte | u8::from(is_in(at * 8 + bit)) << bit);
         SlotSet(Box::new(core::array::from_fn(byte)))
     }
 
-    /// Its bits.
+    /// Returns the bitmap.
     pub fn as_bytes(&self) -> &[u8; BYTES] {
         &self.0
     }
 
-    /// Whether a slot is in it.
+    /// Returns whether the set contains a slot.
     #[inline]
     pub fn contains(&self, slot: u16) -> bool {
         self.0.get(usize::from(slot / 8)).is_some_and(|byte| byte >> (slot % 8) & 1 == 1)
     }
 
-    /// Puts a slot in; whether it was not there.
+    /// Adds a slot. Returns whether it was absent.
     pub fn insert(&mut self, slot: u16) -> bool {
         let fresh = !self.contains(slot);
         if let Some(byte) = self.0.get_mut(usize::from(slot / 8)) {
@@ -55,7 +55,7 @@ impl SlotSet {
         fresh
     }
 
-    /// Takes a slot out; whether it was there.
+    /// Removes a slot. Returns whether it was present.
     pub fn remove(&mut self, slot: u16) -> bool {
         let found = self.contains(slot);
         if let Some(byte) = self.0.get_mut(usize::from(slot / 8)) {
@@ -64,7 +64,7 @@ impl SlotSet {
         found
     }
 
-    /// Puts the slots from `first` to `last` in, or takes them out.
+    /// Adds (if `within`) or removes the slots from `first` to `last`, inclusive.
     pub fn set_run(&mut self, first: u16, last: u16, within: bool) {
         let (first, last) = (usize::from(first), usize::from(last));
         let words = self.0.as_chunks_mut().0.iter_mut().enumerate();
@@ -76,21 +76,21 @@ impl SlotSet {
         }
     }
 
-    /// Those that are in it and not in `others`.
+    /// Returns the slots of this set that are not in `others`.
     pub fn without(&self, others: &SlotSet) -> SlotSet {
         let mut rest = self.clone();
         rest.0.iter_mut().zip(others.0.iter()).for_each(|(bits, others)| *bits &= !others);
         rest
     }
 
-    /// Those that are in it or in `others`.
+    /// Returns the union with `others`.
     pub fn union(&self, others: &SlotSet) -> SlotSet {
         let mut all = self.clone();
         all.0.iter_mut().zip(others.0.iter()).for_each(|(bits, others)| *bits |= others);
         all
     }
 
-    /// How many are in it.
+    /// Returns the number of slots.
     pub fn len(&self) -> usize {
         self.0
             .as_chunks()
@@ -100,17 +100,17 @@ impl SlotSet {
             .sum()
     }
 
-    /// Whether none is.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         *self.0 == [0; BYTES]
     }
 
-    /// The slots in it, rising.
+    /// Iterates over the slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u16> + '_ {
         self.runs().flat_map(|(first, last)| first..=last)
     }
 
-    /// The runs of slots in it, rising: first and last of each.
+    /// Iterates over the contiguous ranges, as inclusive (first, last) pairs in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = (u16, u16)> + '_ {
         let mut from = 0;
         core::iter::from_fn(move || {
@@ -120,7 +120,7 @@ impl SlotSet {
         })
     }
 
-    /// The first slot at or after `from` that is in it, or that is not.
+    /// Returns the first slot at or after `from` whose membership equals `within`.
     fn next(&self, from: usize, within: bool) -> Option<usize> {
         let mut skipped = from % 64;
         for (word, bytes) in self.0.as_chunks().0.iter().enumerate().skip(from / 64) {

@@ -1,10 +1,10 @@
-//! What arguments each command takes, as COMMAND DOCS tells it.
+//! Argument descriptions for COMMAND DOCS.
 //!
-//! `arguments.txt` has a line for each command: `NAME:TYPE#KEYS?*+@SINCE<UNTIL=TOKEN`, where all
-//! but the name may be missing. `#` is the number of the key specification; `?` may be left out,
-//! `*` may be repeated, and `+` repeats its token, too. `{ … }` are arguments of which one is
-//! given, `( … )` such as belong together. Without a type an argument is its token, or else a
-//! string.
+//! `arguments.txt` has one line per command. Each argument is
+//! `NAME:TYPE#KEYS?*+@SINCE<UNTIL=TOKEN`, where only the name is required. `#` gives the key spec
+//! index, `?` marks it optional, `*` repeatable, and `+` repeatable with its token. `{ … }`
+//! encloses alternatives and `( … )` a block. The default type is `pure-token` if there is a token,
+//! otherwise `string`.
 
 use super::Command;
 use alloc::string::ToString;
@@ -15,26 +15,26 @@ const TABLE: &str = include_str!("arguments.txt");
 /// One argument, or a group of them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Argument {
-    /// What it is called.
+    /// The argument's name.
     pub name: &'static str,
-    /// What it is, in Redis's words.
+    /// Its type, as COMMAND DOCS names it.
     pub kind: &'static str,
-    /// Which of the command's key specifications finds it.
+    /// Index of the key spec that covers it.
     pub keys: Option<i64>,
-    /// The word before it, or in its place.
+    /// The literal token that precedes or constitutes it.
     pub token: Option<&'static str>,
     /// The first version that has it.
     pub since: Option<&'static str>,
-    /// The first version that advises against it.
+    /// The version that deprecated it.
     pub until: Option<&'static str>,
-    /// In Redis's words.
+    /// Its flags, as COMMAND DOCS names them.
     pub flags: Vec<&'static str>,
-    /// What it consists of.
+    /// The nested arguments of a `oneof` or `block`.
     pub parts: Vec<Argument>,
 }
 
 impl Command {
-    /// Its arguments.
+    /// Returns the descriptions of the command's arguments.
     pub fn arguments(&self) -> Vec<Argument> {
         let name = self.full_name().to_string();
         let line = TABLE.lines().find_map(|line| line.strip_prefix(&*name)?.strip_prefix(' '));

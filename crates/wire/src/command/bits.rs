@@ -1,4 +1,4 @@
-//! What a row says of its command in bits: flags, ACL categories, groups.
+//! Command flags, ACL categories and documentation groups.
 
 /// The flags of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,17 +46,17 @@ pub mod flag {
     pub const WRITE: u32 = 1 << 0;
     /// Only reads data.
     pub const READONLY: u32 = 1 << 1;
-    /// May use more memory; refused when there is too little.
+    /// May increase memory usage; rejected when `maxmemory` is exceeded.
     pub const DENYOOM: u32 = 1 << 2;
-    /// For operators.
+    /// An administrative command.
     pub const ADMIN: u32 = 1 << 3;
-    /// About channels.
+    /// A pub/sub command.
     pub const PUBSUB: u32 = 1 << 4;
     /// Refused in scripts.
     pub const NOSCRIPT: u32 = 1 << 5;
-    /// May wait.
+    /// May block the client.
     pub const BLOCKING: u32 = 1 << 6;
-    /// Allowed while data is loaded.
+    /// Allowed while the dataset is loading.
     pub const LOADING: u32 = 1 << 7;
     /// Allowed on a replica that lost its primary.
     pub const STALE: u32 = 1 << 8;
@@ -70,7 +70,7 @@ pub mod flag {
     pub const FAST: u32 = 1 << 12;
     /// Allowed before authentication.
     pub const NO_AUTH: u32 = 1 << 13;
-    /// May reach replicas though it writes no key.
+    /// May be propagated to replicas although it writes no key.
     pub const MAY_REPLICATE: u32 = 1 << 14;
     /// Exists in sentinels too.
     pub const SENTINEL: u32 = 1 << 15;
@@ -78,13 +78,13 @@ pub mod flag {
     pub const ONLY_SENTINEL: u32 = 1 << 16;
     /// May come without keys though it can take some.
     pub const NO_MANDATORY_KEYS: u32 = 1 << 17;
-    /// Needs a configuration switch.
+    /// Must be enabled in the configuration.
     pub const PROTECTED: u32 = 1 << 18;
-    /// Refused while a replica loads beside its old data.
+    /// Rejected while a replica loads a new dataset and still serves the old one.
     pub const NO_ASYNC_LOADING: u32 = 1 << 19;
     /// Refused in transactions.
     pub const NO_MULTI: u32 = 1 << 20;
-    /// The legacy triple does not tell all keys.
+    /// First key, last key and step do not describe all its keys.
     pub const MOVABLEKEYS: u32 = 1 << 21;
     /// Allowed while a script runs too long.
     pub const ALLOW_BUSY: u32 = 1 << 22;
@@ -192,7 +192,7 @@ pub mod category {
     }
 }
 
-/// What a command is about, as COMMAND DOCS says it.
+/// A command's group in COMMAND DOCS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum Group {

@@ -1,7 +1,7 @@
-//! From a name to its row.
+//! Looks up commands by name.
 //!
-//! A name of up to 16 bytes is folded to lower case as two words, and those are hashed and compared
-//! whole; the few longer names are searched for one by one.
+//! A name of up to 16 bytes is lowercased as two 64-bit words, which are hashed and compared
+//! directly. The few longer names use a linear search.
 
 use super::rows::{COUNT, TABLE};
 use super::{Command, get};
@@ -48,7 +48,7 @@ static SLOTS: [u16; SIZE] = {
     slots
 };
 
-/// The command of this name, in any case; whether it is built is the caller's to check.
+/// Looks up a command case-insensitively. The caller must check `built`.
 #[inline]
 pub fn lookup(name: &[u8]) -> Option<&'static Command> {
     let Some(key) = fold(name) else { return lookup_long(name) };
@@ -63,7 +63,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static Command> {
     }
 }
 
-/// The subcommand of this name, in any case; whether it is built is the caller's to check.
+/// Looks up a subcommand case-insensitively. The caller must check `built`.
 pub fn lookup_sub(parent: &Command, name: &[u8]) -> Option<&'static Command> {
     let mut rows = parent.subcommands.iter().map(|&id| get(id));
     rows.find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
@@ -75,8 +75,8 @@ fn lookup_long(name: &[u8]) -> Option<&'static Command> {
     rows.find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// `None` if the name is too long or empty. Head and tail overlap if they must: together with the
-/// length they still tell every name from every other.
+/// Returns `None` if the name is too long or empty. Head and tail may overlap; together with the
+/// length they still identify the name.
 #[inline(always)]
 const fn fold(name: &[u8]) -> Option<Key> {
     let len = name.len();

@@ -1,4 +1,4 @@
-//! One name for every command and subcommand, in the order of the rows.
+//! An ID for every command and subcommand, in table order.
 
 /// A command or subcommand; also its index in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,11 +1,11 @@
-//! Which arguments of a request are keys, and what happens to them.
+//! Key specs: which arguments of a request are keys, and how they are accessed.
 
 use smallvec::SmallVec;
 
 use super::{Command, CommandId};
 use crate::number;
 
-/// What a command does with a key, in bits.
+/// Key spec flags: how a command accesses a key.
 pub mod uses {
     /// Only reads the value.
     pub const RO: u16 = 1 << 0;
@@ -23,7 +23,7 @@ pub mod uses {
     pub const UPDATE: u16 = 1 << 6;
     /// Removes data.
     pub const DELETE: u16 = 1 << 7;
-    /// No key, but routed like one: a shard channel.
+    /// A shard channel: not a key, but routed like one.
     pub const NOT_KEY: u16 = 1 << 8;
     /// The spec may miss keys.
     pub const INCOMPLETE: u16 = 1 << 9;
@@ -46,18 +46,18 @@ pub mod uses {
     ];
 }
 
-/// Where to begin to look for keys.
+/// Where the search for keys starts (`begin_search`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Begin {
     /// At this argument.
     Index(i16),
-    /// Behind this word, searched from an index on; from the end backwards if it is negative.
+    /// After this keyword, searched from the given index; backwards from the end if negative.
     Keyword(&'static str, i16),
     /// Only the command itself knows.
     Unknown,
 }
 
-/// Which arguments are keys, from the beginning on.
+/// Which arguments from the start position are keys (`find_keys`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Find {
     /// Last key (relative to the beginning, or to the end of the request if negative), step, and
@@ -74,9 +74,9 @@ pub enum Find {
 pub struct KeySpec {
     /// Where to begin.
     pub begin: Begin,
-    /// How to go on.
+    /// Which arguments from there are keys.
     pub find: Find,
-    /// What happens to the keys.
+    /// How the keys are accessed; see [`uses`].
     pub uses: u16,
 }
 
@@ -92,8 +92,8 @@ pub struct KeyPosition {
 /// The keys of a request.
 pub type KeyPositions = SmallVec<[KeyPosition; 4]>;
 
-/// Finds the keys of a request, shard channels (marked `NOT_KEY`) among them. Where the arguments
-/// make no sense there are none: the command's own complaint is better.
+/// Finds the keys of a request, including shard channels (marked `NOT_KEY`). Returns none for
+/// malformed arguments, so that the command reports its own error.
 pub fn key_positions<A: AsRef<[u8]>>(command: &Command, args: &[A]) -> KeyPositions {
     let mut found = KeyPositions::new();
     match command.id {
@@ -171,8 +171,8 @@ fn range<A: AsRef<[u8]>>(find: Find, first: usize, args: &[A]) -> Option<(usize,
     }
 }
 
-/// A search from the end stops before index 1; one from the front before the last argument, which
-/// could have no key behind it.
+/// Finds a keyword. A backward search stops before index 1, and a forward search before the last
+/// argument, which no key could follow.
 fn keyword<A: AsRef<[u8]>>(args: &[A], word: &str, from: i16) -> Option<usize> {
     let here = |at: &usize| is(&args[*at], word);
     if from > 0 {
@@ -196,7 +196,7 @@ fn set_uses<A: AsRef<[u8]>>(args: &[A]) -> u16 {
     }
 }
 
-/// Only a sequence of well-formed reads is sure to be one.
+/// BITFIELD is read-only only if it consists of well-formed reads.
 fn bitfield_uses<A: AsRef<[u8]>>(args: &[A]) -> u16 {
     let mut at = 2;
     while at < args.len() {
@@ -231,7 +231,7 @@ fn sort<A: AsRef<[u8]>>(args: &[A], found: &mut KeyPositions) {
     }
 }
 
-/// With KEYS, the place of the single key must be empty.
+/// With KEYS, the single-key argument must be empty.
 fn migrate<A: AsRef<[u8]>>(args: &[A], found: &mut KeyPositions) {
     let mut keys = 3..4;
     let mut at = 6;

@@ -1,10 +1,10 @@
-//! How a row is spelled, and what follows from it.
+//! Const builders for command table entries, and their derived fields.
 
 use super::bits::{Categories, Flags, Group, category, flag};
 use super::keys::{Begin, Find, KeySpec, uses};
 use super::{Command, CommandId};
 
-/// A row with what every row has.
+/// Creates an entry with the required fields.
 pub(super) const fn command(
     id: CommandId,
     name: &'static str,
@@ -36,7 +36,7 @@ pub(super) const fn command(
 }
 
 impl Command {
-    /// Since when, at what cost, and what it does.
+    /// Sets the documentation fields.
     pub(super) const fn about(
         mut self,
         since: &'static str,
@@ -79,13 +79,13 @@ impl Command {
         self
     }
 
-    /// Marks a command that exists here.
+    /// Marks the command as implemented.
     pub(super) const fn built(mut self) -> Self {
         self.built = true;
         self
     }
 
-    /// Fills in what follows from the rest.
+    /// Computes the derived fields.
     pub(super) const fn complete(mut self, group: Group) -> Self {
         self.group = group;
         self.categories = Categories(self.categories.0 | implied(self.flags, self.categories));
@@ -127,7 +127,7 @@ const fn implied(flags: Flags, said: Categories) -> u32 {
     all | if flags.has(flag::FAST) { category::IN_FAST } else { category::IN_SLOW }
 }
 
-/// Whether a spec goes into the legacy triple: a plain range right behind the ones before it.
+/// Returns a spec's (first, last, step) if it is a plain range that directly follows earlier ones.
 const fn joins(spec: &KeySpec, alone: bool, last: i16) -> Option<(i16, i16, i16)> {
     let (Begin::Index(first), Find::Range(length, step, _)) = (spec.begin, spec.find) else {
         return None;

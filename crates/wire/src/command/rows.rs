@@ -1,4 +1,4 @@
-//! All rows in one table.
+//! Assembles the command table from the groups.
 
 mod bitmap;
 mod cluster;
@@ -51,7 +51,7 @@ const GROUPS: [(Group, &[Command]); 17] = [
     (Group::Transactions, &transaction::ROWS),
 ];
 
-/// Every row, at the index its id says.
+/// All commands, indexed by ID.
 pub(super) static TABLE: [Command; COUNT] = {
     let mut table = [GROUPS[0].1[0]; COUNT];
     let (mut at, mut group) = (0, 0);

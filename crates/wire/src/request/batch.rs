@@ -1,4 +1,4 @@
-//! A handful of decoded requests.
+//! A small batch of decoded requests.
 
 use smallvec::SmallVec;
 
@@ -62,7 +62,7 @@ impl<'a> Batch<'a> {
         self.args.push(arg);
     }
 
-    /// The arguments pushed since the last request are one more request.
+    /// Completes a request from the arguments pushed since the last one.
     #[inline]
     pub(super) fn finish(&mut self, raw: &'a [u8]) {
         self.ends[self.len] = self.args.len();
@@ -70,7 +70,7 @@ impl<'a> Batch<'a> {
         self.len += 1;
     }
 
-    /// Drops the arguments pushed since the last request; how many they were.
+    /// Drops the arguments pushed since the last request, and returns their count.
     pub(super) fn abandon(&mut self) -> usize {
         let end = if self.len == 0 { 0 } else { self.ends[self.len - 1] };
         let dropped = self.args.len() - end;

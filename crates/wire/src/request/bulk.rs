@@ -1,16 +1,16 @@
-//! The header lines of a request.
+//! Parses a request's multibulk and bulk headers.
 
 use super::{LINE_MAX, Limits};
 use crate::{ProtocolError, number};
 
-/// A bulk of this many bytes or more is not waited for in the session's buffer.
+/// A bulk string of at least this many bytes is read into its own buffer, not the session's.
 pub const BIG_BULK: usize = 32 * 1024;
 
-/// What a client may send before it authenticated.
+/// Limits for unauthenticated clients.
 const STRANGER_ARGS: i64 = 10;
 const STRANGER_BULK: i64 = 16384;
 
-/// One argument, as far as it is here.
+/// The result of reading one argument.
 pub(super) enum Bulk {
     Whole { start: usize, end: usize },
     Short,
@@ -93,9 +93,10 @@ fn length(rest: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, Protoc
     Ok(Some((len, end + 2)))
 }
 
-/// Where the line's CR stands, if the byte after it is here as well. That byte is not looked at.
+/// Returns the offset of the line's CR once the following byte has arrived. That byte is not
+/// checked.
 ///
-/// A line that never ends is searched anew at each offer, which `LINE_MAX` keeps cheap.
+/// An unterminated line is searched again on each call, which `LINE_MAX` keeps cheap.
 fn line_end(rest: &[u8], too_long: ProtocolError) -> Result<Option<usize>, ProtocolError> {
     let window = &rest[..rest.len().min(LINE_MAX + 1)];
     match memchr::memchr(b'\r', window) {

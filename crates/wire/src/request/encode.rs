@@ -1,4 +1,4 @@
-//! Requests as clients, primaries and replicas write them.
+//! Encodes requests.
 
 use alloc::vec::Vec;
 
@@ -8,13 +8,13 @@ pub fn encode<W: AsRef<[u8]> + ?Sized>(words: &[&W], out: &mut Vec<u8>) {
     words.iter().for_each(|word| put_word(word.as_ref(), out));
 }
 
-/// Appends the beginning of a request of so many words.
+/// Appends the header of a request with `words` arguments.
 #[inline]
 pub fn put_count(words: usize, out: &mut Vec<u8>) {
     put_number(b'*', words, out);
 }
 
-/// Appends a word of a request.
+/// Appends one argument.
 #[inline]
 pub fn put_word(word: &[u8], out: &mut Vec<u8>) {
     put_number(b'$', word.len(), out);
