@@ -365,7 +365,7 @@ gamma:
             (String::new(), "has no pools"),
             (with("  listen", "\tlisten"), "line 2: is indented with a tab"),
             (with("  listen", "\u{a0}\u{a0}listen"), "line 2: is indented with a character that"),
-            (with("listen: ", "listen:"), "line 2: lacks a space behind \"listen:\""),
+            (with("listen: ", "listen:"), "line 2: lacks a space after \"listen:\""),
             (with("true", "“true”"), "line 4: has “ for a quotation mark"),
             (with("true", "true # \u{7}"), "line 4: holds a control character: \"\\u{7}\""),
             (with("true", "yes"), "line 4: directive \"redis\" is not \"true\" or \"false\""),
@@ -384,7 +384,7 @@ gamma:
             (format!("{PLAIN}   - 127.0.0.1:6379:2\n"), "line 7: directive \"servers\" has two"),
             (twice("22121", "22122"), "line 7: begins a second pool with the name \"alpha\""),
             (twice("alpha", "beta"), "line 8: pools \"alpha\" and \"beta\" have the same listen"),
-            (format!("{PLAIN}---\n{PLAIN}"), "line 8: begins another document"),
+            (format!("{PLAIN}---\n{PLAIN}"), "line 8: begins a second YAML document"),
         ] {
             let said = read(&text).expect_err(&text);
             assert!(said.starts_with(expected), "{said}\nfor\n{text}");

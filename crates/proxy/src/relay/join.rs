@@ -110,7 +110,7 @@ impl Join {
             (How::Info, _) => self.parts.first().and_then(|part| alone(part)),
             (How::Walk(walk), _) => self.parts.first().and_then(|part| portion(part, *walk)),
         };
-        whole.unwrap_or_else(|| b"-ERR The servers behind this proxy do not agree\r\n".to_vec())
+        whole.unwrap_or_else(|| b"-ERR Cannot merge the replies of the servers\r\n".to_vec())
     }
 
     fn numbers(&self) -> Option<Vec<i64>> {
@@ -248,7 +248,7 @@ mod tests {
         let parts = ["*2\r\n$1\r\na\r\n$-1\r\n", "*1\r\n$1\r\nb\r\n"];
         let order = How::Elements(vec![0, 1, 0]);
         joins(order, &parts, "*3\r\n$1\r\na\r\n$1\r\nb\r\n$-1\r\n");
-        joins(How::Sum, &["+OK\r\n"], "-ERR The servers behind this proxy do not agree\r\n");
+        joins(How::Sum, &["+OK\r\n"], "-ERR Cannot merge the replies of the servers\r\n");
     }
 
     #[test]
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn replies_of_the_wrong_type_or_size_give_an_error() {
-        let error = "-ERR The servers behind this proxy do not agree\r\n";
+        let error = "-ERR Cannot merge the replies of the servers\r\n";
         for reply in ["+OK\r\n", "$-1\r\n", "*1\r\n:1\r\n"] {
             joins(How::Info, &[reply], error);
         }

@@ -45,9 +45,7 @@ pub(super) fn sections(text: &str) -> Result<Vec<Section>, Wrong> {
     }
     match steps.next()? {
         (_, Step::End) => Ok(sections),
-        (line, _) => {
-            Err(Wrong::at(line, "begins a second YAML document: remove the \"---\""))
-        }
+        (line, _) => Err(Wrong::at(line, "begins a second YAML document: remove the \"---\"")),
     }
 }
 
