@@ -2,14 +2,14 @@
 
 use std::net::{IpAddr, ToSocketAddrs};
 
-/// The addresses of `bind`, and whether each must be there.
+/// Resolves `bind`. The flag is true for a required address (one without a `-` prefix).
 pub(crate) fn bound(config: &node::config::Config) -> Vec<(IpAddr, bool)> {
     let words = node::config::cluster::bound(&config.bind);
     let address = |word: &str| node::config::cluster::address(word).or_else(|| look_up(word));
     words.filter_map(|(word, must)| Some((address(word)?, must))).collect()
 }
 
-/// The address of a host. If there is none, the data plane complains when it listens there.
+/// Resolves a host name, preferring IPv4. The data plane reports a failure when it tries to listen.
 pub(crate) fn look_up(host: &str) -> Option<IpAddr> {
     let found: Vec<IpAddr> = (host, 0).to_socket_addrs().ok()?.map(|at| at.ip()).collect();
     found.iter().find(|ip| ip.is_ipv4()).or(found.first()).copied()

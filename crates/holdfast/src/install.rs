@@ -1,19 +1,20 @@
-//! `holdfast install`: a folder with the names of Redis's programs, and files to start from.
+//! `holdfast install`: copies the binary, links Redis's program names to it and writes sample
+//! configuration files.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-/// Where to install
+/// Options of `holdfast install`
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The folder that gets bin/ and share/
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to create bin/ and share/
+    #[arg(long, value_name = "DIR")]
     prefix: PathBuf,
 }
 
-/// The names that this binary answers to.
+/// Program names that are symlinked to this binary.
 const NAMES: [&str; 10] = [
     "create-cluster",
     "nutcracker",
@@ -36,13 +37,13 @@ const SHARE: [(&str, &str); 6] = [
     ("README", include_str!("share/README")),
 ];
 
-/// Whether a program is to behave as another one.
+/// Whether `program` is one of the names that this binary emulates.
 pub(crate) fn answers_to(program: &str) -> bool {
     NAMES.contains(&program)
 }
 
-/// Copies this binary and lays the names and files beside it. Files that stand there already with
-/// other content are kept: somebody has edited them.
+/// Installs the binary, the symlinks and the sample files. A sample file with different content is
+/// assumed to have been edited and is kept.
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let (bin, share) = (options.prefix.join("bin"), options.prefix.join("share"));
     for folder in [&bin, &share] {
@@ -50,7 +51,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     }
     let program = bin.join("holdfast");
     let fresh = bin.join(".holdfast.new");
-    // A running program cannot be written to, but its name can be given to another file.
+    // A running executable cannot be overwritten, but it can be replaced by a rename.
     let ours = std::env::current_exe().map_err(|error| error.to_string())?;
     fs::copy(ours, &fresh).map_err(|error| named(&fresh, &error))?;
     fs::rename(&fresh, &program).map_err(|error| named(&program, &error))?;

@@ -1,6 +1,6 @@
-//! The command line of Holdfast: one binary, a subcommand for each part.
+//! The `holdfast` binary: dispatches to one subcommand per tool.
 //!
-//! Started through a link named after one of Redis's programs, it behaves as that program.
+//! When invoked through a symlink named after a Redis program, it behaves as that program.
 
 mod addresses;
 mod install;
@@ -24,7 +24,7 @@ use std::process::ExitCode;
 struct Cli {
     #[command(subcommand)]
     command: Tool,
-    /// Show the version
+    /// Print the version
     #[arg(short = 'v', long, action = clap::ArgAction::Version)]
     version: Option<bool>,
 }
@@ -38,59 +38,59 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Watch over primaries and replicas: holdfast sentinel sentinel.conf
+    /// Run a Sentinel: holdfast sentinel sentinel.conf
     #[command(disable_help_flag = true)]
     Sentinel {
         /// The arguments of redis-sentinel
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Talk to a server: holdfast cli [-h host] [-p port] [-c] [command ...]
+    /// Send commands to a server: holdfast cli [-h host] [-p port] [-c] [command ...]
     #[command(disable_help_flag = true)]
     Cli {
         /// The arguments of redis-cli
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Generate load and measure: holdfast bench [-c clients] [-n requests] [-t tests] [-q]
+    /// Benchmark a server: holdfast bench [-c clients] [-n requests] [-t tests] [-q]
     #[command(disable_help_flag = true)]
     Bench {
         /// The arguments of redis-benchmark
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Look whether a saved file is sound: holdfast check-rdb dump.rdb
+    /// Check an RDB file for corruption: holdfast check-rdb dump.rdb
     #[command(disable_help_flag = true)]
     CheckRdb {
-        /// The file
+        /// The RDB file
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Look whether an append-only file is sound: holdfast check-aof [--fix] file.manifest
+    /// Check or repair an append-only file: holdfast check-aof [--fix] file.manifest
     #[command(disable_help_flag = true)]
     CheckAof {
         /// The arguments of redis-check-aof
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Run a local cluster, or a primary under Sentinels, in the foreground, and watch over it
+    /// Run and supervise a local cluster or Sentinel deployment in the foreground
     Up(up::Options),
-    /// Raise counters in a cluster, or under Sentinels: is an acknowledged write ever lost?
+    /// Increment counters in a cluster or Sentinel deployment and report lost writes
     Check(check::Options),
-    /// One address for a whole cluster: holdfast proxy --cluster HOST:PORT
+    /// Run a proxy for a cluster, a Sentinel-monitored primary or twemproxy pools
     Proxy(proxy::Options),
-    /// Write numbers into a cluster, for ever, and read them back
+    /// Run a demo client that writes numbered keys to a cluster and reads them back
     Example(example::Options),
-    /// Servers of a cluster in this folder, in the background: holdfast local start
+    /// Manage background cluster nodes in the current directory: holdfast local start
     #[command(disable_help_flag = true)]
     Local {
-        /// A verb, such as start, and its arguments
+        /// A subcommand, such as start, and its arguments
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Lay out bin/ with the names of Redis's programs, and share/ with settings
+    /// Install the binary, symlinks with Redis's program names, and sample configuration files
     Install(install::Options),
-    /// Make, examine and change clusters: holdfast cluster help
+    /// Create, check and reshard clusters: holdfast cluster help
     #[command(disable_help_flag = true)]
     Cluster {
         /// The arguments of redis-cli --cluster
@@ -103,7 +103,7 @@ fn main() -> ExitCode {
     panics::end_by_panics();
     let words: Vec<OsString> = std::env::args_os().collect();
     let program = words.first().and_then(|word| Path::new(word).file_name()?.to_str());
-    // Started again by itself, under a title instead of arguments.
+    // Re-executed with a process title; the arguments are in the environment.
     if words.len() < 2 && process::handed_over().is_some() {
         return server::main(&[]);
     }
@@ -119,7 +119,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = match words.iter().cloned().map(OsString::into_string).collect() {
         Ok(args) => args,
         Err(arg) => {
-            eprintln!("holdfast: {arg:?} is not text; values of any bytes go through 'cli -x'");
+            eprintln!("holdfast: {arg:?} is not valid UTF-8; pass binary values with 'cli -x'");
             return ExitCode::FAILURE;
         }
     };
@@ -158,8 +158,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Tools whose arguments are those of a program of Redis: no ordinary parser understands them, and
-/// they may be any bytes. Redis's name, and ours.
+/// Pairs of Redis program name and subcommand. These tools bypass clap because their arguments
+/// follow Redis's syntax and may be arbitrary bytes.
 const REDIS_TOOLS: [(&str, &str); 6] = [
     ("redis-server", "server"),
     ("redis-sentinel", "sentinel"),
@@ -169,7 +169,7 @@ const REDIS_TOOLS: [(&str, &str); 6] = [
     ("redis-check-aof", "check-aof"),
 ];
 
-/// Which of them is asked for, and its arguments.
+/// Returns the selected entry of `REDIS_TOOLS` and its arguments.
 fn redis_tool(program: Option<&str>, words: &[OsString]) -> Option<(&'static str, Vec<Vec<u8>>)> {
     let by_name = REDIS_TOOLS.iter().find(|(name, _)| program == Some(name));
     let (tool, own) = match (by_name, program) {
@@ -196,7 +196,7 @@ fn manage_cluster(args: Vec<Vec<u8>>) -> ExitCode {
     match args.into_iter().map(String::from_utf8).collect::<Result<Vec<_>, _>>() {
         Ok(args) => cluster_manager::main(&args),
         Err(_) => {
-            eprintln!("The arguments of --cluster are text: UTF-8");
+            eprintln!("The arguments of --cluster must be valid UTF-8");
             ExitCode::FAILURE
         }
     }

@@ -1,12 +1,12 @@
-//! What ends the process from within: a panic, and for a tool that nobody reads what it prints any
-//! more: `holdfast check ... | head`.
+//! Panic hooks: abort on any panic, and exit quietly on a closed pipe (`holdfast check ... |
+//! head`).
 
 use std::io::Write;
 
 /// The exit status that a shell gives for a death by SIGPIPE.
 const STATUS: i32 = 141;
 
-/// Has a panic end the process, whichever thread it is in: half a process is worse than none.
+/// Makes a panic in any thread abort the process, so that it never runs with a thread missing.
 pub(crate) fn end_by_panics() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -15,8 +15,8 @@ pub(crate) fn end_by_panics() {
     }));
 }
 
-/// Ends the process when its output cannot be printed: without a word if the reader is gone.
-/// The signal itself stays ignored: a node's closed connection must not end us.
+/// Exits when printing fails, silently if the pipe is closed. SIGPIPE itself stays ignored so that
+/// a connection closed by a node does not kill the tool.
 pub(crate) fn end_quietly() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -25,7 +25,7 @@ pub(crate) fn end_quietly() {
             if text.contains("Broken pipe") {
                 std::process::exit(STATUS);
             }
-            // Where errors go may be what takes nothing more.
+            // Standard error may be the stream that failed.
             let _ = writeln!(std::io::stderr(), "{text}");
             std::process::exit(1);
         }

@@ -1,4 +1,4 @@
-//! The server as a process: in the background, by its title, with its pid in a file.
+//! Daemonizing, the process title and the pid file.
 
 use node::config::Config;
 use std::ffi::OsStr;
@@ -7,27 +7,27 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The arguments that a process was started with before its title took their place.
+/// Environment variable with the original arguments, which the process title replaces.
 const ARGUMENTS: &str = "HOLDFAST_ARGUMENTS";
-/// Set for a process that goes to the background.
+/// Environment variable that marks a daemonized process.
 const DETACHED: &str = "HOLDFAST_DETACHED";
 
 /// Variables that are meant for this process alone. A program that inherited them would take this
 /// process's arguments for its own.
 pub(crate) const PRIVATE_VARIABLES: &[&str] = &[ARGUMENTS, DETACHED];
 
-/// The arguments handed over by [`retitle`] or [`detach`].
+/// Returns the arguments passed through the environment by [`retitle`] or [`detach`].
 pub(crate) fn handed_over() -> Option<Vec<Vec<u8>>> {
     let text = std::env::var(ARGUMENTS).ok()?;
     let (pid, text) = text.split_once(' ').unwrap_or((&text, ""));
-    // Only for the process that it was meant for, not for what that starts in turn.
+    // The arguments apply only to the intended process, not to its children.
     let ours = pid == std::process::id().to_string()
         || (pid == "child" && std::env::var_os(DETACHED).is_some());
-    // Whatever is no text is escaped in it.
+    // Binary bytes are escaped in the variable.
     wire::words::split(text.as_bytes()).ok().filter(|_| ours)
 }
 
-/// The command that is this program again, under its title.
+/// Builds the command that re-executes this program with its process title.
 fn again(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Result<Command> {
     let mut text = Vec::from(owner.as_bytes());
     for arg in args {
@@ -42,15 +42,14 @@ fn again(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Result<Comm
     Ok(command)
 }
 
-/// Starts this program again in its own place, so that its title is Redis's. It goes on as it is
-/// if the system does not let it.
+/// Re-executes this program in place to get Redis's process title. Returns if `exec` fails.
 pub(crate) fn retitle(args: &[Vec<u8>], config: &Config) {
     if let Ok(mut command) = again(&std::process::id().to_string(), args, config) {
         let _ = command.exec();
     }
 }
 
-/// Starts this program again in the background.
+/// Spawns this program as a daemon.
 pub(crate) fn detach(args: &[Vec<u8>], config: &Config) -> std::io::Result<()> {
     let mut command = again("child", args, config)?;
     command.env(DETACHED, "1");
@@ -58,22 +57,22 @@ pub(crate) fn detach(args: &[Vec<u8>], config: &Config) -> std::io::Result<()> {
     Ok(())
 }
 
-/// In a process begun by [`retitle`] or [`detach`]: takes the name that `killall` looks for, and
-/// leaves the terminal.
+/// After [`retitle`] or [`detach`]: sets the name that `killall` matches and, in a daemon, detaches
+/// from the terminal.
 pub(crate) fn settle(config: &Config) {
     let name = if config.process.face.sentinel { "redis-sentinel" } else { "redis-server" };
-    // Both are for the eyes of others: without them the server serves as well.
+    // Both are best effort: the server works without them.
     let _ = std::fs::write("/proc/self/comm", name);
     if std::env::var_os(DETACHED).is_some() {
         let _ = rustix::process::setsid();
     }
 }
 
-/// The file with the process's number, removed at the end.
+/// The pid file; removed on drop.
 pub(crate) struct PidFile(PathBuf);
 
 impl PidFile {
-    /// Writes it, if the settings ask for one; an error is no reason not to serve.
+    /// Writes the pid file if the configuration asks for one. Errors are ignored.
     pub(crate) fn write(config: &Config) -> Option<PidFile> {
         let path = match (&config.process.pidfile[..], config.process.daemonize) {
             (b"", false) => return None,
@@ -83,7 +82,7 @@ impl PidFile {
         Self::at(path_of(path)).ok()
     }
 
-    /// Writes it to a path.
+    /// Writes the pid file at `path`.
     pub(crate) fn at(path: &Path) -> std::io::Result<PidFile> {
         let path = std::path::absolute(path)?;
         std::fs::write(&path, format!("{}\n", std::process::id()))?;
@@ -97,7 +96,7 @@ impl Drop for PidFile {
     }
 }
 
-/// The path that these bytes are, text or not.
+/// Converts bytes, which need not be UTF-8, to a path.
 pub(crate) fn path_of(bytes: &[u8]) -> &Path {
     Path::new(OsStr::from_bytes(bytes))
 }

@@ -1,4 +1,4 @@
-//! `holdfast proxy`: one address for clients that know only one.
+//! `holdfast proxy`: a single address for clients that support neither Cluster nor Sentinel.
 
 mod announced;
 pub(crate) mod embedded;
@@ -22,41 +22,41 @@ use std::thread;
 use std::time::Duration;
 use tool_client::{ConnectionOptions, address};
 
-/// The address of a proxy in its process, and of whoever waits for signals.
+/// In-process addresses of the proxy and of its signal thread.
 const RELAY: Address = Address(0);
 const SIGNALS: Address = Address(1);
 
-/// Options of the command.
+/// Options of `holdfast proxy`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Options {
-    /// Pools of servers, in the form of nutcracker.yml
+    /// Server pool configuration in twemproxy's nutcracker.yml format
     #[arg(required_unless_present_any = ["cluster", "sentinel", "uri"])]
     #[arg(conflicts_with_all = ["port", "bind", "user", "pass", "uri", "askpass"])]
     file: Option<PathBuf>,
-    /// Nodes of a cluster, all of which clients reach here: HOST:PORT[,HOST:PORT...]
+    /// Proxy to the cluster with these seed nodes: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "file")]
     cluster: Vec<String>,
-    /// Sentinels, whose primary clients reach here: HOST:PORT[,HOST:PORT...]
+    /// Proxy to the primary that these Sentinels monitor: HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     #[arg(conflicts_with_all = ["file", "cluster"])]
     sentinel: Vec<String>,
-    /// What the Sentinels call the primary
+    /// Name of the monitored primary, with --sentinel
     #[arg(long, value_name = "NAME", default_value = "mymaster")]
     master: String,
-    /// The port to listen on
+    /// Port to listen on
     #[arg(short, long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
     /// Addresses to listen on. A non-loopback address accepts remote clients
     #[arg(short, long, default_values = ["127.0.0.1", "-::1"])]
     bind: Vec<String>,
-    /// The most clients at a time
+    /// Maximum number of connected clients
     #[arg(long, default_value_t = 10_000)]
     clients: u32,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
-/// Runs the proxy until it is told to stop; whether it ended well.
+/// Runs the proxy until shutdown. Returns whether it exited successfully.
 pub(crate) fn run(options: &Options) -> Result<bool, String> {
     if !options.sentinel.is_empty() {
         return Ok(follow(options)? == 0);
@@ -70,17 +70,17 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
     serve(serving, options.clients, log(), || {})
 }
 
-/// What a proxy serves.
+/// The listeners and backends of a proxy.
 pub(crate) struct Serving {
     pub(crate) fronts: Vec<Front>,
-    /// Where it tells what it has counted.
+    /// Address of the stats listener.
     pub(crate) statistics: Option<ListenOn>,
-    /// The file that says all this, to be read again at SIGHUP, and where remarks on it go.
+    /// The configuration file to reload on SIGHUP, and the log for its warnings.
     pub(crate) file: Option<(PathBuf, LogSink)>,
 }
 
-/// Serves at most so many clients at a time, until it is told to stop; whether it ended well.
-/// `ready` is called when it listens everywhere.
+/// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
+/// `ready` once all required listeners are bound.
 pub(crate) fn serve(
     serving: Serving,
     clients: u32,
@@ -88,7 +88,7 @@ pub(crate) fn serve(
     ready: impl FnMut() + Send + 'static,
 ) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    // Connections to servers take files too, and nobody knows how many there will be.
+    // The number of backend connections is unknown, so raise the limit to its maximum.
     let files = shell::raise_open_files(shell::most_open_files());
     let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
     let relay = Announced::new(RelaySetup {
@@ -120,17 +120,17 @@ fn limited(mut fronts: Vec<Front>, clients: u32) -> Vec<Front> {
     fronts
 }
 
-/// Reads the settings again whenever SIGHUP comes. A wrong file changes nothing.
+/// Reloads the configuration on SIGHUP. An invalid file changes nothing.
 fn read_again(file: PathBuf, clients: u32, mut log: LogSink, post: Post) -> std::io::Result<()> {
     at_signal(signal_hook::consts::SIGHUP, move || {
         let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
-        // The relay says what has become of it.
+        // The proxy logs the outcome.
         post.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
     })
 }
 
-/// Has a thread do something each time that a signal comes. For SIGHUP the driver must be there
-/// already: making it has that signal ignored.
+/// Spawns a thread that calls `act` on each delivery of `signal`. For SIGHUP, create the driver
+/// first, because that sets the signal to be ignored.
 pub(crate) fn at_signal(
     signal: i32,
     mut act: impl FnMut() + Send + 'static,
@@ -145,7 +145,7 @@ pub(crate) fn at_signal(
     thread::Builder::new().name("signal".into()).spawn(wait).map(drop)
 }
 
-/// Passes clients on to the primary that Sentinels name.
+/// Forwards clients to the primary that the Sentinels report.
 fn follow(options: &Options) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
     let setup = proxy::Setup { bind, backlog: 511, source: None, clients: room(options.clients)? };
@@ -170,7 +170,7 @@ fn drive(machine: impl Machine, options: shell::Options) -> Result<i32, String> 
 fn log() -> LogSink {
     Box::new(|level: Level, text: &str| {
         if level >= Level::Notice {
-            // A reader that has left must not end the proxy.
+            // A closed standard output must not stop the proxy.
             let _ = writeln!(std::io::stdout(), "{text}");
         }
     })
@@ -183,7 +183,7 @@ fn room(clients: u32) -> Result<usize, String> {
     Ok((limit.min(wanted).saturating_sub(2 * SPARE_FILES) / 2) as usize)
 }
 
-/// Where clients reach all of a cluster.
+/// Builds the frontend for `--cluster`.
 fn cluster(options: &Options) -> Result<Front, String> {
     let place = |address: &String| {
         let (ip, must) = bound(address)?;
@@ -195,34 +195,34 @@ fn cluster(options: &Options) -> Result<Front, String> {
     Ok(Front::new(listen, 511, Servers::Cluster(seeds)))
 }
 
-/// The pools of a file.
+/// Reads a nutcracker.yml file.
 pub(crate) fn settings(file: &Path) -> Result<Settings, String> {
     let said = |why: &dyn Display| format!("{}: {why}", file.display());
     let text = std::fs::read(file).map_err(|error| said(&error))?;
     Settings::read(&text).map_err(|wrong| said(&wrong))
 }
 
-/// Where clients reach them. Remarks on them go to the log.
+/// Builds a frontend for each pool and logs the configuration's warnings.
 pub(crate) fn pools(settings: Settings, log: &mut LogSink) -> Result<Vec<Front>, String> {
     settings.remarks().for_each(|remark| log(Level::Warning, &remark));
     settings.pools.into_iter().map(front).collect()
 }
 
-/// Where clients reach a pool.
+/// Builds the frontend of one pool.
 fn front(pool: Pool) -> Result<Front, String> {
     let listen = match &pool.listen.place {
         Place::Unix(path) => {
             ListenOn::Unix { path: path.clone(), mode: pool.listen.mode.unwrap_or(0) }
         }
         Place::Tcp(Target { host, port }) => {
-            let why = || format!("{}: '{host}' is no address to listen at", pool.name);
+            let why = || format!("{}: cannot resolve listen address '{host}'", pool.name);
             ListenOn::Tcp(SocketAddr::new(look_up(host).ok_or_else(why)?, *port))
         }
     };
     Ok(Front::new(vec![(listen, true)], pool.listen.backlog, Servers::Pool(pool)))
 }
 
-/// With these the proxy reads the topology. Clients authenticate with their own.
+/// Credentials for reading the topology. Clients authenticate with their own.
 fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
     let connector = options.connection.connector(Duration::ZERO);
     Ok(connector.map_err(|error| error.to_string())?.credentials)
@@ -238,12 +238,12 @@ fn targets(words: &[String], options: &Options) -> Result<Vec<Target>, String> {
     Ok(addresses.into_iter().map(|(host, port)| Target { host, port }).collect())
 }
 
-/// An address to listen at, and whether it must be there: `-` before it says that it need not.
+/// Resolves a `--bind` address. The flag is false for an optional address (`-` prefix).
 fn bound(address: &str) -> Result<(IpAddr, bool), String> {
     let (host, must) = match address.strip_prefix('-') {
         Some(host) => (host, false),
         None => (address, true),
     };
-    let ip = look_up(host).ok_or_else(|| format!("'{host}' is no address to listen at"))?;
+    let ip = look_up(host).ok_or_else(|| format!("cannot resolve listen address '{host}'"))?;
     Ok((ip, must))
 }

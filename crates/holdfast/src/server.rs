@@ -1,4 +1,4 @@
-//! `holdfast server`: the arguments of redis-server, and the driver that runs the node.
+//! `holdfast server`: parses redis-server's arguments, sets up the process and runs the node.
 
 mod build_flags;
 mod control;
@@ -23,13 +23,14 @@ use std::time::Duration;
 const USAGE: &str = "\
 Usage: holdfast server [redis.conf] [--directive value ...]
        holdfast server --port 7777 --save 60 1000
-       holdfast server - (read settings from standard input)
+       holdfast server - (read the configuration from standard input)
        holdfast sentinel sentinel.conf [--directive value ...]
+       holdfast server --list-directives (print the configuration reference)
        holdfast server -h or --help
        holdfast server -v or --version
 ";
 
-/// Runs a server until it is told to stop.
+/// Runs a server until shutdown.
 pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
     let first = args.first().map(|arg| String::from_utf8_lossy(arg));
     let first = first.as_deref().unwrap_or_default();
@@ -50,7 +51,7 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if let flag @ ("--test-memory" | "--check-system") = first {
-        eprintln!("redis-server {flag} is not built yet");
+        eprintln!("redis-server {flag} is not implemented");
         return ExitCode::FAILURE;
     }
     match begin(args) {
@@ -62,7 +63,7 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
     }
 }
 
-/// Reads the settings, and takes the shape of a process that they ask for.
+/// Reads the configuration, daemonizes or sets the process title, and runs the server.
 fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
     let handed_over = process::handed_over();
     let settings = settings::read(handed_over.as_deref().unwrap_or(args))?;
@@ -85,21 +86,21 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
     result.map_err(|error| format!("holdfast: {error}").into())
 }
 
-/// Whether scripts and people look for the process by one of Redis's names.
+/// Whether the binary was invoked by a Redis name, which scripts then look for in `ps`.
 fn is_called_as_redis() -> bool {
     let program = std::env::args_os().next().unwrap_or_default();
     let name = Path::new(&program).file_name().unwrap_or_default();
     name == "redis-server" || name == "redis-sentinel"
 }
 
-/// Where log lines go: a file or standard output, and the system's log if the settings say so.
+/// Creates log sinks for the log file or standard output, plus syslog if enabled.
 pub(crate) struct Logs {
     process: config::Process,
     role: Role,
 }
 
 impl Logs {
-    /// Those of a process; `role`: the letter that its lines have.
+    /// `role` is the letter in each log line, such as `M`.
     pub(crate) fn new(config: &Config, role: char) -> Self {
         Logs { process: config.process.clone(), role: Role::new(role) }
     }
@@ -109,7 +110,7 @@ impl Logs {
         (!name.is_empty()).then(|| path_of(name))
     }
 
-    /// How grave a line must be to be logged.
+    /// The minimum level to log (`loglevel`).
     pub(crate) fn least(&self) -> Level {
         match self.process.loglevel.as_str() {
             "debug" => Level::Debug,
@@ -119,13 +120,13 @@ impl Logs {
         }
     }
 
-    /// Takes the lines that are as grave as `least`.
+    /// Returns a sink for lines at level `least` or above.
     pub(crate) fn sink(&self, least: Level) -> std::io::Result<LogSink> {
         let own = match self.file() {
             None => RedisLog::stdout(self.role.clone(), least),
             Some(path) => RedisLog::file(path, self.role.clone(), least).map_err(|error| {
                 let (path, kind) = (path.display(), error.kind());
-                let advice = "'logfile' needs a folder that exists and that this user may write to";
+                let advice = "'logfile' must be in an existing directory that this user can write to";
                 std::io::Error::new(
                     kind,
                     format!("can't open the log file '{path}': {error}; {advice}"),
@@ -142,8 +143,8 @@ impl Logs {
     }
 }
 
-/// Has the system allow as many files as there may be clients, or lowers `maxclients` to what it
-/// does allow: later, nothing could be saved. How many files there may be.
+/// Raises the open-file limit to fit `maxclients`, or lowers `maxclients` to fit the limit;
+/// otherwise clients could use up the descriptors needed to save. Returns the descriptor budget.
 pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u64, String> {
     let clients = config.admission.max_clients;
     config.clients.possible = shell::most_open_files().saturating_sub(SPARE_FILES);
@@ -181,11 +182,11 @@ pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u6
     Ok(limit)
 }
 
-/// Goes to `dir`.
+/// Changes the working directory to `dir`.
 pub(crate) fn enter_folder(config: &Config) -> Result<(), String> {
     let folder = path_of(&config.process.dir);
     std::env::set_current_dir(folder)
-        .map_err(|error| format!("can't change to the folder '{}': {error}", folder.display()))
+        .map_err(|error| format!("can't change to directory '{}': {error}", folder.display()))
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
@@ -205,7 +206,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     let _pid_file = PidFile::write(&config);
     let files = allow_clients(&mut config, &mut log()?)?;
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
-    // Without it, the system makes clients wait for the room at some time.
+    // Otherwise the kernel grows the descriptor table later, which stalls clients.
     let _ = shell::make_room_for_files(files + proxy_files.unwrap_or(0));
     let (secret, seed) = (random_bytes()?, random_bytes()?);
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -215,7 +216,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     };
     let post = Post::new();
     let control = config.cluster.enabled.then(|| control::setup(&config, u64::from_le_bytes(seed)));
-    // Without it, growing is as fast as the system gives memory out.
+    // Otherwise page faults limit how fast the dataset can grow.
     shell::allocator::keep_memory_ready();
     if let Some(setup) = &control {
         control::await_port(setup, &config, &mut log()?)?;
@@ -234,7 +235,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         Node::new(Setup { config, secret, run_id, control: control::CONTROL, proxy, stages });
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
-        // The node leaves out what is not grave enough: that may change while it runs.
+        // The node filters by level itself, because `loglevel` can change at run time.
         log: logs.sink(Level::Debug)?,
         role: Some(logs.role.clone()),
         ready: supervisor::teller(&logs.process.face.supervised),

@@ -1,14 +1,14 @@
-//! A proxy that says where it listens, when it is ready, and why it ends.
+//! Startup and shutdown logging for a standalone proxy.
 
 use machine::{Action, Event, Instant, Level, ListenOn, Machine, Now, Out, Signal};
 use proxy::{Relay, RelaySetup};
 
-/// See the module's documentation.
+/// Wraps a `Relay` to report readiness and to log its addresses and shutdown signals.
 pub(super) struct Announced {
     relay: Relay,
-    /// Where it must listen, and does not yet.
+    /// Required listeners that are not bound yet.
     awaited: Vec<ListenOn>,
-    /// Where clients come in, in words.
+    /// The client addresses, formatted for the log.
     places: String,
 }
 
@@ -48,7 +48,7 @@ impl Machine for Announced {
             Event::Listening { address, .. } => self.listening(*address, out),
             Event::Signal(signal) => {
                 let name = if matches!(signal, Signal::Interrupt) { "SIGINT" } else { "SIGTERM" };
-                out.log(Level::Notice, format_args!("Received {name}: the proxy ends"));
+                out.log(Level::Notice, format_args!("Received {name}, shutting down the proxy"));
             }
             _ => {}
         }

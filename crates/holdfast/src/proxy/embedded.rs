@@ -10,7 +10,7 @@ use shell::{Driver, LogSink, Post};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
 
-/// Its address in the node's process.
+/// The proxy's in-process address.
 const PROXY: Address = Address(2);
 
 /// Splits the file descriptors between the node and its proxy, so that neither can starve the
@@ -39,7 +39,7 @@ pub(crate) fn reserve_files(
     Ok(Some(share))
 }
 
-/// Starts the proxy with so many file descriptors, and returns its address.
+/// Starts the proxy with a budget of `files` descriptors and returns its in-process address.
 pub(crate) fn start(
     config: &Config,
     files: u64,

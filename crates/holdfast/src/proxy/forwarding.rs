@@ -1,5 +1,5 @@
-//! The ports of a Sentinel at which plain clients find the primary, on a thread and a driver of
-//! their own: what goes through them does not keep the Sentinel from watching.
+//! Runs the forwarder, which connects clients of a Sentinel's proxy ports to the primary. It has
+//! its own thread and driver so that client traffic cannot delay monitoring.
 
 use machine::Address;
 use proxy::{Forwarder, Setup};
@@ -8,7 +8,7 @@ use std::thread;
 
 /// The Sentinel's address in the process.
 pub(crate) const SENTINEL: Address = Address(0);
-/// The forwarder's.
+/// The forwarder's address in the process.
 pub(crate) const FORWARDER: Address = Address(1);
 
 /// Descriptors that are kept free for links to other servers and Sentinels.
@@ -20,21 +20,21 @@ pub(crate) fn client_limit(maxclients: u32) -> Result<u32, std::io::Error> {
     Ok((available_files(3 * u64::from(maxclients))? / 3).max(1) as u32)
 }
 
-/// Raises the limit on open files, and returns how many of those `wanted` clients can have.
+/// Raises the open-file limit and returns how many of the `wanted` descriptors clients can use.
 pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
     let limit = shell::raise_open_files(wanted + SPARE_FILES + LINK_FILES)?;
     let available = limit.saturating_sub(SPARE_FILES);
     Ok((available - LINK_FILES.min(available / 4)).min(wanted))
 }
 
-/// Runs it. When it ends, so does the process: whoever started that sees that something is wrong.
+/// Starts the forwarder thread. If it stops, the process exits so that a supervisor notices.
 pub(crate) fn start(setup: Setup, post: Post, log: LogSink) -> std::io::Result<()> {
     let options = Options { log, post, address: FORWARDER, ..Options::default() };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         shell::allocator::counted(|| {
             let status = driver.run().unwrap_or_else(|error| {
-                eprintln!("holdfast: passing clients on failed: {error}");
+                eprintln!("holdfast: the client forwarder failed: {error}");
                 1
             });
             std::process::exit(status);

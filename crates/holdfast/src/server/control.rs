@@ -1,5 +1,5 @@
-//! The cluster's control plane, on a thread and a driver of its own: a busy data plane does not
-//! silence the bus.
+//! Runs the cluster's control plane on its own thread and driver, so that a busy data plane does
+//! not delay the cluster bus.
 
 use crate::addresses::bound;
 use cluster::{Cluster, Setup};
@@ -12,21 +12,21 @@ use std::time::Duration;
 
 /// The data plane's address in the process.
 pub(crate) const NODE: Address = Address(0);
-/// The control plane's.
+/// The control plane's address in the process.
 pub(crate) const CONTROL: Address = Address(1);
 
-/// What the control plane is made from, and where it meets its peers.
+/// The control plane's setup and listen addresses.
 pub(crate) struct Bus {
     setup: Setup,
-    /// The addresses beside the first, and whether each must be there.
+    /// Additional listen addresses, and whether each is required.
     also_at: Vec<(IpAddr, bool)>,
 }
 
-/// The control plane listens wherever clients do.
+/// Builds the setup. The cluster bus listens on the same addresses as the client port.
 pub(crate) fn setup(config: &node::config::Config, seed: u64) -> Bus {
     let mut control = node::config::cluster::control(config);
     let mut places = bound(config);
-    // The first is the one that must be there.
+    // Put a required address first.
     places.sort_by_key(|(_, must)| !must);
     if let Some((first, _)) = places.first() {
         control.bind = *first;
@@ -36,17 +36,17 @@ pub(crate) fn setup(config: &node::config::Config, seed: u64) -> Bus {
     Bus { setup, also_at }
 }
 
-/// How often the bus port is tried, and the first pause in between; each is twice the one before.
+/// Attempts to bind the bus port, and the first retry delay, which doubles each time.
 const TRIES: u32 = 6;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// As Redis says it.
+/// Redis's exact message.
 const PORT_TOO_HIGH: &str = "Redis port number too high. Cluster communication port is 10,000 port \
     numbers higher than your Redis port. Your Redis port number must be 55535 or less.";
 
-/// Waits until the bus port can be had. It often lies where the system takes ports for outgoing
-/// connections, one of which may have it for a moment. A node is not begun before: nobody must
-/// read that it is ready when it is not.
+/// Waits until the bus port is free. It is often in the ephemeral range, where an outgoing
+/// connection may hold it briefly. Runs before the node starts, so that the node does not report
+/// readiness and then fail.
 pub(crate) fn await_port(
     bus: &Bus,
     config: &node::config::Config,
@@ -70,15 +70,15 @@ pub(crate) fn await_port(
             Err(_) => {}
         }
         let ms = pause.as_millis();
-        log(Level::Warning, &format!("The bus port {port} is taken; trying again in {ms} ms"));
+        log(Level::Warning, &format!("Cluster bus port {port} is in use; retrying in {ms} ms"));
         thread::sleep(pause);
         pause *= 2;
     }
     Ok(())
 }
 
-/// Runs the control plane. When it ends (its port is taken, its file is damaged), so does the
-/// process: a node that cannot be reached by its peers must not go on serving.
+/// Starts the control plane thread. If it stops (port in use, corrupt nodes.conf), the process
+/// exits: a node that its peers cannot reach must not keep serving.
 pub(crate) fn start(bus: Bus, post: Post, log: LogSink) -> std::io::Result<()> {
     let Bus { setup, also_at } = bus;
     let options = Options { log, post, address: CONTROL, also_at, ..Options::default() };

@@ -1,5 +1,4 @@
-//! `holdfast sentinel`: the driver that runs a Sentinel. Its arguments and its process are a
-//! server's.
+//! `holdfast sentinel`: runs a Sentinel. Argument parsing and process setup are the server's.
 
 use super::{Logs, allow_clients, enter_folder, supervisor};
 use crate::addresses::bound;
@@ -12,7 +11,7 @@ use sentinel::{Place, Sentinel, Settings, Setup, Words};
 use shell::{ChildOptions, Driver, Options, Post};
 use std::net::SocketAddr;
 
-/// Runs one until it is told to stop.
+/// Runs a Sentinel until shutdown.
 pub(crate) fn run(
     mut config: Config,
     lines: &[Foreign],
@@ -69,7 +68,7 @@ pub(crate) fn run(
     Ok(Driver::new(machine, options)?.run()?)
 }
 
-/// Whether the settings file can hold what a Sentinel learns.
+/// Checks that the configuration file is writable, since a Sentinel saves its state there.
 fn keeps_state(path: &str) -> Result<(), String> {
     if path.is_empty() {
         return Err("Sentinel needs config file on disk to save state. Exiting...".into());

@@ -1,4 +1,4 @@
-//! From the arguments of redis-server to the settings: files, standard input, flags.
+//! Builds the configuration from redis-server's arguments: a file, standard input and flags.
 
 use crate::process::path_of;
 use node::config::{self, Config, Foreign};
@@ -7,18 +7,17 @@ use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-/// The settings, and what they were read from.
+/// The configuration and its origin.
 pub(crate) struct Settings {
     pub(crate) config: Config,
-    /// Lines for a Sentinel.
+    /// The `sentinel ...` directives.
     pub(crate) sentinel: Vec<Foreign>,
-    /// Standard input was read: nobody can read it again.
+    /// Standard input was consumed, so a re-executed process cannot read it.
     pub(crate) from_stdin: bool,
 }
 
-/// The settings from a file, if one is named, from standard input, if a `-` in the first or the
-/// last place asks for it, and from the directives behind: of two values the last one counts.
-/// `--sentinel`, wherever it stands, says that they are those of a Sentinel.
+/// Reads the file, if named; then standard input, if the first or last argument is `-`; then the
+/// `--directive` arguments. Later values win. `--sentinel` in any position selects Sentinel mode.
 pub(crate) fn read(args: &[Vec<u8>]) -> Result<Settings, String> {
     let for_sentinel = args.iter().any(is_sentinel_flag);
     let args: Vec<Vec<u8>> = args.iter().filter(|arg| !is_sentinel_flag(arg)).cloned().collect();
@@ -75,7 +74,7 @@ fn read_file(file: &Path) -> Result<Vec<u8>, String> {
     Ok(wire::saved::plain(&text).into_owned())
 }
 
-/// The files that an `include` means, by name; a pattern without a match means none.
+/// Reads the files that an `include` pattern matches, sorted by name. A glob may match none.
 fn included(pattern: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let path = path_of(pattern);
     let name = path.file_name().map(OsStr::as_bytes);

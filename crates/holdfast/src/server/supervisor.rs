@@ -1,15 +1,15 @@
-//! Whoever started the process hears when it serves: systemd by a datagram, upstart by a stop.
+//! Readiness notification (`supervised`): a datagram for systemd, SIGSTOP for upstart.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// The variable by which systemd says where it listens (sd_notify(3)).
+/// Environment variable with systemd's notification socket (sd_notify(3)).
 const SOCKET: &str = "NOTIFY_SOCKET";
-/// The variable by which upstart says that it waits for the stop.
+/// Environment variable that upstart sets.
 const JOB: &str = "UPSTART_JOB";
 
-/// What to do when the server is ready, by the value of `supervised`.
+/// Returns the readiness callback for a value of `supervised`.
 pub(crate) fn teller(supervised: &str) -> Box<dyn FnMut() + Send> {
     let given = |name| std::env::var_os(name).is_some();
     let (systemd, upstart) = match supervised {
@@ -20,7 +20,7 @@ pub(crate) fn teller(supervised: &str) -> Box<dyn FnMut() + Send> {
     };
     Box::new(move || {
         if systemd {
-            // A supervisor that is gone must not keep us from serving.
+            // A missing supervisor must not stop the server.
             let _ = notify("STATUS=Ready to accept connections\nREADY=1\n");
         }
         if upstart {

@@ -1,14 +1,14 @@
-//! The log of the system, beside our own.
+//! Logging to syslog in addition to the server's log.
 
 use machine::Level;
 use shell::LogSink;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
-/// Where the system's log listens.
+/// The syslog socket.
 const SOCKET: &str = "/dev/log";
 
-/// Lines as grave as `least` go to `own` and to the system's log (RFC 3164).
+/// Wraps `own` to also send lines at level `least` or above to syslog (RFC 3164).
 pub(crate) fn beside(mut own: LogSink, least: Level, ident: &str, facility: &str) -> LogSink {
     let socket = UnixDatagram::unbound();
     let (ident, facility) = (String::from(ident), code(facility));
@@ -17,7 +17,7 @@ pub(crate) fn beside(mut own: LogSink, least: Level, ident: &str, facility: &str
         if let Ok(socket) = &socket
             && level >= least
         {
-            // A system without a log has nobody to complain to.
+            // If syslog is unavailable, there is nowhere to report that.
             let _ = send(socket, Path::new(SOCKET), &line(level, text, &ident, facility));
         }
     })

@@ -1,5 +1,5 @@
-# Pools of Redis servers, in the form of twemproxy's nutcracker.yml. Clients of a pool speak to
-# 127.0.0.1:22121 as to one server, and each key is on one of the servers below.
+# Server pools in twemproxy's nutcracker.yml format. Clients connect to 127.0.0.1:22121 as if it
+# were one server; the proxy shards keys across the servers below.
 #
 #     nutcracker -c nutcracker.yml
 alpha:

@@ -1,11 +1,11 @@
-//! The options of nutcracker, read as getopt does: bundled, abbreviated, between other words.
+//! Parses nutcracker's options as getopt does: bundled, abbreviated and mixed with operands.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-/// What is to be done.
+/// The action that the options select.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Task {
     Help,
@@ -19,7 +19,7 @@ pub(super) enum Task {
 pub(super) struct Arguments {
     pub(super) task: Task,
     pub(super) in_background: bool,
-    /// How much is logged, from 0 to 11.
+    /// Log level, from 0 to 11.
     pub(super) verbosity: u32,
     pub(super) log: Option<PathBuf>,
     pub(super) file: Option<PathBuf>,
@@ -27,14 +27,14 @@ pub(super) struct Arguments {
     pub(super) stats: Stats,
 }
 
-/// Where the stats are told.
+/// Address of the stats listener.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Stats {
     pub(super) address: String,
     pub(super) port: u16,
 }
 
-/// What an option wants to be followed by.
+/// The kind of value that an option takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Takes {
     Nothing,
@@ -59,11 +59,11 @@ const OPTIONS: [(u8, &str, Takes); 13] = [
     (b'm', "mbuf-size", Takes::Number),
 ];
 
-/// Sizes of buffers that nutcracker takes. Ours have no size.
+/// Valid `--mbuf-size` values. The option is validated but has no effect.
 const BUFFERS: std::ops::RangeInclusive<u32> = 512..=16_777_216;
 
 impl Arguments {
-    /// Reads the words behind the program's name.
+    /// Parses the arguments after the program name.
     pub(super) fn read(words: &[OsString]) -> Result<Self, String> {
         let mut arguments = Arguments {
             task: Task::Serve,
@@ -85,13 +85,13 @@ impl Arguments {
                 _ => others.push(word),
             }
         }
-        // nutcracker would pass such a word over, and take its usual file.
+        // nutcracker itself would ignore an operand and use its default file.
         let file = others.into_iter().next().map(|word| PathBuf::from(OsString::from_vec(word)));
         arguments.file = arguments.file.or(file);
         Ok(arguments)
     }
 
-    /// Options of one letter, the last of which may have its value behind it.
+    /// Parses bundled short options; the last one may take a value.
     fn short(&mut self, letters: &[u8], words: &mut VecDeque<Vec<u8>>) -> Result<(), String> {
         for (at, letter) in letters.iter().enumerate() {
             let Some((_, _, takes)) = OPTIONS.iter().find(|(short, ..)| short == letter) else {
@@ -108,7 +108,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// An option by its name, or by the beginning of the name.
+    /// Parses a long option, given in full or as a unique prefix.
     fn long(&mut self, word: &[u8], words: &mut VecDeque<Vec<u8>>) -> Result<(), String> {
         let equals = word.iter().position(|byte| *byte == b'=');
         let name = &word[..equals.unwrap_or(word.len())];

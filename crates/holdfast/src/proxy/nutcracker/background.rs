@@ -1,5 +1,5 @@
-//! Going to the background. Whoever asked for it waits until the proxy serves, or has failed: a
-//! script that goes on finds the ports and the pid file, or an exit status and the reason.
+//! `nutcracker -d`. The parent waits until the daemon is ready or has failed, so a calling script
+//! finds either the ports and the pid file, or an exit status and an error message.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader};
@@ -8,13 +8,13 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-/// Set for a process that is in the background already. Its standard input is a socket to the one
-/// that started it: nothing else ever writes there, so it does no harm once that one has left.
+/// Environment variable that marks the daemon. Its standard input is a socket to the parent;
+/// nothing else writes there, so the socket is harmless after the parent exits.
 const DETACHED: &str = "NUTCRACKER_DETACHED";
-/// The last line over that socket, if all went well.
+/// The last line sent to the parent after a successful start.
 const SERVES: &str = "\0";
 
-/// Starts this program again in the background; whether it serves.
+/// Spawns this program as a daemon. Returns whether it became ready.
 pub(super) fn detach(words: &[OsString]) -> io::Result<bool> {
     let (ours, theirs) = UnixStream::pair()?;
     // Scripts look for the command line that they gave.
@@ -41,24 +41,24 @@ pub(super) fn is_detached() -> bool {
     std::env::var_os(DETACHED).is_some()
 }
 
-/// Leaves the terminal, and takes the name that `killall` looks for.
+/// Detaches from the terminal and sets the name that `killall` matches.
 pub(super) fn settle() {
-    // Without either the proxy serves as well.
+    // Both are best effort.
     let _ = std::fs::write("/proc/self/comm", "nutcracker");
     let _ = rustix::process::setsid();
 }
 
-/// A line for whoever has started the proxy.
+/// Prints a line on the standard error of the process that the user started.
 pub(super) fn tell(line: &str) {
     if is_detached() {
-        // He may not have waited.
+        // The parent may have exited.
         let _ = rustix::io::write(io::stdin(), format!("{line}\n").as_bytes());
     } else {
         eprintln!("{line}");
     }
 }
 
-/// Lets him go on.
+/// Tells the parent that the proxy is ready.
 pub(super) fn release() {
     if is_detached() {
         tell(SERVES);

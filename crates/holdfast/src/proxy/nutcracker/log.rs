@@ -17,12 +17,12 @@ struct State {
     /// None: standard error.
     file: Option<RedisLog>,
     verbosity: u32,
-    /// Whoever has started the proxy is told of warnings as well.
+    /// During startup, warnings also go to the user's terminal.
     starting: bool,
 }
 
 impl Log {
-    /// Opens it; a crash is reported there too.
+    /// Opens the log, which also receives crash reports.
     pub(super) fn open(path: Option<&Path>, verbosity: u32) -> Result<Self, String> {
         let open = |path: &Path| {
             let file = RedisLog::file(path, Role::new('P'), Level::Debug);
@@ -53,17 +53,17 @@ impl Log {
         match &mut state.file {
             Some(file) => file.write(level, text),
             None if is_told => {}
-            // A reader that has left must not end the proxy.
+            // A closed standard error must not stop the proxy.
             None => drop(writeln!(io::stderr(), "{text}")),
         }
     }
 
-    /// The proxy serves: from now on lines go to the log alone.
+    /// Ends startup: from now on, warnings go only to the log.
     pub(super) fn started(&self) {
         self.state().starting = false;
     }
 
-    /// Logs more, or less; the level from now on.
+    /// Changes the log level by `by` and returns the new level.
     pub(super) fn turn(&self, by: i32) -> u32 {
         let mut state = self.state();
         state.verbosity = state.verbosity.saturating_add_signed(by).min(MOST_VERBOSE);

@@ -1,4 +1,4 @@
-//! The program `nutcracker`: options, texts and files of twemproxy, so that its scripts go on.
+//! Emulates twemproxy's `nutcracker` options, output and files so that existing scripts work.
 
 mod arguments;
 mod background;
@@ -19,16 +19,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
-/// The settings, unless an option names others.
+/// The default configuration file.
 const FILE: &str = "/etc/nutcracker/nutcracker.yml";
-/// Where Debian's nutcracker puts these in the background, if nobody says otherwise; its scripts
-/// look there.
+/// Default log and pid files of a daemon, where Debian's nutcracker scripts expect them.
 const LOG: &str = "/var/log/nutcracker/nutcracker.log";
 const PID_FILE: &str = "/run/nutcracker/nutcracker.pid";
-/// As many as the system lets this process have files: nutcracker counts none.
+/// nutcracker has no client limit, so in effect the open-file limit applies.
 const MOST_CLIENTS: u32 = 1_000_000;
 
-/// Runs the program with the words behind its name.
+/// Runs `nutcracker` with the arguments after the program name.
 pub(crate) fn main(words: &[OsString]) -> ExitCode {
     let arguments = match Arguments::read(words) {
         Ok(arguments) => arguments,
@@ -58,13 +57,13 @@ pub(crate) fn main(words: &[OsString]) -> ExitCode {
     }
 }
 
-/// Prints where nutcracker does.
+/// Prints to standard error, as nutcracker does.
 fn said(parts: &[&str]) -> Result<bool, String> {
     eprint!("{}", parts.concat());
     Ok(true)
 }
 
-/// The file of settings, and what it says.
+/// Returns the path and the parsed content of the configuration file.
 fn settings(arguments: &Arguments) -> Result<(&Path, Settings), String> {
     let file = arguments.file.as_deref().unwrap_or(Path::new(FILE));
     let settings = super::settings(file).map_err(|why| {
@@ -74,13 +73,14 @@ fn settings(arguments: &Arguments) -> Result<(&Path, Settings), String> {
     Ok((file, settings))
 }
 
-/// A file in a folder that somebody has made for it.
+/// Returns `path` if its directory exists.
 fn usual(path: &str) -> Option<PathBuf> {
     let path = PathBuf::from(path);
     path.parent().is_some_and(Path::is_dir).then_some(path)
 }
 
-/// Serves, here or in the background. False: it has failed, and has said why.
+/// Runs the proxy in the foreground or as a daemon. `false` means a failure that is already
+/// reported.
 fn start(mut arguments: Arguments, words: &[OsString]) -> Result<bool, String> {
     if arguments.in_background {
         if !background::is_detached() {
@@ -101,13 +101,13 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
     let (file, settings) = settings(arguments)?;
     let stats = &arguments.stats;
     let ip = look_up(&stats.address)
-        .ok_or_else(|| format!("'{}' is no address to tell stats at", stats.address))?;
+        .ok_or_else(|| format!("cannot resolve stats address '{}'", stats.address))?;
     let serving = Serving {
         fronts: super::pools(settings, &mut log.sink())?,
         statistics: Some(ListenOn::Tcp(SocketAddr::new(ip, stats.port))),
         file: Some((file.to_path_buf(), log.sink())),
     };
-    // It outlives the ports: who sees it go may start the next proxy.
+    // Removed only after the ports close, so that its removal means a new proxy can start.
     let pid_file = Arc::new(OnceLock::new());
     let (kept, path, own) = (pid_file.clone(), arguments.pid_file.clone(), log.clone());
     let ready = move || match take_office(path.as_deref(), &own) {
@@ -120,8 +120,8 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
     super::serve(serving, MOST_CLIENTS, log.sink(), ready)
 }
 
-/// All ports are ours. Only now is the pid file written: a second proxy that is started by mistake
-/// leaves that of the first alone, and whoever reads it may send any signal.
+/// Finishes startup once all ports are bound. The pid file is written last, so that a second proxy
+/// started by mistake does not overwrite it and its readers can send any signal.
 fn take_office(pid_file: Option<&Path>, log: &Log) -> Result<Option<PidFile>, String> {
     signals::take(log).map_err(|error| error.to_string())?;
     let write = |path: &Path| {

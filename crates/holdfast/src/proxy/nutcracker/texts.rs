@@ -1,7 +1,7 @@
-//! What nutcracker says of itself.
+//! The version, usage and stats descriptions of `nutcracker`.
 
-/// Who this is: tools look for the version of nutcracker that they know.
-pub(super) const VERSION: &str = "This is nutcracker-0.5.0, as Holdfast plays it";
+/// Begins as nutcracker's version line does, because tools parse it.
+pub(super) const VERSION: &str = "This is nutcracker-0.5.0, emulated by Holdfast";
 
 pub(super) const USAGE: &str = "\
 Usage: nutcracker [-hVtdD] [-c FILE] [-v LEVEL] [-o FILE] [-p FILE]
@@ -9,40 +9,40 @@ Usage: nutcracker [-hVtdD] [-c FILE] [-v LEVEL] [-o FILE] [-p FILE]
 
   -h, --help              print this text
   -V, --version           print the version
-  -t, --test-conf         say whether the file of settings is right
+  -t, --test-conf         check the configuration file and exit
   -d, --daemonize         run in the background
-  -D, --describe-stats    print what the stats mean
-  -c, --conf-file=FILE    the settings (/etc/nutcracker/nutcracker.yml)
-  -v, --verbose=LEVEL     how much to log: from 0 to 11 (5)
-  -o, --output=FILE       where to log (standard error)
-  -p, --pid-file=FILE     where to put the process's number (nowhere)
-  -s, --stats-port=PORT   where to tell the stats (22222)
-  -a, --stats-addr=ADDRESS  at which address (0.0.0.0)
+  -D, --describe-stats    describe the stats fields
+  -c, --conf-file=FILE    configuration file (default: /etc/nutcracker/nutcracker.yml)
+  -v, --verbose=LEVEL     log level, 0 to 11 (default: 5)
+  -o, --output=FILE       log file (default: standard error)
+  -p, --pid-file=FILE     pid file (default: none)
+  -s, --stats-port=PORT   stats port (default: 22222)
+  -a, --stats-addr=ADDRESS  stats address (default: 0.0.0.0)
   -i, --stats-interval=MILLISECONDS, -m, --mbuf-size=BYTES
-                          taken, and without effect: stats are always those of the moment
+                          accepted and ignored; stats are always current
 ";
 
 pub(super) const STATS: &str = "\
 pool stats:
   client_eof          clients that closed their connection
-  client_err          clients' connections that broke
+  client_err          client connections that failed
   client_connections  clients that are connected
-  server_ejects       how often a server was left out
-  forward_error       requests that could not be passed on
-  fragments           parts of requests for keys of several servers
+  server_ejects       times that a server was ejected
+  forward_error       requests that could not be forwarded
+  fragments           fragments created from multi-key requests
 
 server stats:
   server_eof          connections that the server closed
-  server_err          connections that broke
-  server_timedout     connections that ended since the server took too long
-  server_connections  connections that stand
-  server_ejected_at   when the server was last left out, in microseconds since 1970
+  server_err          connections that failed
+  server_timedout     connections closed after a server timeout
+  server_connections  open connections
+  server_ejected_at   when the server was last ejected, in microseconds since 1970
   requests            requests that were sent
-  request_bytes       their bytes
-  responses           replies that came
-  response_bytes      their bytes
+  request_bytes       their size in bytes
+  responses           replies received
+  response_bytes      their size in bytes
   in_queue            requests that wait to be sent
-  in_queue_bytes      their bytes
+  in_queue_bytes      their size in bytes
   out_queue           requests that wait for a reply
-  out_queue_bytes     their bytes
+  out_queue_bytes     their size in bytes
 ";

@@ -1,18 +1,18 @@
-//! A name that a server wants for its data.
+//! The RDB or AOF name that a server wants to use.
 
 use super::keys;
 use super::lock::{Lock, Taken};
 use node::config::Config;
 use std::path::Path;
 
-/// See the module's documentation.
+/// An RDB file name or AOF directory name that can be locked for one server.
 #[derive(Clone)]
 pub(super) struct Claim {
     /// `dbfilename` or `appenddirname`.
     pub(super) name: String,
-    /// `appendfilename`: servers with different ones can have the same folder.
+    /// `appendfilename`. Servers with different values can share an AOF directory.
     within: Option<String>,
-    /// Whether the server writes there by its present settings.
+    /// Whether the current configuration writes to it.
     pub(super) needed: bool,
 }
 
@@ -27,7 +27,7 @@ impl Claim {
         Claim { name: config.aof.folder.clone(), within, needed: config.aof.on }
     }
 
-    /// The same with a port in its name.
+    /// Returns the port-specific variant, such as `dump-6380.rdb`.
     pub(super) fn of(&self, port: u16) -> Claim {
         let path = Path::new(&self.name);
         let name = match (path.file_stem(), path.extension()) {
@@ -37,7 +37,7 @@ impl Claim {
         Claim { name, ..self.clone() }
     }
 
-    /// Its name among all names of data in the folder.
+    /// A key that is unique within the data directory.
     pub(super) fn key(&self) -> String {
         match &self.within {
             Some(file) => format!("{}/{file}", self.name),
@@ -64,15 +64,15 @@ impl Claim {
         }
     }
 
-    /// What is said to a server that cannot have it because of `who`.
+    /// The startup error for a name that `who` is using.
     pub(super) fn refusal(&self, folder: &Path, who: &str) -> String {
         let (name, nothing) = match self.within {
             None => ("dbfilename", "save \"\""),
             Some(_) => ("appenddirname", "appendonly no"),
         };
         format!(
-            "{who} keeps its data in {}. Set 'dir' or '{name}' to something of this server's own, \
-             or '{nothing}' if it is to keep nothing.",
+            "{who} keeps its data in {}. Set a different 'dir' or '{name}' for this server, \
+             or disable this persistence with '{nothing}'.",
             folder.join(&self.name).display()
         )
     }

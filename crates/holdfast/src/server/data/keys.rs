@@ -1,4 +1,4 @@
-//! Whether files of data hold any key. A server leaves them also when it had none.
+//! Checks whether persistence files contain any key; an empty server writes them too.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -7,10 +7,10 @@ use store::keyspace::Keyspace;
 use store::rdb::{Item, Reader, Settings};
 use store::thresholds::Thresholds;
 
-/// Files without keys are shorter, in bytes.
+/// A file larger than this many bytes is assumed to contain keys.
 const MOST: u64 = 4096;
 
-/// Whether a dump does.
+/// Whether an RDB file contains keys.
 pub(super) fn in_dump(path: &Path) -> bool {
     let holds = |bytes: &[u8]| {
         let settings = Settings::new(&Keyspace::new(1, false, [0; 16]), &Thresholds::default());
@@ -19,7 +19,7 @@ pub(super) fn in_dump(path: &Path) -> bool {
             match reader.next(&mut rest) {
                 Ok(Some(Item::Header { .. } | Item::Aux { .. })) => {}
                 Ok(Some(Item::End { .. })) => return false,
-                // Whatever else is there, a file that is damaged too, is not to be lost.
+                // Treat anything else, including corruption, as data to preserve.
                 _ => return true,
             }
         }
@@ -27,18 +27,18 @@ pub(super) fn in_dump(path: &Path) -> bool {
     holds_any(path, holds)
 }
 
-/// Whether an append-only file does; `file`: `appendfilename`.
+/// Whether an AOF contains keys. `file` is `appendfilename`.
 pub(super) fn in_log(folder: &Path, file: &str) -> bool {
     holds_any(&folder.join(format!("{file}.manifest")), |text| {
         let Ok(manifest) = Manifest::parse(text) else { return true };
         let base = manifest.base.iter().any(|part| in_dump(&folder.join(&part.name)));
-        // Every command begins with a star; notes do not have one.
+        // Every command begins with `*`; annotations contain none.
         let commands = |path: &Path| holds_any(path, |bytes| bytes.contains(&b'*'));
         base || manifest.increments.iter().any(|part| commands(&folder.join(&part.name)))
     })
 }
 
-/// A file that is not there holds nothing; one that cannot be read may.
+/// A missing file counts as empty, an unreadable one as containing keys.
 fn holds_any(path: &Path, holds: impl Fn(&[u8]) -> bool) -> bool {
     match std::fs::metadata(path) {
         Err(error) => error.kind() != ErrorKind::NotFound,

@@ -1,15 +1,13 @@
-//! What a server was writing when it was killed. Nobody else knows that these files exist, and they
-//! can be as large as the data.
+//! Removes the temporary files of a killed server, which can be as large as the dataset.
 //!
-//! Their names tell the process, which the lock on the data has kept, and the data, which is ours
-//! now. So nothing is removed but what a holder before us began.
+//! Their names contain the pid recorded in the lock file and the data name that this server now
+//! holds, so only files of a previous lock holder are removed.
 
 use node::config::Config;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Removes what a process has left in the folder and in that of the append-only file; returns what
-/// that was.
+/// Removes the temporary files of `pid` from the data and AOF directories and returns their paths.
 pub(super) fn remove(folder: &Path, config: &Config, pid: u32) -> Vec<PathBuf> {
     let dump = config.temporary_dump("", pid);
     let empty = format!("{}.{pid}.tmp", config.dbfilename);
@@ -28,7 +26,7 @@ fn files(folder: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
     wanted.map(|entry| entry.path()).collect()
 }
 
-/// A dump, or one from a primary: that has numbers in front which say when it came.
+/// Matches a temporary RDB file. One received from a primary has a numeric timestamp prefix.
 fn is_dump(file: &str, dump: &str) -> bool {
     let both = file.strip_prefix("temp-").zip(dump.strip_prefix("temp-"));
     let when = both.and_then(|(file, dump)| file.strip_suffix(dump));
@@ -38,7 +36,7 @@ fn is_dump(file: &str, dump: &str) -> bool {
     })
 }
 
-/// A manifest, or another part of the append-only file with this name, before it has its own.
+/// Matches a temporary manifest or other temporary file of the AOF named `log`.
 fn is_part(file: &str, log: &str, pid: u32) -> bool {
     let rest = file.strip_prefix(log).and_then(|rest| rest.strip_prefix('.'));
     rest.is_some_and(|rest| rest.ends_with(&format!(".{pid}.tmp")))

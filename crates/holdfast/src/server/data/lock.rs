@@ -1,50 +1,50 @@
-//! The lock on a name of data. Its file stays, and says which ports the data was served at.
+//! The lock file for an RDB or AOF name. It persists and records the ports of its holders.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, Write};
 use std::path::PathBuf;
 
-/// More than any server is moved about; tests draw their ports.
+/// Limit on recorded ports. Only tests, which use random ports, reach it.
 const MOST_PORTS: usize = 16;
 
 const LEAVES: &str = "ending";
 
-/// Held until it is dropped, or the process ends in whatever way.
+/// An exclusive lock, held until it is dropped or the process exits.
 pub(super) struct Lock {
     file: File,
     path: PathBuf,
-    /// The ports of its holders so far, the last one first.
+    /// Ports of its holders, most recent first.
     pub(super) ports: Vec<u16>,
-    /// The process that held it last.
+    /// Pid of the previous holder.
     pub(super) before: String,
 }
 
-/// Who holds a lock.
+/// The process that holds a lock.
 pub(super) struct Holder {
     pub(super) pid: String,
-    /// The present one first.
+    /// Recorded ports, the current one first.
     ports: Vec<u16>,
-    /// It has said that it ends.
+    /// The holder has announced that it is exiting.
     pub(super) leaves: bool,
 }
 
 impl Holder {
-    /// Its port; none: it was not said.
+    /// The holder's port, if recorded.
     pub(super) fn port(&self) -> Option<u16> {
         self.ports.first().copied()
     }
 
-    /// Whether the server of a port goes on with what this one has: it had that port itself once.
+    /// Whether the holder is the predecessor of a server on `port`: it once used that port.
     pub(super) fn is_before(&self, port: u16) -> bool {
         self.ports.is_empty() || self.ports.contains(&port)
     }
 }
 
-/// What came of taking a lock.
+/// The result of trying to take a lock.
 pub(super) enum Taken {
     Ours(Lock),
     Theirs(Holder),
-    /// Nothing can be written there.
+    /// The lock file cannot be opened for writing.
     Nowhere,
 }
 
@@ -55,7 +55,7 @@ impl Lock {
         let Ok(mut file) = file else { return Taken::Nowhere };
         let held = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
         let mut text = String::new();
-        // What cannot be read says nothing, like an empty one.
+        // An unreadable file is treated as empty.
         let _ = file.read_to_string(&mut text);
         let mut lines = text.lines();
         let pid = lines.next().unwrap_or_default().trim().to_string();
@@ -68,25 +68,25 @@ impl Lock {
         }
     }
 
-    /// Says who holds it now; `goes_on`: with keys of the holders before.
+    /// Records this pid and port. `goes_on` keeps earlier ports, because their keys are inherited.
     pub(super) fn sign(&mut self, port: u16, goes_on: bool) {
         self.ports.retain(|before| goes_on && *before != port);
         self.ports.insert(0, port);
         self.ports.truncate(MOST_PORTS);
         let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();
         let text = format!("{}\n{}\n", std::process::id(), ports.join(" "));
-        // Unsigned it is a lock as well.
+        // The lock works even if these writes fail.
         let _ = self.file.set_len(0);
         let _ = self.file.rewind();
         let _ = self.file.write_all(text.as_bytes());
     }
 
-    /// Says that its holder ends, behind what [`Lock::sign`] wrote.
+    /// Appends the exit marker to what [`Lock::sign`] wrote.
     pub(super) fn say_end(&mut self) {
         let _ = writeln!(self.file, "{LEAVES}");
     }
 
-    /// Gives it back, and leaves no file.
+    /// Releases the lock and removes its file.
     pub(super) fn remove(self) {
         let _ = std::fs::remove_file(&self.path);
     }

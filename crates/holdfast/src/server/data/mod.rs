@@ -1,16 +1,16 @@
-//! Which files of a folder are this server's data, where several servers may share the folder.
+//! Decides which persistence files belong to this server when several servers share a `dir`.
 //!
-//! The rule: a name of data (`dbfilename`; `appenddirname` with `appendfilename`) belongs to one
-//! server. Who finds it held by a server of another port has names with its own port from then on:
-//! `dump-6380.rdb`, `appendonlydir-6380`. The folder's `holdfast.ports` remembers whose each name
-//! is, so each port finds its own data whoever starts first, and a port that is new there begins
-//! with nothing. Where no other port keeps data, the next server takes what is there, whatever its
-//! port: it is the same server on another port. A holder that has, or once had, the port of the
-//! server that starts is therefore its predecessor: it is waited for, and if it does not end, the
-//! start is refused. An empty start would look as if the data were gone.
+//! Each data name (`dbfilename`; `appenddirname` with `appendfilename`) belongs to one server. A
+//! server that finds it locked by a server on another port uses port-specific names from then on:
+//! `dump-6380.rdb`, `appendonlydir-6380`. `holdfast.ports` records the owners, so each port finds
+//! its data in any start order and a new port starts empty. If no other port has data in the
+//! directory, a server takes the existing files whatever its port: it is the same server, moved. A
+//! lock holder that uses or once used the starting server's port is therefore its predecessor. The
+//! server waits for it to exit and otherwise refuses to start, because starting empty would look
+//! like data loss.
 //!
-//! Who keeps nothing now (`save ""`, `appendonly no`) may do so later, when CONFIG SET or a primary
-//! says so. It takes part where it costs nobody data, and is never refused.
+//! A server without persistence (`save ""`, `appendonly no`) may write later, after CONFIG SET or a
+//! full resync. It claims names where that takes no other server's data, and is never refused.
 
 mod claim;
 mod keys;
@@ -29,22 +29,21 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long a save at a server's end may take, beyond its `shutdown-timeout`.
+/// Time allowed for a predecessor's final save, in addition to `shutdown-timeout`.
 const SAVE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The data that this process holds.
+/// The locks that this process holds on its persistence files.
 pub(crate) struct Data {
     folder: PathBuf,
     held: Vec<(Claim, Lock)>,
 }
 
 impl Data {
-    /// Holds the data of the current folder that is this server's, and puts its names into the
-    /// settings.
+    /// Locks this server's files in the working directory and stores their names in `config`.
     ///
     /// # Errors
-    /// Who holds it, and what to set.
+    /// A message that names the current holder and the directives to change.
     pub(crate) fn hold(config: &mut Config, log: &mut LogSink) -> Result<Data, String> {
         let mut data = Data { folder: PathBuf::new(), held: Vec::new() };
         let Ok(folder) = std::env::current_dir() else { return Ok(data) };
@@ -59,11 +58,11 @@ impl Data {
                 Err(Obstacle::Refused(why)) => return Err(why),
                 Err(Obstacle::Predecessor { why, .. }) if waited >= patience => return Err(why),
                 Err(Obstacle::Predecessor { pid, .. }) if !told => {
-                    let line = format!("Waiting for the server before this one (pid {pid}) to end");
+                    let line = format!("Waiting for the previous server (pid {pid}) to exit");
                     log(Level::Notice, &line);
                     told = true;
                 }
-                // Between its last save and its end there is a moment.
+                // A server needs a moment to exit after its final save.
                 Err(Obstacle::Neighbour { saves: true }) => calm = Instant::now(),
                 Err(Obstacle::Predecessor { .. } | Obstacle::Neighbour { .. }) => {}
             }
@@ -77,26 +76,26 @@ impl Data {
         Ok(data)
     }
 
-    /// Removes what the servers before this one have left half-written.
+    /// Removes temporary files left by previous holders.
     fn clear(&self, config: &Config, log: &mut LogSink) {
         for pid in self.held.iter().filter_map(|(_, lock)| lock.before.parse().ok()) {
             for path in leftovers::remove(&self.folder, config, pid) {
                 let path = path.display();
-                let line = format!("Removed {path}, which process {pid} was writing when it ended");
+                let line = format!("Removed temporary file {path} left by process {pid}");
                 log(Level::Notice, &line);
             }
         }
     }
 
-    /// Tells who looks for this data that it will soon be free. The lock stays up to the very end:
-    /// a cluster's file is free no sooner.
+    /// Tells starting servers that the locks will soon be free. They are held until exit, because
+    /// nodes.conf is not unlocked any earlier.
     pub(crate) fn say_end(&mut self) {
         self.held.iter_mut().for_each(|(_, lock)| lock.say_end());
     }
 }
 
 impl Drop for Data {
-    /// Where there is no data, nobody has to know whose it was.
+    /// Removes the lock files of names that have no data.
     fn drop(&mut self) {
         let _gate = gate(&self.folder);
         for (claim, lock) in self.held.drain(..) {
@@ -107,7 +106,7 @@ impl Drop for Data {
     }
 }
 
-/// Puts the names that were found into the settings, and says so where they are others.
+/// Stores the chosen names in `config` and logs those that differ from the configured ones.
 fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut LogSink) {
     let mut names = Vec::new();
     if dump.name != config.dbfilename {
@@ -120,8 +119,8 @@ fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut
     }
     if !names.is_empty() {
         let line = format!(
-            "Servers of several ports share the folder {}: this one, of port {}, keeps its data in \
-             {} there ({} lists them)",
+            "Several servers share the directory {}: this server (port {}) keeps its data in \
+             {} (see {})",
             folder.display(),
             config.port,
             names.join(" and "),
@@ -131,8 +130,8 @@ fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut
     }
 }
 
-/// Keeps out others who look for their data, until it is dropped: a moment later. Where a folder
-/// cannot be locked, it goes without.
+/// Locks the directory against other starting servers until the result is dropped. Returns `None`
+/// if the directory cannot be locked.
 fn gate(folder: &Path) -> Option<File> {
     let gate = File::open(folder).ok()?;
     gate.lock().ok()?;

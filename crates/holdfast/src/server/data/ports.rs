@@ -1,18 +1,17 @@
-//! `holdfast.ports`: whose each name of data is, in a folder that servers of several ports share.
-//! It is for people, too: when one server is left there, who removes the file lets it change its
-//! port again.
+//! `holdfast.ports`: records which port owns each data name in a shared directory. When only one
+//! server remains, an operator can delete the file to let that server change its port.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Result, Write};
 use std::path::{Path, PathBuf};
 
-/// Its name.
+/// The file name.
 pub(super) const NAME: &str = "holdfast.ports";
 
 const HEAD: &str = "# Servers of several ports share this folder. Whose data is where:\n";
 
-/// Whose each name is. People edit it, too.
+/// Parses the owners leniently, because operators may edit the file.
 fn parse(text: &str) -> BTreeMap<String, u16> {
     let entry = |line: &str| {
         let (port, name) = line.trim().split_once(char::is_whitespace)?;
@@ -21,7 +20,7 @@ fn parse(text: &str) -> BTreeMap<String, u16> {
     text.trim_start_matches('\u{feff}').lines().filter_map(entry).collect()
 }
 
-/// See the module's documentation.
+/// The content of `holdfast.ports`.
 pub(super) struct Ports {
     path: PathBuf,
     owners: BTreeMap<String, u16>,
@@ -36,12 +35,12 @@ impl Ports {
         Ports { path, owners, changed: false }
     }
 
-    /// Whose data a name is.
+    /// The port that owns `name`.
     pub(super) fn owner(&self, name: &str) -> Option<u16> {
         self.owners.get(name).copied()
     }
 
-    /// All ports that have data here.
+    /// All ports that own a name.
     pub(super) fn all(&self) -> impl Iterator<Item = u16> {
         self.owners.values().copied()
     }
@@ -50,7 +49,7 @@ impl Ports {
         self.changed |= self.owners.insert(name, port) != Some(port);
     }
 
-    /// Writes it, if anything has changed: a crash of the system leaves the old one or the new one.
+    /// Replaces the file atomically if anything has changed.
     pub(super) fn write(&self) -> Result<()> {
         if !self.changed {
             return Ok(());

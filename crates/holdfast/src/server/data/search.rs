@@ -1,4 +1,4 @@
-//! One look for a server's data, while no other server looks.
+//! One attempt to find and lock a server's persistence files, made under the directory lock.
 
 use super::claim::Claim;
 use super::gate;
@@ -9,37 +9,36 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a server of another port may take to end before it counts as one that stays.
+/// How long to wait for a server on another port to exit before assuming that it keeps running.
 const LEAVE: Duration = Duration::from_millis(500);
 
-/// A name of data, and the lock on it where there can be one.
+/// A data name and its lock, if one could be taken.
 pub(super) type Found = (Claim, Option<Lock>);
 
-/// Why a server cannot have its data now.
+/// Why the files cannot be locked now.
 pub(super) enum Obstacle {
-    /// It is held by the server before this one; why the start is refused if that does not end.
+    /// The previous server holds the lock. `why` is the error if it does not exit.
     Predecessor {
         pid: String,
         why: String,
     },
-    /// It is held by a server of another port, which may be about to end: it saves, or has just
-    /// done so.
+    /// A server on another port holds the lock and may be about to exit.
     Neighbour {
         saves: bool,
     },
     Refused(String),
 }
 
-/// How long the server has waited already, and how long it may.
+/// Time spent waiting for the locks, and the limit.
 #[derive(Clone, Copy)]
 pub(super) struct Patience {
     pub(super) waited: Duration,
     pub(super) most: Duration,
-    /// The part of it since a server of another port was last seen to save.
+    /// Time since a server on another port was last seen saving.
     pub(super) calm: Duration,
 }
 
-/// See the module's documentation.
+/// The state of one attempt. Holds the directory lock.
 pub(super) struct Search<'f> {
     folder: &'f Path,
     port: u16,
@@ -54,8 +53,8 @@ impl<'f> Search<'f> {
         Search { folder, port, patience, _gate: gate, ports: Ports::read(folder) }
     }
 
-    /// Finds the dump and the append-only file. Nothing is written down before both are there: who
-    /// has to wait, or is refused, owns nothing.
+    /// Locks the RDB and AOF names. Ownership is recorded only once both are found, so a server
+    /// that must wait or is refused owns nothing.
     pub(super) fn run(mut self, config: &Config) -> Result<[Found; 2], Obstacle> {
         let mut found = [self.find(Claim::dump(config))?, self.find(Claim::aof(config))?];
         self.ports.write().map_err(|error| {
@@ -84,7 +83,7 @@ impl<'f> Search<'f> {
         if !known && self.is_shared(&claim) {
             return self.begin_own(claim, owner);
         }
-        // Whoever keeps nothing may read what is there, but does not own it by that.
+        // A server without persistence may load existing files but does not become their owner.
         if !known && !claim.needed && claim.has_data(self.folder) {
             if lock.ports.is_empty() {
                 lock.remove();
@@ -111,8 +110,8 @@ impl<'f> Search<'f> {
         self.begin_own(claim, Some(port))
     }
 
-    /// Whether a holder may be about to end: it says so, or it saves, which may be the last that it
-    /// does, or it has had too little time for either.
+    /// Whether the holder may be about to exit: it has announced so, it is saving (perhaps its
+    /// final save), or it has not had time for either.
     fn may_leave(&self, holder: &Holder, saves: bool) -> bool {
         let Patience { waited, most, calm } = self.patience;
         waited < most && (calm < LEAVE || holder.leaves || saves)
@@ -124,7 +123,7 @@ impl<'f> Search<'f> {
         names.any(|entry| entry.file_name().as_encoded_bytes().starts_with(begins.as_bytes()))
     }
 
-    /// Whether other ports have names of their own in place of this one, and use them.
+    /// Whether other ports use port-specific variants of this name.
     fn is_shared(&self, claim: &Claim) -> bool {
         self.ports.all().filter(|port| *port != self.port).any(|port| {
             let other = claim.of(port);
@@ -134,14 +133,14 @@ impl<'f> Search<'f> {
         })
     }
 
-    /// From now on the data has a name with the port.
+    /// Switches to the port-specific name.
     fn begin_own(&mut self, claim: Claim, owner: Option<u16>) -> Result<Found, Obstacle> {
         if self.port == 0 {
             // There is no port to name it by.
             if !claim.needed {
                 return Ok((claim, None));
             }
-            let who = format!("The server of port {}", owner.unwrap_or_default());
+            let who = format!("The server on port {}", owner.unwrap_or_default());
             return Err(Obstacle::Refused(claim.refusal(self.folder, &who)));
         }
         let own = claim.of(self.port);
@@ -157,7 +156,7 @@ impl<'f> Search<'f> {
         }
     }
 
-    /// There is no other name to go to.
+    /// Handles a locked name that has no alternative.
     fn blocked(&self, claim: Claim, holder: &Holder) -> Result<Found, Obstacle> {
         if !claim.needed {
             return Ok((claim, None));
