@@ -1,4 +1,4 @@
-//! What a machine asks of the world, apart from bytes to write.
+//! The actions that a state machine requests from its driver, other than writing bytes.
 
 use crate::{ConnId, Event, Span};
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
@@ -7,8 +7,8 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::ops::Range;
 
-/// Names a file operation or an offloaded job until [`Event::FileDone`] or [`Event::JobDone`]
-/// tells its end. Drawn from [`Out::ticket`](crate::Out::ticket), rising by one each.
+/// Identifies a file operation or offloaded job until [`Event::FileDone`] or [`Event::JobDone`]
+/// reports its completion. [`Out::ticket`](crate::Out::ticket) allocates them sequentially.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Ticket(pub u64);
 
@@ -25,22 +25,22 @@ impl Ticket {
     }
 }
 
-/// Names a listener or an attempt to connect; chosen by the machine.
+/// Identifies a listener or a connection attempt; chosen by the state machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Token(pub u64);
 
-/// Names an open file; chosen by the machine, free again after [`FileOp::Close`].
+/// Identifies an open file; chosen by the state machine, reusable after [`FileOp::Close`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct FileId(pub u32);
 
-/// Another machine in the same deployment, as the driver numbers them.
+/// The driver-assigned address of another state machine.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Address(pub u32);
 
-/// A message between machines. The receiver knows the type it expects.
+/// A message between state machines. The receiver downcasts it to the type it expects.
 pub type Letter = Box<dyn Any + Send>;
 
-/// A pure computation to run beside the machine; its result comes back as [`Event::JobDone`].
+/// A pure computation to run on another thread; its result arrives as [`Event::JobDone`].
 pub struct Job {
     work: Box<Work>,
     awaited: bool,
@@ -49,47 +49,47 @@ pub struct Job {
 type Work = dyn FnOnce(&mut dyn FnMut()) -> Letter + Send;
 
 impl Job {
-    /// It is given a function to call whenever others could go first, as often as it likes: a
-    /// machine may share its processor.
+    /// Creates a job. `work` receives a callback to call at each point where it can yield, because
+    /// it may share a CPU with the event loop.
     pub fn new(work: impl FnOnce(&mut dyn FnMut()) -> Letter + Send + 'static) -> Self {
         Job { work: Box::new(work), awaited: false }
     }
 
-    /// The machine can do little before it is done: it does not give way to others.
+    /// Marks the job as blocking the state machine's progress, so that it does not yield.
     pub fn awaited(self) -> Self {
         Job { awaited: true, ..self }
     }
 
-    /// Whether that was said of it.
+    /// Whether [`Job::awaited`] was called.
     pub fn is_awaited(&self) -> bool {
         self.awaited
     }
 
-    /// Does it; `pause` is called many times if it takes long.
+    /// Runs the job. A long job calls `pause` often.
     pub fn run(self, pause: &mut dyn FnMut()) -> Letter {
         (self.work)(pause)
     }
 }
 
-/// How grave a log line is, in the order of Redis's `loglevel`.
+/// Log severity, in the order of Redis's `loglevel`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Level {
-    /// Detail for finding faults in the program.
+    /// Detail for debugging.
     Debug,
-    /// Events of ordinary running, many.
+    /// Frequent, routine events.
     Verbose,
     /// What an operator wants to see in production.
     Notice,
-    /// What needs an operator.
+    /// Problems that need an operator's attention.
     Warning,
 }
 
-/// A fault that ends a process.
+/// The way in which to crash the process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crash {
-    /// An access to memory that is not there: SIGSEGV.
+    /// An invalid memory access: SIGSEGV.
     Segfault,
-    /// A fault that the program noticed itself: SIGABRT.
+    /// An abort: SIGABRT.
     Abort,
 }
 
@@ -114,15 +114,15 @@ pub enum OpenMode {
     Read,
     /// For appending; created when missing.
     Append,
-    /// For writing from an empty start; created or emptied.
+    /// For writing; created or truncated.
     Create,
-    /// As [`OpenMode::Append`], for a file that replies wait for: other files do not hold it up,
-    /// nor does its own [`FileOp::Sync`], which ends when it ends. It must be open before anything
-    /// else is asked of it.
+    /// Like [`OpenMode::Append`], for a file that replies wait for (the AOF). Neither other files
+    /// nor its own [`FileOp::Sync`] delay its writes, so a sync may complete out of order. The open
+    /// must complete before any other operation is requested.
     Log,
 }
 
-/// An operation on a file. Paths are relative to the driver's working folder or absolute.
+/// A file operation. Paths are absolute or relative to the driver's working directory.
 pub enum FileOp {
     /// Opens `path` under the id `file`.
     Open {
@@ -133,7 +133,7 @@ pub enum FileOp {
         /// Access.
         mode: OpenMode,
     },
-    /// Writes at the end. Done when the system has taken all bytes (not when they are on disk).
+    /// Appends bytes. Completes when the kernel has accepted them, not when they are on disk.
     Append {
         /// An open file.
         file: FileId,
@@ -142,12 +142,12 @@ pub enum FileOp {
         /// Which of them to write.
         range: Range<usize>,
     },
-    /// Forces what was written to disk.
+    /// Fsyncs the file.
     Sync {
         /// An open file.
         file: FileId,
     },
-    /// Cuts the file to `len` bytes.
+    /// Truncates the file to `len` bytes.
     Truncate {
         /// An open file.
         file: FileId,
@@ -159,7 +159,7 @@ pub enum FileOp {
     Read {
         /// An open file.
         file: FileId,
-        /// How much at most.
+        /// Maximum number of bytes.
         len: usize,
     },
     /// Closes the file; its id may be used again afterwards. Releases a lock held through it.
@@ -174,23 +174,23 @@ pub enum FileOp {
         /// Path.
         path: String,
     },
-    /// Replaces the content of `path` as a whole and durably: new file, fsync, rename, fsync of
-    /// the folder.
+    /// Replaces `path` atomically and durably: write a new file, fsync, rename, fsync the
+    /// directory.
     Replace {
         /// Path.
         path: String,
         /// New content.
         data: Vec<u8>,
     },
-    /// Writes new content over that of `path`, durably, where the file itself cannot be replaced.
-    /// After an error the old content is there; a crash may leave some of each.
+    /// Durably overwrites `path` in place, for a file that cannot be replaced. An error leaves the
+    /// old content; a crash may leave a mix of old and new.
     Overwrite {
         /// Path.
         path: String,
         /// New content.
         data: Vec<u8>,
     },
-    /// Renames durably, replacing what stood at `to`.
+    /// Renames durably, replacing `to`.
     Rename {
         /// Old path.
         from: String,
@@ -207,29 +207,28 @@ pub enum FileOp {
         /// Path.
         path: String,
     },
-    /// Makes a folder, if it is not there.
+    /// Creates a directory if it does not exist.
     MakeFolder {
         /// Path.
         path: String,
     },
-    /// Makes a folder the one that later paths are relative to, for the whole process.
+    /// Changes the working directory of the whole process.
     EnterFolder {
         /// Path.
         path: String,
     },
-    /// Makes an independent copy of a file; replaces what stood at `to`. Durable.
+    /// Copies a file durably, replacing `to`.
     Copy {
-        /// Its path.
+        /// Source path.
         from: String,
-        /// That of the copy.
+        /// Destination path.
         to: String,
     },
-    /// Gives a file a second name, or makes a copy of it where that cannot be; replaces what stood
-    /// at `to`. Durable.
+    /// Hard-links a file durably, or copies it if linking fails. Replaces `to`.
     Link {
-        /// Its path.
+        /// Source path.
         from: String,
-        /// The other one.
+        /// Destination path.
         to: String,
     },
 }
@@ -238,155 +237,154 @@ pub enum FileOp {
 pub enum Action {
     /// Listens; answered by [`Event::Listening`] or [`Event::ListenFailed`].
     Listen {
-        /// The listener's name.
+        /// Identifies the listener.
         token: Token,
-        /// Where.
+        /// The address.
         on: ListenOn,
         /// Length of the accept queue.
         backlog: u32,
     },
-    /// Ends a listener.
+    /// Closes a listener.
     Unlisten {
-        /// The listener's name.
+        /// Identifies the listener.
         token: Token,
     },
     /// Connects; answered by [`Event::Connected`] or [`Event::ConnectFailed`].
     Connect {
-        /// The attempt's name.
+        /// Identifies the attempt.
         token: Token,
-        /// Where to.
+        /// Destination address.
         to: SocketAddr,
-        /// Local address to come from, if that is possible.
+        /// Source address, used if it can be bound.
         from: Option<IpAddr>,
     },
     /// Connects to the first of several addresses that accepts; answered as [`Action::Connect`] is,
     /// once. The next address is tried when one fails or stays silent for a moment. If all fail,
     /// the error is that of the first.
     ConnectAny {
-        /// The attempt's name.
+        /// Identifies the attempt.
         token: Token,
         /// The addresses, in order of preference.
         to: Vec<SocketAddr>,
-        /// Local address to come from, if that is possible.
+        /// Source address, used if it can be bound.
         from: Option<IpAddr>,
     },
     /// Connects to a Unix socket of this host; answered as [`Action::Connect`] is.
     ConnectLocal {
-        /// The attempt's name.
+        /// Identifies the attempt.
         token: Token,
         /// File system path.
         path: String,
     },
-    /// Looks a host name up; answered by [`Event::Resolved`].
+    /// Resolves a host name; answered by [`Event::Resolved`].
     Resolve {
-        /// The look-up's name.
+        /// Identifies the lookup.
         token: Token,
         /// Host name.
         host: String,
     },
     /// Closes a connection: at once, or when its queued output has been written.
     Close {
-        /// Which.
+        /// The connection.
         conn: ConnId,
         /// Whether to write what is queued first.
         flush: bool,
     },
     /// Closes the sending side of a connection that has no queued output. Input still arrives.
     HalfClose {
-        /// Which.
+        /// The connection.
         conn: ConnId,
     },
-    /// Stops reading from a connection, so that its sender is held up. Its end is noticed only
-    /// when reads go on, unless writing to it fails first.
+    /// Stops reading from a connection to apply backpressure. A close by the peer is noticed only
+    /// when reads resume or a write fails.
     PauseReads {
-        /// Which.
+        /// The connection.
         conn: ConnId,
     },
-    /// Reads again. What had been kept is offered at once, also when reads were not paused: so a
-    /// machine that left bytes unconsumed for a time asks for them anew.
+    /// Resumes reading. Unconsumed bytes are delivered again at once, even if reads were not
+    /// paused, so this also requests their redelivery.
     ResumeReads {
-        /// Which.
+        /// The connection.
         conn: ConnId,
     },
-    /// Whether the system may hold back small output of a connection until there is more of it. It
-    /// may not unless this is asked for.
+    /// Enables or disables Nagle's algorithm on a connection. It is off by default.
     GatherOutput {
-        /// Which.
+        /// The connection.
         conn: ConnId,
-        /// Whether it may.
+        /// Whether the kernel may delay small writes.
         on: bool,
     },
     /// A file operation; answered by [`Event::FileDone`].
     File {
-        /// The operation's name.
+        /// Identifies the operation.
         ticket: Ticket,
         /// What to do.
         op: FileOp,
     },
     /// A pure computation on another thread; answered by [`Event::JobDone`].
     Offload {
-        /// The job's name.
+        /// Identifies the job.
         ticket: Ticket,
         /// The computation.
         job: Job,
     },
-    /// Starts a program beside the machine, with what it writes going where the machine's own
-    /// process writes; answered by [`Event::Program`].
+    /// Spawns a child process that inherits standard output and error; answered by
+    /// [`Event::Program`].
     Run {
-        /// The program's name for the machine.
+        /// Identifies the child process.
         ticket: Ticket,
         /// Its path, and its arguments.
         words: Vec<String>,
     },
-    /// Asks whether a program is there and may be run; answered by [`Event::Program`], which says
-    /// that it has ended: with status 0 if so.
+    /// Checks whether a file exists and is executable; answered by an [`Event::Program`] exit, with
+    /// status 0 if it is.
     Probe {
-        /// The question's name.
+        /// Identifies the check.
         ticket: Ticket,
         /// The program's path.
         path: String,
     },
-    /// Ends a program at once, if it runs.
+    /// Kills a child process if it is running.
     Kill {
-        /// Which.
+        /// The child process.
         ticket: Ticket,
     },
-    /// From now on log lines have this letter for the role: `M` a primary, `S` a replica.
+    /// Sets the role letter of later log lines: `M` for a primary, `S` for a replica.
     LogAs {
         /// The letter.
         role: char,
     },
-    /// A message to another machine.
+    /// Sends a message to another state machine.
     Mail {
-        /// Addressee.
+        /// Recipient.
         to: Address,
         /// Content.
         letter: Letter,
     },
     /// A line for the log.
     Log {
-        /// How grave.
+        /// Severity.
         level: Level,
         /// Text, one line.
         text: String,
     },
-    /// Starts the measurement of [`Vitals::max_turn_us`](crate::Vitals::max_turn_us) anew.
+    /// Resets [`Vitals::max_turn_us`](crate::Vitals::max_turn_us).
     ResetMaxTurn,
-    /// Has the allocator give back what it keeps and does not need, by and by.
+    /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,
-    /// The machine serves from now on: whoever started the process may want to know.
+    /// Reports that the server is ready, for example to a supervisor.
     Ready,
-    /// Does nothing for a time after this call, as a process that hangs.
+    /// Blocks the event loop after this call, like a hung process.
     Stall {
         /// How long.
         span: Span,
     },
-    /// Ends the process as a fault of its own would, without another step.
+    /// Crashes the process immediately.
     Crash {
-        /// By which fault.
+        /// The kind of crash.
         how: Crash,
     },
-    /// Ends the driver's loop, with this exit status, after all output of the turn.
+    /// Exits the event loop with this status after writing the iteration's output.
     Exit {
         /// Exit status.
         status: i32,

@@ -1,11 +1,11 @@
-//! Chance from a seed (SplitMix64), for what only has to differ from one machine to the next.
+//! A seeded, non-cryptographic random number generator (SplitMix64).
 
-/// A sequence of numbers that its seed decides.
+/// A deterministic random number generator.
 #[derive(Clone, Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// The sequence of this seed.
+    /// Creates a generator from `seed`.
     pub fn new(seed: u64) -> Self {
         Chance(seed)
     }
@@ -20,7 +20,7 @@ impl Chance {
         z ^ z >> 31
     }
 
-    /// The next number below `bound`, or 0 below 0.
+    /// The next number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.draw() % bound.max(1)
     }

@@ -1,11 +1,11 @@
-//! What the world tells a machine.
+//! The events that a driver delivers to a state machine.
 
 use crate::{Address, Letter, Ticket, Token};
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
-/// A connection: a small number, used again after its [`Event::Closed`].
+/// Identifies a connection: a small number, reused after its [`Event::Closed`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct ConnId(pub u32);
 
@@ -14,26 +14,26 @@ pub struct ConnId(pub u32);
 pub enum Peer {
     /// TCP.
     Tcp {
-        /// The other end.
+        /// The remote address.
         remote: SocketAddr,
-        /// Our end.
+        /// The local address.
         local: SocketAddr,
     },
-    /// A Unix socket, by our path.
+    /// A Unix socket, identified by its local path.
     Unix {
         /// File system path.
         path: String,
     },
 }
 
-/// Why a network operation failed. The kinds are those protocols must tell apart.
+/// Why a network operation failed, as far as protocols need to distinguish.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum NetError {
-    /// Nobody listens there: proof that a host answered and the process did not.
+    /// Connection refused: the host is up but the process is not listening.
     Refused,
     /// The other end reset the connection.
     Reset,
-    /// Nothing was heard in time.
+    /// The operation timed out.
     TimedOut,
     /// No route to it, or the network is down.
     Unreachable,
@@ -43,24 +43,24 @@ pub enum NetError {
     AddressNotAvailable,
     /// Not allowed.
     Denied,
-    /// A name that resolves to nothing.
+    /// The host name did not resolve.
     NotFound,
-    /// Anything else, by the system's error number.
+    /// Any other error, with its `errno`.
     Other(i32),
 }
 
 /// Why a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CloseReason {
-    /// The machine asked for it.
+    /// The state machine closed it.
     Local,
-    /// The other end closed in order (FIN).
+    /// The peer closed it cleanly (FIN).
     Remote,
-    /// It broke.
+    /// It failed.
     Error(NetError),
 }
 
-/// A signal to the process, by what it asks for.
+/// A shutdown signal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Signal {
     /// SIGINT.
@@ -69,29 +69,29 @@ pub enum Signal {
     Terminate,
 }
 
-/// What became of a program.
+/// A state change of a child process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Course {
-    /// It runs.
+    /// The process has started.
     Begun {
         /// Process id.
         pid: u32,
     },
-    /// It is over. One that could not be started has ended with status 2.
+    /// The process has exited. A failure to spawn is reported as status 2.
     Ended {
         /// Exit status; 0 after a signal.
         status: i32,
-        /// The signal that ended it; 0: none did.
+        /// The signal that killed it, or 0.
         signal: i32,
     },
 }
 
-/// What a finished file operation brought.
+/// The result of a successful file operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum FileOutput {
-    /// Nothing but success.
+    /// Success, without data.
     Done,
-    /// The file was opened and is this long.
+    /// The file was opened.
     Opened {
         /// Length in bytes.
         len: u64,
@@ -107,16 +107,16 @@ pub enum FileOutput {
     },
 }
 
-/// Kinds of file errors that a machine tells apart.
+/// The kinds of file error that a state machine distinguishes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileErrorKind {
-    /// No such file or folder.
+    /// No such file or directory.
     NotFound,
     /// Not allowed.
     Denied,
     /// The disk or quota is full.
     Full,
-    /// Somebody else holds the lock.
+    /// Another process holds the lock.
     Locked,
     /// Anything else.
     Other,
@@ -127,7 +127,7 @@ pub enum FileErrorKind {
 pub struct FileError {
     /// What kind.
     pub kind: FileErrorKind,
-    /// The system's words, as Redis logs them (`No space left on device`).
+    /// The OS error text, as Redis logs it (`No space left on device`).
     pub text: String,
 }
 
@@ -147,26 +147,26 @@ impl Capacity {
     }
 }
 
-/// Facts about the process and its host, sent at the start and ten times a second.
+/// Process and host statistics, delivered at startup and ten times a second.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Vitals {
     /// Bytes the allocator has handed out.
     pub memory_allocated: u64,
-    /// Bytes the allocator holds in pages with something in them.
+    /// Bytes in the allocator's active pages.
     pub memory_active: u64,
     /// Bytes of physical memory that the allocator keeps.
     pub memory_kept: u64,
     /// Bytes of the process in physical memory.
     pub memory_resident: u64,
-    /// How much memory there is.
+    /// Memory available to the process.
     pub capacity: Capacity,
-    /// Processor time in system mode, in microseconds.
+    /// System CPU time, in microseconds.
     pub cpu_system_us: u64,
-    /// Processor time in user mode, in microseconds.
+    /// User CPU time, in microseconds.
     pub cpu_user_us: u64,
-    /// The same of the thread that runs the machine, in microseconds, system mode.
+    /// System CPU time of the event-loop thread, in microseconds.
     pub cpu_system_thread_us: u64,
-    /// The same of the thread that runs the machine, in microseconds, user mode.
+    /// User CPU time of the event-loop thread, in microseconds.
     pub cpu_user_thread_us: u64,
     /// Process id.
     pub pid: u32,
@@ -174,7 +174,7 @@ pub struct Vitals {
     pub executable: String,
     /// Kernel name, release and architecture (`Linux 6.1.0 x86_64`).
     pub os: String,
-    /// The longest turn since the machine last reset it, in microseconds.
+    /// The longest event-loop iteration since the last reset, in microseconds.
     pub max_turn_us: u64,
     /// Bytes read from the network since the start.
     pub net_input: u64,
@@ -182,29 +182,29 @@ pub struct Vitals {
     pub net_output: u64,
 }
 
-/// One thing that happened.
+/// An input to a state machine.
 pub enum Event<'a> {
-    /// The first event of a machine's life, before any other.
+    /// The first event that a state machine receives.
     Started,
-    /// A listener stands; `address` has the port the system chose.
+    /// A listener is bound; `address` includes the port that the OS chose.
     Listening {
-        /// Its name.
+        /// Identifies the listener.
         token: Token,
-        /// Its address (of a Unix socket: none).
+        /// `None` for a Unix socket.
         address: Option<SocketAddr>,
     },
-    /// A listener could not be made.
+    /// Binding a listener failed.
     ListenFailed {
-        /// Its name.
+        /// Identifies the listener.
         token: Token,
         /// Why.
         why: NetError,
     },
-    /// Somebody connected to a listener.
+    /// A listener accepted a connection.
     Accepted {
         /// The new connection.
         conn: ConnId,
-        /// By which listener it came.
+        /// The listener that accepted it.
         listener: Token,
         /// Both ends.
         peer: &'a Peer,
@@ -213,81 +213,81 @@ pub enum Event<'a> {
     Connected {
         /// The new connection.
         conn: ConnId,
-        /// The attempt's name.
+        /// Identifies the attempt.
         token: Token,
         /// Both ends.
         peer: &'a Peer,
     },
     /// An attempt to connect failed.
     ConnectFailed {
-        /// The attempt's name.
+        /// Identifies the attempt.
         token: Token,
         /// Why.
         why: NetError,
     },
-    /// A look-up ended; no address means that it failed.
+    /// A DNS lookup completed; an empty list means that it failed.
     Resolved {
-        /// The look-up's name.
+        /// Identifies the lookup.
         token: Token,
         /// What was found, in the resolver's order.
         addresses: &'a [IpAddr],
     },
-    /// Bytes arrived. The machine says how many it has done with by
-    /// [`Out::consumed`](crate::Out::consumed); none is the default.
+    /// Bytes arrived. The state machine reports how many it used with
+    /// [`Out::consumed`](crate::Out::consumed); the default is none.
     Received {
-        /// From where.
+        /// The connection.
         conn: ConnId,
-        /// What was left over last time, and then what is new.
+        /// Previously unconsumed bytes, followed by the new ones.
         bytes: &'a [u8],
     },
     /// Exactly the bytes announced with [`Out::want`](crate::Out::want), in an allocation of
     /// their own.
     Body {
-        /// From where.
+        /// The connection.
         conn: ConnId,
         /// The bytes.
         body: Arc<[u8]>,
     },
-    /// All output of a connection has been taken by the system, and
-    /// [`Out::tell_drained`](crate::Out::tell_drained) asked to hear of it. Comes once a request.
+    /// All output of a connection has been written to the kernel. Delivered once per call of
+    /// [`Out::tell_drained`](crate::Out::tell_drained).
     Drained {
-        /// Which.
+        /// The connection.
         conn: ConnId,
     },
-    /// The other end sends no more, and may still read. Comes only where
-    /// [`Out::keep_half_open`](crate::Out::keep_half_open) was said; else that closes it. The
-    /// machine closes it, or asks for reads to go on if it wants to hear this again.
-    /// It never comes between `ResumeReads` and the offer of the unconsumed bytes.
+    /// The peer half-closed the connection and may still read. Delivered only after
+    /// [`Out::keep_half_open`](crate::Out::keep_half_open); otherwise EOF closes the connection.
+    /// The state machine closes it, or resumes reads to receive this event again. It never arrives
+    /// between `ResumeReads` and the redelivery of unconsumed bytes.
     Finished {
-        /// Which.
+        /// The connection.
         conn: ConnId,
     },
-    /// A connection is over. Nothing comes from it or goes to it any more.
+    /// A connection is closed. This is its last event.
     Closed {
-        /// Which.
+        /// The connection.
         conn: ConnId,
         /// Why.
         why: CloseReason,
     },
-    /// A file operation ended.
+    /// A file operation completed.
     FileDone {
-        /// Which.
+        /// Identifies the operation.
         ticket: Ticket,
-        /// How.
+        /// Its result.
         result: Result<FileOutput, FileError>,
     },
     /// An offloaded computation ended.
     JobDone {
-        /// Which.
+        /// Identifies the job.
         ticket: Ticket,
         /// Its result.
         result: Letter,
     },
-    /// A program has begun, or has ended.
+    /// A child process started or exited.
     Program {
-        /// Which.
+        /// Identifies the child process.
         ticket: Ticket,
-        /// What became of it.
+        /// Its new state.
         course: Course,
     },
     /// A message from another machine.
@@ -297,16 +297,17 @@ pub enum Event<'a> {
         /// Content.
         letter: Letter,
     },
-    /// New facts about the process.
+    /// Updated process statistics.
     Vitals(&'a Vitals),
-    /// A signal came.
+    /// A signal was received.
     Signal(Signal),
     /// The deadline has passed.
     Wake,
-    /// Everything that was ready has been handed over. Long work goes on here.
+    /// The end of an event-loop iteration: all ready input has been delivered. Background work runs
+    /// here.
     TurnEnd {
-        /// How many units of background work the machine may do now. The driver tunes it from
-        /// turn to turn so that such work takes its share of time and no more.
+        /// Units of background work allowed now. The driver adjusts this in each iteration to keep
+        /// such work within its share of time.
         units: u32,
     },
 }

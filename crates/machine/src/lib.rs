@@ -1,42 +1,42 @@
-//! The contract between protocol and world.
+//! The interface between protocol logic and I/O.
 //!
-//! Every participant of a protocol (a node, its cluster bus, a Sentinel, a proxy) is a [`Machine`]:
-//! a plain struct without I/O, threads, clocks or randomness of its own. A *driver* owns the
-//! sockets, files and clocks, hands over what happened as [`Event`]s, and carries out what the
-//! machine left in [`Out`]. Two drivers exist: `shell` on a real system, `sim` on virtual time.
+//! Every protocol participant (a node, its cluster bus, a Sentinel, a proxy) is a [`Machine`]: a
+//! state machine without I/O, threads, clocks or randomness of its own. A *driver* owns the
+//! sockets, files and clocks, delivers [`Event`]s, and performs what the state machine requests in
+//! [`Out`]. There are two drivers: `shell` on a real system and `sim` in virtual time.
 //!
-//! # The turn
+//! # Event-loop iterations
 //!
-//! The driver hands over everything that is ready, one [`Event`] a call, and then
-//! [`Event::TurnEnd`]; where that takes long, there is a `TurnEnd` in between. After each call it
-//! takes the requested actions from `Out`. Output is written soon after the call when
-//! [`Out::hold_writes`] is off; when it is on, at the end of the turn: first the connections marked
-//! with [`Out::set_first`] (replica links), then the others.
+//! In one iteration (a "turn" in identifiers) the driver delivers everything that is ready, one
+//! [`Event`] per call, and then [`Event::TurnEnd`]; a long iteration is split by an extra
+//! `TurnEnd`. After each call it takes the requested actions from `Out`. Output is written soon
+//! after the call, unless [`Out::hold_writes`] is on. Then it is written at the end of the
+//! iteration, starting with the connections marked by [`Out::set_first`] (replica links).
 //!
-//! Up to [`ROUND`] connections may be read before what they sent is handed over and answered. The
-//! machine is shown all of it first ([`Machine::expect`]), and says what may last: nobody's answer
-//! waits for that.
+//! The driver may read up to [`ROUND`] connections before it delivers their input. The state
+//! machine previews the batch ([`Machine::expect`]) and flags slow inputs, so that earlier replies
+//! do not wait for them.
 //!
-//! # What a driver promises
+//! # Driver guarantees
 //!
-//! 1. Bytes of a connection arrive in order; a turn offers at most [`TURN_INPUT`] bytes of each.
-//! 2. What [`Out::consumed`] did not cover is kept and offered again, before the next bytes.
-//! 3. After an error or hang-up every readable byte is delivered before [`Event::Closed`].
-//! 4. `Closed` comes exactly once for each connection, also for one the machine closed itself; a
-//!    [`ConnId`] is not used again before that.
-//! 5. File operations on one file complete in the order in which they were asked for.
-//! 6. Within a turn, marked connections are written before the others.
-//! 7. `now` is read anew for `TurnEnd`. It never goes back, and [`Machine::deadline`] is honoured:
-//!    a call comes soon after it, and after what had been received by then: who was heard of has
-//!    not been silent.
-//! 8. A turn brings at most [`TURN_CONNS`] new connections of each listener, and tells of at most
-//!    as many ends; the others wait for the next turns.
+//! 1. A connection's bytes arrive in order, at most [`TURN_INPUT`] per iteration.
+//! 2. Bytes not covered by [`Out::consumed`] are delivered again, before new ones.
+//! 3. After an error or hang-up, every readable byte is delivered before [`Event::Closed`].
+//! 4. `Closed` arrives exactly once per connection, even if the state machine closed it. A
+//!    [`ConnId`] is not reused before then.
+//! 5. Operations on one file complete in request order.
+//! 6. Within an iteration, marked connections are written before the others.
+//! 7. `now` is refreshed for `TurnEnd` and never goes back. A call follows soon after
+//!    [`Machine::deadline`], but after the input received by then, so that a peer whose message is
+//!    waiting does not time out.
+//! 8. An iteration accepts at most [`TURN_CONNS`] connections per listener and reports at most as
+//!    many closes; the rest wait for later iterations.
 //!
-//! # What a machine promises
+//! # State machine obligations
 //!
-//! 1. No call lasts: long work is cut into units, and goes on at [`Event::TurnEnd`].
-//! 2. Time decides nothing but through `now`; [`Out::ticks`] is for reporting only.
-//! 3. A dead [`ConnId`] is forgotten at `Closed`.
+//! 1. Calls are short: long work is split into units and continued at [`Event::TurnEnd`].
+//! 2. Decisions depend on time only through `now`; [`Out::ticks`] is for reporting.
+//! 3. A [`ConnId`] is forgotten at `Closed`.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;
@@ -62,32 +62,31 @@ pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
 pub use output::{Gate, Opened, Output};
 pub use time::{Instant, Now, Span, UnixMicros};
 
-/// The most input of one connection that a driver hands over in one turn, in bytes.
+/// Maximum input delivered per connection and iteration, in bytes.
 pub const TURN_INPUT: usize = 64 * 1024;
 
-/// The most connections whose input is read, and then handed over, together.
+/// Maximum number of connections that are read and delivered as one batch.
 pub const ROUND: usize = 16;
 
-/// The most connections that a listener brings in one turn, and the most whose ends are told in
-/// one: each costs several calls into the system.
+/// Maximum accepts per listener, and maximum closes, in one iteration. Each costs several system
+/// calls.
 pub const TURN_CONNS: usize = 32;
 
-/// A protocol participant. See the crate's documentation for the order of calls.
+/// A protocol state machine. The crate documentation describes the order of calls.
 pub trait Machine {
-    /// Takes in one event and leaves in `out` what shall be done about it.
+    /// Handles one event and records the resulting output and actions in `out`.
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out);
 
-    /// Is shown what the next calls will hand over, by connection, so that it can have memory
-    /// fetched. It may be shown nothing, or what does not come: this changes nothing that can be
-    /// seen. Returns a bit for each input, the lowest for the first, that may take long: whoever
-    /// came before it is answered first.
+    /// Previews the input of the next calls so that memory can be prefetched. The preview may be
+    /// skipped or inaccurate and must have no visible effect. Returns a bit mask (lowest bit first)
+    /// of the inputs that may be slow; replies to earlier inputs are written before them.
     fn expect(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         let _ = inputs;
         0
     }
 
-    /// When to be called again with [`Event::Wake`] at the latest; `None`: only when something
-    /// happens. Must cost O(1): the driver asks after every turn.
+    /// The latest time at which to deliver [`Event::Wake`], if any. Must be O(1): the driver calls
+    /// it after every iteration.
     fn deadline(&self) -> Option<Instant>;
 }
 

@@ -1,4 +1,4 @@
-//! What a machine leaves for its driver.
+//! The output and actions that a state machine passes to its driver.
 
 use crate::{
     Action, Address, ConnId, FileOp, Gate, Job, Letter, Level, Opened, Output, Span, Ticket,
@@ -7,29 +7,28 @@ use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;
 use core::ops::Range;
 
-/// Where `ticks` come from. They measure for reports and decide nothing.
+/// The source of `ticks`, which are used for reporting and never for decisions.
 pub enum Stopwatch {
-    /// A counter of the hardware and its frequency in ticks a second.
+    /// A hardware counter and its frequency in ticks per second.
     Hardware(fn() -> u64, u64),
-    /// Virtual time in nanoseconds, moved on by a fixed cost a reading.
+    /// Virtual time in nanoseconds, advanced by a fixed cost per reading.
     Virtual(u64),
 }
 
-/// Tells how many bytes the allocator has handed out, or 0 where that is unknown. Reading it costs
-/// a few nanoseconds.
+/// Returns the allocated bytes, or 0 if unknown. Costs a few nanoseconds.
 pub type MemoryGauge = fn() -> u64;
 
-/// Shared bytes to be put into a reply at a place in its buffer.
+/// Shared bytes to insert into a reply buffer without copying.
 pub struct Splice {
-    /// After how many bytes of the buffer.
+    /// Insertion offset in the buffer.
     pub at: usize,
     /// The bytes.
     pub bytes: Arc<[u8]>,
-    /// Which of them.
+    /// The part of `bytes` to insert.
     pub range: Range<usize>,
 }
 
-/// Output and requests of a machine, kept by its driver and handed to every call.
+/// A state machine's output queues and requests. The driver owns it and passes it to every call.
 pub struct Out {
     outputs: Vec<Output>,
     /// Connections with new output, in the order of their first byte.
@@ -49,11 +48,11 @@ pub struct Out {
     settings: Settings,
 }
 
-/// What a machine has set and drivers obey.
+/// Driver settings that the state machine controls.
 struct Settings {
-    /// The least grave lines that are logged; none: nothing is.
+    /// Minimum log level; `None` disables logging.
     least: Option<Level>,
-    /// What was set since the driver last looked.
+    /// Changes that the driver has not applied yet.
     host: Option<HostSettings>,
     /// Connections outlive the end of their input.
     half_open: bool,
@@ -63,13 +62,13 @@ struct Settings {
 /// process ignore them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HostSettings {
-    /// After how much silence a new connection is probed; none: never.
+    /// TCP keepalive time of new connections; `None` disables it.
     pub keepalive: Option<Span>,
     /// Whether a crash leaves a report in the log.
     pub crash_log: bool,
-    /// How many connections there may be.
+    /// Maximum number of connections.
     pub connections: u32,
-    /// Another command line for the system to show.
+    /// A new process title.
     pub title: Option<String>,
 }
 
@@ -94,8 +93,8 @@ impl Out {
         }
     }
 
-    /// Puts a gate before what was appended to a lent buffer, whose length was `before` when it was
-    /// lent. That is then in a buffer of its own, to be given back as if nothing had been in it.
+    /// Inserts a barrier at offset `before` of a lent buffer. Returns the bytes after it in a new
+    /// buffer, to be given back with `before` = 0.
     pub fn gate_reply(
         &mut self,
         conn: ConnId,
@@ -112,12 +111,12 @@ impl Out {
         buffer
     }
 
-    /// Whether anything queued for `conn` waits for a gate.
+    /// Whether any output for `conn` waits behind a barrier.
     pub fn is_gated(&self, conn: ConnId) -> bool {
         self.outputs.get(conn.0 as usize).is_some_and(Output::is_gated)
     }
 
-    /// As [`Out::put_reply`], with shared bytes put in at their places, which must ascend.
+    /// Like [`Out::put_reply`], inserting `splices`, whose offsets must ascend.
     pub fn put_spliced(
         &mut self,
         conn: ConnId,
@@ -185,7 +184,7 @@ impl Out {
         self.opened.replicated = self.opened.replicated.max(number);
     }
 
-    /// Bytes queued for `conn` and not yet taken by the system.
+    /// Bytes queued for `conn` and not yet written.
     pub fn queued(&self, conn: ConnId) -> usize {
         self.outputs.get(conn.0 as usize).map_or(0, Output::queued)
     }
@@ -200,50 +199,49 @@ impl Out {
         self.outputs.get(conn.0 as usize).map_or(0, Output::exclusive)
     }
 
-    /// Bytes of emptied buffers that are kept to be used again.
+    /// Bytes in empty buffers kept for reuse.
     pub fn spare(&self) -> usize {
         self.pool.iter().map(Vec::capacity).sum()
     }
 
-    /// Asks for one [`Event::Drained`](crate::Event::Drained) when all output of `conn` is gone.
+    /// Requests one [`Event::Drained`](crate::Event::Drained) once all output of `conn` is written.
     pub fn tell_drained(&mut self, conn: ConnId) {
         self.drained.push(conn);
     }
 
-    /// Says that `n` bytes of the [`Event::Received`](crate::Event::Received) at hand are done with.
+    /// Marks `n` bytes of the current [`Event::Received`](crate::Event::Received) as consumed.
     pub fn consumed(&mut self, n: usize) {
         self.consumed = n;
     }
 
-    /// From how grave on lines are logged; none: nothing is. At first everything is.
+    /// Sets the minimum log level; `None` disables logging. Initially everything is logged.
     pub fn set_log_level(&mut self, least: Option<Level>) {
         self.settings.least = least;
     }
 
-    /// Sets what is the process's business.
+    /// Updates the process-level settings.
     pub fn set_host(&mut self, settings: HostSettings) {
         self.settings.host = Some(settings);
     }
 
-    /// Announces that the `len` bytes after the consumed ones shall come as one
-    /// [`Event::Body`](crate::Event::Body).
+    /// Requests the `len` bytes after the consumed ones as one [`Event::Body`](crate::Event::Body).
     pub fn want(&mut self, len: usize) {
         self.want = Some(len);
     }
 
-    /// Whether output waits for the end of the turn (see the crate's documentation).
+    /// Sets whether output is held until the end of the event-loop iteration.
     pub fn hold_writes(&mut self, hold: bool) {
         self.hold = hold;
     }
 
-    /// Has connections stay whose other end has closed its sending side: see
+    /// Keeps connections open after the peer half-closes them; see
     /// [`Event::Finished`](crate::Event::Finished).
     pub fn keep_half_open(&mut self) {
         self.settings.half_open = true;
     }
 
-    /// Marks a connection to be written before all unmarked ones at the end of a turn, or takes
-    /// the mark away. The driver takes it away at the connection's end.
+    /// Sets whether `conn` is written before unmarked connections at the end of an iteration. The
+    /// driver clears the mark on close.
     pub fn set_first(&mut self, conn: ConnId, first: bool) {
         self.first.retain(|c| *c != conn);
         if first {
@@ -251,8 +249,8 @@ impl Out {
         }
     }
 
-    /// Says that background work waits: the driver then does not sleep. While there is other
-    /// work, it gets at most `percent` of the time; all idle time is its own in any case.
+    /// Reports pending background work, which keeps the driver from sleeping. The work gets all
+    /// idle time, and at most `percent` of the time under load.
     pub fn more_work(&mut self, percent: u8) {
         self.more_work = Some(percent);
     }
@@ -269,9 +267,8 @@ impl Out {
         }
     }
 
-    /// Bytes that the allocator has handed out, as of now; none where the driver cannot tell. The
-    /// one fact that a machine may look at in the middle of a turn, because a turn may change it a
-    /// lot: limits of memory are checked against it.
+    /// Currently allocated bytes, if the driver knows. This is the only statistic readable within
+    /// an iteration, because memory limits are checked against it and it can change quickly.
     #[inline]
     pub fn memory(&self) -> Option<u64> {
         self.memory.map(|read| read()).filter(|bytes| *bytes > 0)
@@ -291,7 +288,7 @@ impl Out {
         Ticket(self.tickets)
     }
 
-    /// Leaves a request for the driver.
+    /// Requests an action from the driver.
     pub fn act(&mut self, action: Action) {
         self.actions.push(action);
     }
@@ -308,7 +305,7 @@ impl Out {
         ticket
     }
 
-    /// Asks for a computation beside the machine; see [`Job::new`] for what `work` is given.
+    /// Runs `work` on another thread; see [`Job::new`] for its argument.
     pub fn offload(
         &mut self,
         work: impl FnOnce(&mut dyn FnMut()) -> Letter + Send + 'static,
@@ -316,7 +313,7 @@ impl Out {
         self.offload_job(Job::new(work))
     }
 
-    /// The same for a job that has been made.
+    /// Runs `job` on another thread.
     pub fn offload_job(&mut self, job: Job) -> Ticket {
         let ticket = self.ticket();
         self.act(Action::Offload { ticket, job });
@@ -360,12 +357,12 @@ impl Out {
 
 /// For drivers.
 impl Out {
-    /// What the machine has set since the last call.
+    /// Takes the settings changed since the last call.
     pub fn take_host(&mut self) -> Option<HostSettings> {
         self.settings.host.take()
     }
 
-    /// An empty one.
+    /// Creates an empty `Out`.
     pub fn new(stopwatch: Stopwatch) -> Self {
         Out {
             outputs: Vec::new(),
@@ -416,17 +413,17 @@ impl Out {
         into.append(&mut self.touched);
     }
 
-    /// Moves the connections of which [`Out::tell_drained`] was asked to the end of `into`.
+    /// Moves the connections passed to [`Out::tell_drained`] to the end of `into`.
     pub fn take_drained(&mut self, into: &mut Vec<ConnId>) {
         into.append(&mut self.drained);
     }
 
-    /// What [`Out::more_work`] said, if it was called; resets it.
+    /// Takes the share requested with [`Out::more_work`], if any.
     pub fn take_more_work(&mut self) -> Option<u8> {
         self.more_work.take()
     }
 
-    /// Whether output waits for the end of the turn.
+    /// Whether output is held until the end of the iteration.
     pub fn holds_writes(&self) -> bool {
         self.hold
     }
@@ -441,7 +438,7 @@ impl Out {
         self.first.contains(&conn)
     }
 
-    /// Which numbered gates are open.
+    /// The values up to which numbered barriers are open.
     pub fn opened(&self) -> Opened {
         self.opened
     }
@@ -452,7 +449,7 @@ impl Out {
         (&mut self.outputs[conn.0 as usize], &mut self.pool)
     }
 
-    /// Forgets everything of a connection that is over.
+    /// Discards all state of a closed connection.
     pub fn forget(&mut self, conn: ConnId) {
         let (output, pool) = self.output_of(conn);
         output.clear(pool);

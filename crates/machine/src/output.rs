@@ -4,7 +4,7 @@ use crate::Ticket;
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use core::ops::Range;
 
-/// What a reply may have to wait for.
+/// An output barrier: bytes queued after it are held until its condition is met.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Gate {
     /// A file operation, such as an fsync, has succeeded.
@@ -15,7 +15,7 @@ pub enum Gate {
     Replicated(u64),
 }
 
-/// Up to which numbers the gates that a machine opens itself are open.
+/// The values up to which numbered barriers are open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Opened {
     /// For [`Gate::Offset`].
@@ -30,9 +30,9 @@ enum Segment {
     Gate(Gate),
 }
 
-/// Output of one connection: own bytes, shared bytes and gates, in order.
+/// The output queue of one connection: owned bytes, shared bytes and barriers, in order.
 ///
-/// The usual case, a few own bytes written at once, touches only `tail`.
+/// The common case, a few owned bytes written at once, touches only `tail`.
 #[derive(Default)]
 pub struct Output {
     /// What comes before `tail`.
@@ -51,7 +51,7 @@ impl Output {
         self.queued
     }
 
-    /// Bytes of memory it takes, shared bytes that wait included.
+    /// Memory used by the queue in bytes, including pending shared bytes.
     pub fn footprint(&self) -> usize {
         self.queued + self.tail.capacity() - self.tail.len() + self.list()
     }
@@ -60,8 +60,8 @@ impl Output {
         self.segments.capacity() * size_of::<Segment>()
     }
 
-    /// Bytes of memory that would be free without this queue: its own buffers, and shared bytes
-    /// that nothing else refers to any more, of which it may need a small part.
+    /// Bytes that dropping the queue would free: its buffers, plus the full size of shared buffers
+    /// that nothing else references.
     pub fn exclusive(&self) -> usize {
         let pieces = self.segments.iter().map(|segment| match segment {
             Segment::Own(bytes) => bytes.capacity(),
@@ -116,7 +116,8 @@ impl Output {
         }
     }
 
-    /// Opens the gates at the front that `is_open` says are open; whether bytes can be written.
+    /// Removes the leading barriers for which `is_open` is true. Returns whether bytes are
+    /// writable.
     pub fn open_gates(&mut self, mut is_open: impl FnMut(Gate) -> bool) -> bool {
         while let Some(Segment::Gate(gate)) = self.segments.front() {
             if !is_open(*gate) {
@@ -127,12 +128,12 @@ impl Output {
         self.queued > 0
     }
 
-    /// Whether a closed gate is anywhere in the queue.
+    /// Whether the queue contains a barrier.
     pub fn is_gated(&self) -> bool {
         self.segments.iter().any(|s| matches!(s, Segment::Gate(_)))
     }
 
-    /// The bytes that may be written now, in order, up to the first gate.
+    /// The bytes that may be written now, up to the first barrier.
     pub fn writable(&self) -> impl Iterator<Item = &[u8]> {
         let mut skip = self.written;
         let gated = self.is_gated();
@@ -147,13 +148,12 @@ impl Output {
             .filter(|b| !b.is_empty())
     }
 
-    /// The whole queue when it is one plain run of bytes: the fast way to write.
+    /// The whole queue if it is one contiguous slice: the fast path for writing.
     pub fn plain(&self) -> Option<&[u8]> {
         self.segments.is_empty().then(|| &self.tail[self.written..])
     }
 
-    /// Takes note that the first `n` writable bytes have been written. An emptied buffer goes to
-    /// `pool` for the next connection.
+    /// Records that `n` bytes were written. Emptied buffers go to `pool` for reuse.
     pub fn advance(&mut self, mut n: usize, pool: &mut Vec<Vec<u8>>) {
         self.queued -= n;
         while let Some(front) = self.segments.front() {
@@ -184,8 +184,7 @@ impl Output {
         }
     }
 
-    /// Drops everything, as when the connection is gone. A buffer that was never taken may have
-    /// grown beyond what others need: it is not kept.
+    /// Discards all output. A non-empty buffer may have grown very large, so it is not pooled.
     pub fn clear(&mut self, pool: &mut Vec<Vec<u8>>) {
         self.segments.clear();
         self.end_list();
@@ -197,7 +196,7 @@ impl Output {
         }
     }
 
-    /// The list of pieces is empty: if it has been long, its memory is given back.
+    /// Frees the empty segment list if it has grown large.
     fn end_list(&mut self) {
         const KEEP: usize = 64;
         if self.segments.capacity() > KEEP {
@@ -210,7 +209,7 @@ impl Output {
 /// three times its content while it is reallocated.
 const PIECE: usize = 1 << 20;
 
-/// From how many written bytes on it pays to move the unwritten ones to the front.
+/// Written bytes from which the unwritten ones are moved to the front of the buffer.
 const COMPACT: usize = 64 * 1024;
 
 /// Keeps a few buffers of ordinary size; a huge one is returned to the allocator.

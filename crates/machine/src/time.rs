@@ -1,4 +1,4 @@
-//! Time as plain numbers, handed in by the driver.
+//! Time types. The driver supplies all values.
 
 use core::ops::{Add, Sub};
 
@@ -47,7 +47,7 @@ impl Span {
 }
 
 impl Instant {
-    /// How long `earlier` lies back; zero if it does not.
+    /// The time elapsed since `earlier`, or zero if that is later.
     pub const fn since(self, earlier: Instant) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }

@@ -1,4 +1,4 @@
-//! Listeners: accepting in bounded batches, and backing off when files run out.
+//! Listeners: accepting in bounded batches, and backing off when file descriptors run out.
 
 use crate::conn::Conn;
 use crate::driver::{Driver, LISTENERS, Later};
@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use rustix::net::{SocketFlags, acceptfrom_with};
 use std::net::SocketAddr;
 
-/// How long to wait when the process or the system has no file to spare.
+/// Delay before accepting again after EMFILE or ENFILE.
 const BACK_OFF: Span = Span::millis(100);
 
 /// A listening socket.
@@ -20,7 +20,7 @@ pub(crate) struct Listener {
     token: Token,
     fd: OwnedFd,
     on: ListenOn,
-    /// Accept again at this time, whether or not the system reports somebody.
+    /// When to call `accept` again, even without a readiness event.
     pub(crate) retry: Option<Instant>,
 }
 
@@ -55,7 +55,7 @@ impl<M: Machine> Driver<M> {
         });
     }
 
-    /// At which other addresses a listener stands, too.
+    /// The additional addresses to bind, and whether each is required.
     fn further(&self, first: SocketAddr) -> Vec<(SocketAddr, bool)> {
         let more = self.sockets.also_at.iter().filter(|(ip, _)| *ip != first.ip());
         more.map(|(ip, must)| (SocketAddr::new(*ip, first.port()), *must)).collect()
@@ -91,10 +91,10 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Accepts what waits at listener `index`.
+    /// Accepts pending connections on listener `index`.
     pub(crate) fn accept(&mut self, index: usize) {
         for _ in 0..TURN_CONNS {
-            // The machine may end the listener while we hand over what it brought.
+            // The state machine may close the listener while handling an accepted connection.
             let Some(Some(listener)) = self.listeners.get_mut(index) else { return };
             listener.retry = None;
             match acceptfrom_with(&listener.fd, SocketFlags::NONBLOCK | SocketFlags::CLOEXEC) {
@@ -108,12 +108,12 @@ impl<M: Machine> Driver<M> {
                     );
                     return;
                 }
-                // The peer gave up meanwhile, or a signal came: the next one may be fine.
+                // The peer aborted or a signal arrived; try the next connection.
                 Err(_) => {}
             }
         }
         if let Some(Some(listener)) = self.listeners.get_mut(index) {
-            // Not again within this turn, whose time this still is.
+            // Continue in the next iteration, not this one.
             listener.retry = Some(self.now.mono + Span(1));
         }
     }
@@ -125,7 +125,7 @@ impl<M: Machine> Driver<M> {
             ListenOn::Unix { path, .. } => Peer::Unix { path: path.clone() },
             ListenOn::Tcp(_) => {
                 net::tune(&fd, self.sockets.keepalive);
-                // Gone before it was looked at: nobody needs to hear of it.
+                // The connection is already gone; do not report it.
                 let Ok(peer) = net::peer(&fd) else { return };
                 peer
             }
@@ -136,7 +136,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Registers a connection with the poll and gives it a number.
+    /// Registers a connection with the poller and assigns its ID.
     pub(crate) fn adopt(&mut self, conn: Conn) -> Option<machine::ConnId> {
         let id = self.conns.next();
         let token = mio::Token(id.0 as usize);

@@ -1,4 +1,4 @@
-//! Carrying out what a machine asked for.
+//! Performs the actions that a state machine requests.
 
 use crate::clock::span;
 use crate::conn::Reads;
@@ -10,8 +10,8 @@ use machine::{Action, CloseReason, ConnId, Level, Machine};
 use std::time::Duration;
 
 impl<M: Machine> Driver<M> {
-    /// Carries out the actions of the last call, in order. What they bring about at once is handed
-    /// over later in the turn, never from here.
+    /// Performs the actions of the last call, in order. Resulting events are deferred to later in
+    /// the iteration.
     #[inline]
     pub(crate) fn perform_actions(&mut self) {
         if self.out.has_actions() {
@@ -108,8 +108,8 @@ impl<M: Machine> Driver<M> {
         self.drop_conn(id);
     }
 
-    /// Ends a connection for the machine, now or in one of the next turns: nothing more is read or
-    /// written.
+    /// Closes a connection for the state machine, in this iteration or a later one, without further
+    /// I/O.
     pub(crate) fn drop_conn(&mut self, id: ConnId) {
         if self.conns.may_end() {
             return self.end(id, CloseReason::Local);
@@ -124,7 +124,7 @@ impl<M: Machine> Driver<M> {
         self.conns.depart(id);
     }
 
-    /// Closes those whose time to write what was queued is over.
+    /// Closes the connections that did not flush their output within the linger time.
     #[cold]
     pub(crate) fn end_lingering(&mut self) {
         let now = self.now.mono;
@@ -134,7 +134,7 @@ impl<M: Machine> Driver<M> {
             let closing = self.conns.get(id).filter(|c| !c.dropped).and_then(|c| c.closing);
             self.closing |= closing.is_some_and(|until| until > now);
             if closing.is_some_and(|until| until <= now) {
-                (self.told.log)(Level::Verbose, "Closed a connection whose output was not taken");
+                (self.told.log)(Level::Verbose, "Closed a connection with unsent output");
                 self.drop_conn(id);
             }
         }

@@ -1,17 +1,16 @@
-//! jemalloc as the allocator of every program that drives machines.
+//! jemalloc as the global allocator of every program that uses this driver.
 //!
-//! It is built with size classes eight bytes apart (`LG_QUANTUM` 3, as Redis builds it): an entry
-//! of 56 bytes takes 56, not 64. Such a jemalloc aligns to eight bytes only unless told otherwise,
-//! so every request for more says so.
+//! As in Redis, size classes are eight bytes apart (`LG_QUANTUM` 3), so a 56-byte entry takes 56
+//! bytes, not 64. This build aligns to eight bytes by default, so larger alignments are requested
+//! explicitly.
 //!
-//! Transparent huge pages are asked for where the machine's thread keeps its data: nothing forks,
-//! so they cost no copying, and with millions of keys they halve the time spent on address
-//! translation. Other threads do not ask for them: to clear one can take a processor from a turn
-//! for milliseconds. So each thread has an arena of its own, also where there is a single
-//! processor, and large pieces come from there, too.
+//! The event-loop thread's data uses transparent huge pages: nothing forks, so they cause no
+//! copying, and with millions of keys they halve address translation time. Other threads avoid
+//! them, because zeroing one can take the CPU from the event loop for milliseconds. Each thread
+//! therefore has its own arena, even on a single CPU, which also serves large allocations.
 //!
-//! Invariant of this module: sizes and flags handed to jemalloc when freeing or growing are those
-//! of the layout that was handed to it when allocating.
+//! Invariant: the size and flags passed to jemalloc when freeing or growing are those of the layout
+//! used to allocate.
 
 mod ahead;
 mod counters;
@@ -24,7 +23,7 @@ use std::ptr::null_mut;
 use tikv_jemalloc_ctl::{epoch, raw, stats};
 use tikv_jemalloc_sys::{MALLOCX_ALIGN, MALLOCX_ZERO, mallctl, mallocx, rallocx, sdallocx};
 
-/// What jemalloc guarantees without being asked.
+/// jemalloc's default alignment.
 const NATURAL_ALIGN: usize = 8;
 
 struct Jemalloc;
@@ -32,8 +31,8 @@ struct Jemalloc;
 #[global_allocator]
 static GLOBAL: Jemalloc = Jemalloc;
 
-/// Read by jemalloc before the first allocation. `cache_oblivious` would add a page to each piece
-/// of 16 KiB or more, which `used_memory` does not show.
+/// Read by jemalloc before the first allocation. `cache_oblivious` would add a page to each
+/// allocation of 16 KiB or more, which `used_memory` does not show.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static CONFIGURATION: Text =
     Text(c"background_thread:false,narenas:16,oversize_threshold:0,cache_oblivious:false".as_ptr());
@@ -73,15 +72,13 @@ unsafe impl GlobalAlloc for Jemalloc {
     }
 }
 
-/// The allocator as drivers know it.
+/// The allocator interface for drivers.
 pub const ALLOCATOR: Allocator =
     Allocator { report, allocated: ahead::allocated, purge: ahead::purge };
 
-/// Bytes handed out, bytes in active pages, and bytes kept in physical memory, as of the last call.
-/// Zeros when the allocator does not tell.
+/// Allocated, active and resident bytes as of the previous call; zeros if unavailable.
 ///
-/// Adding them up can take a millisecond, so the thread that looks after memory does it, if there
-/// is one.
+/// Collecting them can take a millisecond, so the memory thread does it if there is one.
 fn report() -> [u64; 3] {
     ahead::last_report().unwrap_or_else(measure)
 }
@@ -89,8 +86,8 @@ fn report() -> [u64; 3] {
 fn measure() -> [u64; 3] {
     let read = || -> tikv_jemalloc_ctl::Result<[usize; 3]> {
         epoch::advance()?;
-        // What threads keep at hand for themselves counts as handed out otherwise.
-        // SAFETY: the name is terminated, and the figure is a `size_t`.
+        // Thread caches would otherwise count as allocated.
+        // SAFETY: the name is NUL-terminated, and the value is a `size_t`.
         let at_hand: usize = unsafe { raw::read(b"stats.arenas.4096.tcache_bytes\0")? };
         let allocated = stats::allocated::read()?.saturating_sub(at_hand);
         Ok([allocated, stats::active::read()?, stats::resident::read()?])
@@ -98,7 +95,7 @@ fn measure() -> [u64; 3] {
     read().map_or([0; 3], |figures| figures.map(|figure| figure as u64))
 }
 
-/// Has the allocator give unused pages back.
+/// Returns unused pages to the OS.
 fn purge() {
     let name = c"arena.4096.purge";
     // SAFETY: the name is terminated; it takes no value and gives none.

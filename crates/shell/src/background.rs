@@ -1,21 +1,20 @@
-//! How much background work a machine may do at the end of a turn.
+//! Budgets the background work that a state machine does at the end of an iteration.
 
 use machine::{Instant, Span};
 
-/// How long one portion of background work should take.
+/// Target duration of one slice of background work, in nanoseconds.
 const PORTION: u64 = 100_000;
-/// Never more units than this, whatever their price seems to be.
+/// Upper limit on units per slice, however cheap they seem.
 const MOST_UNITS: u32 = 1 << 20;
 
-/// Tunes the number of units, and shares time between background and other work.
+/// Tunes the units per slice and divides time between background and foreground work.
 ///
-/// While other events keep coming, the time spent on them earns background work its share as
-/// credit; a portion is handed out when the credit pays for it. In an idle turn it gets a full
-/// portion at no charge.
+/// Under load, time spent on events earns credit for background work, and a slice is granted when
+/// the credit covers it. An idle iteration grants a full slice for free.
 pub(crate) struct Background {
     /// The machine's last request, as a share in percent.
     wanted: Option<u8>,
-    /// How many units make a portion.
+    /// Units per slice.
     units: u32,
     /// Earned nanoseconds.
     credit: u64,
@@ -28,7 +27,7 @@ impl Background {
         Background { wanted: None, units: 1, credit: 0, granted: 0, busy: false }
     }
 
-    /// Takes note of what the machine asked for since the last turn's end.
+    /// Records the share that the state machine requested in this iteration.
     #[inline]
     pub(crate) fn ask(&mut self, percent: Option<u8>) {
         if percent.is_some() {
@@ -42,8 +41,7 @@ impl Background {
         self.wanted.is_some()
     }
 
-    /// How many units the machine gets at this turn's end, after `spent` on other work if the
-    /// turn was `busy`.
+    /// Returns the units to grant. In a `busy` iteration, `spent` is the time used by other work.
     #[inline]
     pub(crate) fn grant(&mut self, busy: bool, spent: Span) -> u32 {
         self.granted = match self.wanted.take() {
@@ -67,7 +65,7 @@ impl Background {
         (units as u32).min(self.units)
     }
 
-    /// Takes note of how long the machine took for what it was granted.
+    /// Records how long the granted work took.
     #[inline]
     pub(crate) fn took(&mut self, from: Instant, to: Instant) {
         if self.granted == 0 {
@@ -78,7 +76,7 @@ impl Background {
             self.credit = self.credit.saturating_sub(cost);
         }
         let fitting = u64::from(self.granted) * PORTION / cost;
-        // Faster down than up: one long portion is felt, many short ones are not.
+        // Shrink faster than grow: one long slice hurts latency, many short ones do not.
         let ceiling = self.units.saturating_mul(2).min(MOST_UNITS);
         let goal = fitting.clamp(1, u64::from(ceiling)) as u32;
         self.units =

@@ -33,7 +33,7 @@ pub(crate) fn fill(
 /// When a buffer of this length grows, the allocator returns its unused pages to the system.
 const LARGE: usize = 8 << 20;
 
-/// Bytes that a machine left unconsumed, kept until the next ones.
+/// Input that the state machine has not consumed yet.
 #[derive(Default)]
 pub(crate) struct Rest {
     pub(crate) bytes: Vec<u8>,
@@ -55,7 +55,7 @@ impl Rest {
         self.bytes.len() - self.start
     }
 
-    /// Puts a buffer back of which the first `start` bytes are done with.
+    /// Stores a buffer whose first `start` bytes are consumed.
     pub(crate) fn put(&mut self, bytes: Vec<u8>, start: usize) {
         (self.bytes, self.start) = (bytes, start);
         if self.len() == 0 {
@@ -78,7 +78,7 @@ impl Rest {
     }
 }
 
-/// An announced body while it arrives, in the allocation the machine will get.
+/// A partly received body, in the allocation that the state machine will get.
 pub(crate) struct Body {
     bytes: Arc<[MaybeUninit<u8>]>,
     /// How many of the first bytes have been written.
@@ -86,7 +86,7 @@ pub(crate) struct Body {
 }
 
 impl Body {
-    /// A body of `len` bytes of which the first have already come.
+    /// Creates a body of `len` bytes that starts with `arrived`.
     pub(crate) fn new(len: usize, arrived: &[u8]) -> Self {
         let mut body = Body { bytes: Arc::new_uninit_slice(len), filled: 0 };
         body.space()[..arrived.len()].write_copy_of_slice(arrived);
@@ -99,7 +99,7 @@ impl Body {
         &mut bytes[self.filled..]
     }
 
-    /// Reads at most `most` of the missing bytes. How many came, and how many were asked for.
+    /// Reads at most `most` missing bytes. Returns the number read and the number requested.
     pub(crate) fn fill(
         &mut self,
         most: usize,

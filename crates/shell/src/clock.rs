@@ -1,4 +1,4 @@
-//! Both clocks, and the stopwatch for reports.
+//! The monotonic and wall clocks, and the stopwatch for statistics.
 
 use crate::tsc;
 use machine::{Instant, Now, Span, Stopwatch, UnixMicros};
@@ -17,7 +17,7 @@ impl Clock {
         clock
     }
 
-    /// Reads both clocks anew.
+    /// Reads both clocks.
     #[inline]
     pub(crate) fn read(&mut self) -> Now {
         let wall = clock_gettime(ClockId::Realtime);
@@ -29,7 +29,7 @@ impl Clock {
     }
 }
 
-/// It goes on while the machine is suspended: what was promised for a while must end then, too.
+/// Keeps running while the host is suspended, so that leases still expire.
 #[cfg(target_os = "linux")]
 const MONOTONIC: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
@@ -42,13 +42,12 @@ pub(crate) fn monotonic() -> Instant {
     Instant(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
 }
 
-/// A length of time in the contract's own unit.
+/// Converts a `Duration` to a `Span`.
 pub(crate) fn span(duration: Duration) -> Span {
     Span(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// The best stopwatch of this machine: its time stamp counter where that runs evenly, the
-/// monotonic clock elsewhere.
+/// Returns the time stamp counter if it is invariant, otherwise the monotonic clock.
 pub fn stopwatch() -> Stopwatch {
     match tsc::rate() {
         Some(rate) => Stopwatch::Hardware(tsc::read, rate),

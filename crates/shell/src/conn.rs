@@ -1,12 +1,12 @@
-//! The connections of a driver, each under its number.
+//! A driver's connections, indexed by ID.
 
 use crate::buffer::{Body, Rest};
 use crate::stream::AnyStream;
 use machine::{ConnId, Instant, NetError, TURN_CONNS, Token};
 use std::collections::VecDeque;
 
-/// Up to this many kept bytes are copied in front of the next ones in the round's buffer; more of
-/// them stay in a buffer of the connection's own, which then grows.
+/// Up to this many unconsumed bytes are copied into the batch buffer ahead of new input; more stay
+/// in the connection's own buffer.
 pub(crate) const JOIN: usize = 4096;
 
 /// Whether a connection is read.
@@ -21,32 +21,32 @@ pub(crate) enum Reads {
 /// One connection.
 pub(crate) struct Conn {
     pub(crate) stream: AnyStream,
-    /// Set while it is being made; the machine does not know of it yet.
+    /// Set while connecting; the state machine does not know the connection yet.
     pub(crate) connecting: Option<Token>,
     /// Received and not consumed.
     pub(crate) rest: Rest,
-    /// An announced body that is arriving.
+    /// A requested body that is still arriving.
     pub(crate) body: Option<Body>,
     pub(crate) reads: Reads,
-    /// The rest is to be offered again though nothing new came.
+    /// Deliver the unconsumed bytes again even without new input.
     pub(crate) offer: bool,
-    /// In the list of those to be read next turn.
+    /// Queued to be read in the next iteration.
     pub(crate) ready: bool,
-    /// The system told of the end: read until it shows.
+    /// The poller reported a hang-up: read until EOF or an error.
     pub(crate) ending: bool,
-    /// The system takes no more output until it says so.
+    /// The socket buffer is full; wait for writability.
     pub(crate) blocked: bool,
-    /// In the list of those whose output waits for a gate.
+    /// In the list of connections whose output waits behind a barrier.
     pub(crate) gated: bool,
-    /// The machine asked to hear when all output is gone.
+    /// The state machine requested `Event::Drained`.
     pub(crate) tell_drained: bool,
     /// Writing failed: output is dropped, and what can be read is read.
     pub(crate) broken: Option<NetError>,
-    /// The machine closed it; until then queued output may still be written.
+    /// The state machine closed it; queued output may be written until this deadline.
     pub(crate) closing: Option<Instant>,
-    /// It is to end without more output, as soon as a turn has room for that.
+    /// To be closed without further output once an iteration's close limit allows.
     pub(crate) dropped: bool,
-    /// In the list of those whose end waits for a turn with room.
+    /// In the queue of deferred closes.
     pub(crate) departing: bool,
 }
 
@@ -77,21 +77,20 @@ impl Conn {
         self.reads == Reads::On && self.closing.is_none() && self.connecting.is_none()
     }
 
-    /// Whether it takes no part in a round: there is something to be done before it is read, or
-    /// too much is kept of it.
+    /// Whether it must be read outside a batch: it has pending work or too much unconsumed input.
     #[inline]
     pub(crate) fn is_read_alone(&self) -> bool {
         self.offer || self.body.is_some() || self.rest.len() > JOIN
     }
 }
 
-/// All connections. A number becomes free again only when [`Conns::recycle`] says so.
+/// The connection table. IDs are reused only after [`Conns::recycle`].
 pub(crate) struct Conns {
     slots: Vec<Option<Conn>>,
     free: Vec<ConnId>,
-    /// Numbers whose end the machine has heard of in this turn.
+    /// IDs whose close was reported in this iteration.
     over: Vec<ConnId>,
-    /// How many may still end in this turn, and which wait for the next ones.
+    /// Closes still allowed in this iteration, and those deferred to later ones.
     ends_left: usize,
     departing: VecDeque<ConnId>,
 }
@@ -109,7 +108,7 @@ impl Default for Conns {
 }
 
 impl Conns {
-    /// The number the next connection will have.
+    /// The ID of the next connection.
     pub(crate) fn next(&mut self) -> ConnId {
         if let Some(id) = self.free.last() {
             return *id;
@@ -133,19 +132,19 @@ impl Conns {
         self.slots.get_mut(id.0 as usize)?.as_mut()
     }
 
-    /// Takes a connection out; its number stays taken.
+    /// Removes a connection; its ID stays reserved.
     pub(crate) fn remove(&mut self, id: ConnId) -> Option<Conn> {
         let conn = self.slots.get_mut(id.0 as usize)?.take()?;
         self.ends_left = self.ends_left.saturating_sub(1);
         Some(conn)
     }
 
-    /// Whether one more may end in this turn.
+    /// Whether this iteration may close another connection.
     pub(crate) fn may_end(&self) -> bool {
         self.ends_left > 0
     }
 
-    /// Has a connection wait for a turn in which it may end.
+    /// Defers a close to a later iteration.
     #[cold]
     pub(crate) fn depart(&mut self, id: ConnId) {
         if let Some(conn) = self.get(id)
@@ -155,16 +154,17 @@ impl Conns {
         }
     }
 
-    /// Whether any waits for its end.
+    /// Whether any close is deferred.
     pub(crate) fn has_departing(&self) -> bool {
         !self.departing.is_empty()
     }
 
-    /// The next one that waits, if it may end in this turn; whether the machine dropped it.
+    /// The next deferred close that this iteration allows, and whether the state machine requested
+    /// it.
     pub(crate) fn next_departing(&mut self) -> Option<(ConnId, bool)> {
         while self.may_end() {
             let id = self.departing.pop_front()?;
-            // One that is gone may have left its number to another.
+            // The ID may have been reused by another connection.
             if let Some(conn) = self.get(id).filter(|conn| conn.departing) {
                 conn.departing = false;
                 return Some((id, conn.dropped));
@@ -173,25 +173,25 @@ impl Conns {
         None
     }
 
-    /// Whether the machine has heard of as many ends as it may in one turn.
+    /// Whether this iteration has reported the maximum number of closes.
     pub(crate) fn has_told_enough(&self) -> bool {
         self.over.len() >= TURN_CONNS
     }
 
-    /// The machine has heard of the end of `id`.
+    /// Records that the close of `id` was reported.
     pub(crate) fn retire(&mut self, id: ConnId) {
         self.over.push(id);
     }
 
-    /// Frees the retired numbers. Only between turns: within one, an event of the old connection
-    /// may still be at hand.
+    /// Frees the retired IDs. Call only between iterations: within one, an event of the old
+    /// connection may be pending.
     #[inline]
     pub(crate) fn recycle(&mut self) {
         self.free.append(&mut self.over);
         self.ends_left = TURN_CONNS;
     }
 
-    /// The numbers of all connections.
+    /// The IDs of all connections.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ConnId> {
         let ids = (0..self.slots.len() as u32).map(ConnId);
         ids.filter(|id| self.slots[id.0 as usize].is_some())

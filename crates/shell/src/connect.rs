@@ -28,7 +28,7 @@ pub(crate) struct Race {
 }
 
 impl<M: Machine> Driver<M> {
-    /// Takes on a socket that is being connected.
+    /// Registers a socket that is connecting.
     pub(crate) fn begin_to_connect(&mut self, token: Token, socket: Result<OwnedFd, Errno>) {
         if let Err(why) = self.adopt_connecting(token, socket) {
             self.later.push_back(Later::ConnectFailed(token, why));
@@ -84,7 +84,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// The system reports something about a connection in the making. Whether it stands now.
+    /// Handles a poll event of a connecting socket. Returns whether it is now connected.
     pub(crate) fn connected(&mut self, id: ConnId) -> bool {
         let Some(conn) = self.conns.get(id) else { return false };
         let Some(token) = conn.connecting else { return false };

@@ -1,7 +1,7 @@
-//! How threads beside the machine stay out of its way.
+//! Keeps background threads from delaying the event loop.
 //!
-//! Where processors are few, a thread that computes for long takes one from a turn, and a kernel
-//! that switches at its ticks only gives it back milliseconds later.
+//! With few CPUs, a CPU-bound thread preempts the event loop, and a tick-based scheduler switches
+//! back only milliseconds later.
 
 use crate::clock::monotonic;
 use crate::permitted;
@@ -13,8 +13,8 @@ use std::num::NonZeroU64;
 use std::thread;
 use std::time::Duration;
 
-/// Has the calling thread give way when there are more threads than processors: it can wait for
-/// some milliseconds, a turn cannot. Where that is not allowed, all are alike.
+/// Lowers the calling thread's priority, if permitted: it can wait for milliseconds, and the event
+/// loop cannot.
 pub(crate) fn give_way(nice: i32) {
     if permitted::scheduling() {
         // On Linux "this process" means the calling thread here.
@@ -24,32 +24,31 @@ pub(crate) fn give_way(nice: i32) {
     rest_shortly();
 }
 
-/// Makes the rests of the calling thread as short as they are meant.
+/// Reduces the calling thread's timer slack so that short sleeps stay short.
 pub(crate) fn rest_shortly() {
     let _ = set_current_timer_slack(NonZeroU64::new(1));
 }
 
-/// Lets others go first for so many microseconds.
+/// Sleeps for `micros` microseconds to let other threads run.
 pub(crate) fn rest(micros: u64) {
     thread::sleep(Duration::from_micros(micros));
 }
 
-/// The rests of a thread that computes for long: one after each [`Pauses::STRETCH`].
+/// Throttles a CPU-bound thread: one short sleep after each [`Pauses::STRETCH`].
 pub(crate) struct Pauses {
     since: Instant,
 }
 
 impl Pauses {
-    /// A turn that has to wait is late by so much.
+    /// The longest that the thread delays the event loop.
     const STRETCH: Span = Span::micros(200);
 
-    /// The thread has just begun.
+    /// Starts the first stretch.
     pub(crate) fn new() -> Self {
         Pauses { since: monotonic() }
     }
 
-    /// A good moment: rests if one is due. To yield would cost the thread its share of the
-    /// processor.
+    /// Sleeps if a pause is due. Yielding instead would forfeit the thread's CPU share.
     pub(crate) fn pause(&mut self) {
         if monotonic().since(self.since) > Self::STRETCH {
             rest(10);
@@ -58,7 +57,7 @@ impl Pauses {
     }
 }
 
-/// The thread that runs the machine, whose turns others should not stop.
+/// Identifies the event-loop thread.
 #[derive(Clone, Copy)]
 pub(crate) struct MachineThread(Pid);
 
@@ -73,7 +72,7 @@ impl MachineThread {
         self.0 == gettid()
     }
 
-    /// Whether it would run on this very processor if the calling thread did not.
+    /// Whether the event loop is runnable and waiting for the caller's CPU.
     pub(crate) fn waits_here(self) -> bool {
         let path = format!("/proc/self/task/{}/stat", self.0);
         let Ok(stat) = fs::read_to_string(path) else { return false };
@@ -81,7 +80,7 @@ impl MachineThread {
     }
 }
 
-/// The processor of a thread that could run; the format is that of proc(5), `/proc/pid/stat`.
+/// Parses `/proc/pid/stat` (proc(5)) and returns the CPU of a runnable thread.
 fn runnable_on(stat: &str) -> Option<usize> {
     // The name, in brackets, may hold anything.
     let (_, fields) = stat.rsplit_once(") ")?;

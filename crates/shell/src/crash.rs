@@ -1,11 +1,10 @@
-//! The report that a dying process leaves in its log.
+//! Writes a crash report to the log on a fatal signal.
 //!
-//! The handler runs in a process whose state is anyhow: it allocates nothing, takes no lock and
-//! calls only what may be called in a signal handler, so its lines carry no date.
+//! The process may be in any state, so the handler does not allocate or lock and calls only
+//! async-signal-safe functions. Its lines therefore have no date.
 //!
-//! The invariant of this module: the handler reads only atomics that are set before it is
-//! installed, writes only to the file they name, and every pointer it hands to the C library
-//! points to a live local value.
+//! Invariants: the handler reads only atomics set before it is installed and writes only to the
+//! file they name; every pointer passed to libc points to a live local value.
 
 use machine::Crash;
 use std::ffi::CString;
@@ -17,15 +16,15 @@ use std::path::Path;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicPtr, Ordering::Relaxed};
 
-/// Where the report goes: the name of a file, which is never freed; null: standard output.
+/// Path of the log file, never freed; null for standard output.
 static LOG: AtomicPtr<libc::c_char> = AtomicPtr::new(ptr::null_mut());
 
 const SIGNALS: [i32; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGABRT];
-/// The most calls that the report lists.
+/// Maximum number of stack frames in the report.
 const FRAMES: usize = 64;
 
-/// Reports go to the file at `path`, or to standard output. It is opened when there is something to
-/// report: by then it may have been moved away.
+/// Sends reports to `path`, or to standard output. The file is opened at crash time, because it may
+/// have been rotated.
 pub fn log_at(path: Option<&Path>) -> io::Result<()> {
     let Some(path) = path else { return Ok(()) };
     let path = std::path::absolute(path)?;
@@ -33,10 +32,10 @@ pub fn log_at(path: Option<&Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// From now on a crash leaves a report in the log, or does not.
+/// Enables or disables crash reports.
 ///
 /// # Errors
-/// When the system refuses the handler.
+/// If the signal handler cannot be installed.
 pub fn report(wanted: bool) -> io::Result<()> {
     static REPORTS: AtomicBool = AtomicBool::new(false);
     if REPORTS.swap(wanted, Relaxed) == wanted {
@@ -50,7 +49,7 @@ pub fn report(wanted: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Ends the process by this fault.
+/// Crashes the process with the signal for `how`.
 pub(crate) fn happen(how: Crash) {
     let signal = match how {
         Crash::Segfault => libc::SIGSEGV,
@@ -107,14 +106,14 @@ extern "C" fn handle(signal: i32, info: *const libc::siginfo_t, _context: *const
         libc::backtrace_symbols_fd(frames.as_ptr(), count as i32, log);
     }
     line.text("\n=== REDIS BUG REPORT END. Make sure to include from START to END. ===\n\n");
-    line.text("       This is a fault of Holdfast: please report it with the lines above.\n");
+    line.text("       This is a bug in Holdfast: please report it with the lines above.\n");
     line.send(log);
     // The handler is gone by now: this ends the process as the fault would have.
     // SAFETY: raising a signal touches no memory of ours.
     unsafe { libc::raise(signal) };
 }
 
-/// What a signal is called; `strsignal` may not be used in a handler.
+/// The name of a signal; `strsignal` is not async-signal-safe.
 fn name(signal: i32) -> &'static str {
     match signal {
         libc::SIGSEGV => "SIGSEGV",
@@ -138,7 +137,7 @@ fn open_log() -> RawFd {
     if file < 0 { libc::STDOUT_FILENO } else { file }
 }
 
-/// Addresses of the calls that led here; how many.
+/// Fills `frames` with return addresses and returns their number.
 #[cfg(target_env = "gnu")]
 fn stack(frames: &mut [*mut libc::c_void]) -> usize {
     // SAFETY: the C library fills in at most as many frames as there is room for.
@@ -161,7 +160,7 @@ impl Line {
         Line { bytes: [0; 256], len: 0 }
     }
 
-    /// What Redis's lines from a signal handler begin with: process, who speaks, and the time.
+    /// Appends Redis's prefix for signal-handler lines: pid, `signal-handler` and the time.
     fn head(&mut self) -> &mut Self {
         // SAFETY: neither touches memory of ours.
         let (pid, now) = unsafe { (libc::getpid(), libc::time(ptr::null_mut())) };

@@ -1,4 +1,4 @@
-//! The loop that runs a machine.
+//! The event loop that runs a state machine.
 
 use crate::accept::Listener;
 use crate::background::Background;
@@ -22,18 +22,18 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Poll tokens: below this, the number of a connection; from this on, a listener.
+/// Poll tokens below this are connection IDs; the others are listeners.
 pub(crate) const LISTENERS: usize = 1 << 32;
 const WAKER: mio::Token = mio::Token(usize::MAX - 1);
 const SIGNALS: mio::Token = mio::Token(usize::MAX - 2);
 /// How many events one poll takes.
 const EVENTS: usize = 1024;
 const VITALS_EVERY: Span = Span::millis(100);
-/// A turn that has read for so long ends, and the next one goes on with the connections that were
-/// ready: replies need not wait until all of them have been read.
+/// An iteration ends after reading for this long, so that replies do not wait for all ready
+/// connections. The next iteration continues with them.
 const LONG_TURN: Span = Span::micros(500);
 
-/// An event that came about while another one was handled.
+/// An event raised while another was being handled, and deferred.
 pub(crate) enum Later {
     Closed(ConnId, CloseReason),
     Drained(ConnId),
@@ -43,14 +43,14 @@ pub(crate) enum Later {
     ConnectFailed(Token, NetError),
 }
 
-/// What sockets are made with (see [`Options`]), and the attempts that have several addresses.
+/// Socket settings from [`Options`], and the connection attempts with several addresses.
 pub(crate) struct Sockets {
     pub(crate) keepalive: Option<Duration>,
     pub(crate) also_at: Vec<(IpAddr, bool)>,
     pub(crate) races: BTreeMap<Token, Race>,
 }
 
-/// What lies outside the driver and is told things, or asked.
+/// The driver's callbacks into the rest of the program.
 pub(crate) struct Told {
     pub(crate) log: LogSink,
     pub(crate) role: Option<crate::Role>,
@@ -58,7 +58,7 @@ pub(crate) struct Told {
     pub(crate) memory: Option<Allocator>,
 }
 
-/// Runs one machine on the calling thread.
+/// Runs one state machine on the calling thread.
 pub struct Driver<M: Machine> {
     pub(crate) machine: M,
     pub(crate) out: Out,
@@ -67,23 +67,23 @@ pub struct Driver<M: Machine> {
     pub(crate) poll: Poll,
     pub(crate) conns: Conns,
     pub(crate) listeners: Vec<Option<Listener>>,
-    /// What connections have sent and the machine has not been handed yet.
+    /// Input that has been read but not yet delivered.
     pub(crate) round: Round,
     /// To be read, in this order.
     pub(crate) ready: VecDeque<ConnId>,
     /// With new output.
     pub(crate) touched: Vec<ConnId>,
-    /// With output left after their share of this turn.
+    /// With output left after reaching this iteration's write limit.
     pub(crate) unwritten: Vec<ConnId>,
-    /// With output behind a closed gate.
+    /// With output behind a closed barrier.
     pub(crate) gated: Vec<ConnId>,
-    /// Asked to be told when all output is gone.
+    /// Waiting for `Event::Drained`.
     pub(crate) asked: Vec<ConnId>,
     /// Whether any connection is being closed after its output.
     pub(crate) closing: bool,
     pub(crate) later: VecDeque<Later>,
     pub(crate) actions: Vec<Action>,
-    /// File operations that have not succeeded: their gates are closed.
+    /// File operations that have not succeeded, so their barriers are closed.
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gates_moved: bool,
     pub(crate) opened: machine::Opened,
@@ -103,7 +103,8 @@ pub struct Driver<M: Machine> {
 }
 
 impl<M: Machine> Driver<M> {
-    /// A driver with its threads, at rest. Letters to its address are kept from now on.
+    /// Creates a driver and its threads without running it. Messages to its address are queued from
+    /// now on.
     pub fn new(machine: M, options: Options) -> io::Result<Self> {
         let poll = Poll::new()?;
         let (notifier, notes) = notes(Waker::new(poll.registry(), WAKER)?);
@@ -159,8 +160,8 @@ impl<M: Machine> Driver<M> {
         })
     }
 
-    /// Runs the machine until it asks to exit; its exit status. File operations it asked for are
-    /// finished first.
+    /// Runs the state machine until it exits, finishes pending file operations, and returns the
+    /// exit status.
     pub fn run(&mut self) -> io::Result<i32> {
         self.now = self.clock.read();
         self.call(Event::Started);
@@ -182,20 +183,20 @@ impl<M: Machine> Driver<M> {
         Ok(self.exit.unwrap_or_default())
     }
 
-    /// Hands one event over and sees to what came of it.
+    /// Delivers one event and processes the resulting actions and output.
     pub(crate) fn call(&mut self, event: Event<'_>) {
         self.machine.handle(self.now, event, &mut self.out);
         self.after_call();
     }
 
-    /// Carries out what the last call left.
+    /// Processes the actions and output of the last call.
     #[inline]
     pub(crate) fn after_call(&mut self) {
         self.perform_actions();
         self.answer();
     }
 
-    /// Writes what the last calls queued, unless that has to wait for the end of the turn.
+    /// Writes queued output, unless it is held until the end of the iteration.
     #[inline]
     pub(crate) fn answer(&mut self) {
         if !self.out.holds_writes() {
@@ -203,7 +204,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// How long to wait for something to happen; none: until it does.
+    /// The poll timeout; `None` waits indefinitely.
     fn patience(&mut self) -> Option<Duration> {
         let at_once = !self.ready.is_empty()
             || !self.later.is_empty()
@@ -218,7 +219,7 @@ impl<M: Machine> Driver<M> {
             until = until.min(deadline);
         }
         if self.closing {
-            // Lingering connections are looked at often enough, not to the millisecond.
+            // Linger deadlines need only coarse precision.
             until = until.min(self.now.mono + Span::millis(100));
         }
         for listener in self.listeners.iter().flatten() {
@@ -229,7 +230,7 @@ impl<M: Machine> Driver<M> {
         Some(Duration::from_nanos(until.since(monotonic()).0))
     }
 
-    /// Hands over what is ready; whether that was anything.
+    /// Delivers everything that is ready. Returns whether there was anything.
     fn intake(&mut self, events: &Events) -> bool {
         let mut busy = !events.is_empty() || !self.ready.is_empty();
         for event in events {
@@ -248,7 +249,7 @@ impl<M: Machine> Driver<M> {
         busy | self.take_timed()
     }
 
-    /// Reads from each connection in the list once, in as many turns as that takes.
+    /// Reads each ready connection once, over as many iterations as needed.
     fn read_ready(&mut self) {
         self.round.since = monotonic();
         let mut left = self.ready.len();
@@ -268,7 +269,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Whether this turn has read for long enough.
+    /// Whether this iteration has used up its reading time.
     #[inline]
     pub(crate) fn is_long_turn(&self) -> bool {
         monotonic().since(self.round.since) > LONG_TURN
@@ -325,7 +326,7 @@ impl<M: Machine> Driver<M> {
         self.signals = Some(signals);
     }
 
-    /// Hands over what time or earlier calls brought about; whether that was anything.
+    /// Delivers timer and deferred events. Returns whether there were any.
     fn take_timed(&mut self) -> bool {
         let mut busy = !self.later.is_empty();
         for index in 0..self.listeners.len() {
@@ -349,7 +350,8 @@ impl<M: Machine> Driver<M> {
             self.send_vitals();
         }
         self.take_later();
-        // After all input: who was heard of in this very turn has not been silent for too long.
+        // After all input, so that a peer whose message arrived in this iteration does not time
+        // out.
         if self.machine.deadline().is_some_and(|at| at <= self.now.mono) {
             busy = true;
             self.call(Event::Wake);
@@ -358,7 +360,7 @@ impl<M: Machine> Driver<M> {
         busy
     }
 
-    /// Ends those that have waited for a turn with room.
+    /// Performs deferred closes.
     #[cold]
     fn let_depart(&mut self) {
         for _ in 0..TURN_CONNS {
@@ -366,14 +368,14 @@ impl<M: Machine> Driver<M> {
             if dropped {
                 self.end(id, CloseReason::Local);
             } else {
-                // What it sent before its end comes first.
+                // Deliver its remaining input first.
                 self.read(id);
                 self.hand_over_round();
             }
         }
     }
 
-    /// Hands over what earlier calls brought about; what comes of that waits for the next round.
+    /// Delivers deferred events. Events that these cause wait for the next pass.
     fn take_later(&mut self) {
         for _ in 0..self.later.len() {
             let Some(later) = self.later.pop_front() else { return };
@@ -418,7 +420,7 @@ impl<M: Machine> Driver<M> {
     fn end_turn(&mut self, busy: bool) {
         self.background.ask(self.out.take_more_work());
         let began = self.now.mono;
-        // A process that was stopped in mid-turn must see it here, before its replies leave.
+        // A process that was paused mid-iteration must notice before its replies are sent.
         self.now = self.clock.read();
         let before = self.now.mono;
         let units = self.background.grant(busy, before.since(began));
@@ -432,7 +434,7 @@ impl<M: Machine> Driver<M> {
         self.vitals.max_turn_us = self.vitals.max_turn_us.max(turn);
     }
 
-    /// Does as far as the system allows what the machine wants of the process.
+    /// Applies the state machine's process settings, as far as the OS allows.
     pub(crate) fn obey(&mut self, settings: HostSettings) {
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
         let _ = crash::report(settings.crash_log);
@@ -442,12 +444,12 @@ impl<M: Machine> Driver<M> {
         let _ = sys::raise_open_files(u64::from(settings.connections) + sys::SPARE_FILES);
     }
 
-    /// Ends a connection; the machine hears of it later in the turn.
+    /// Closes a connection; `Event::Closed` follows later in the iteration.
     pub(crate) fn end(&mut self, id: ConnId, why: CloseReason) {
         let Some(mut conn) = self.conns.remove(id) else { return };
         let local = conn.closing.is_some();
         if local {
-            // Unread input would turn our end into a reset, which may cost the peer our last bytes.
+            // Closing with unread input sends a reset, which may discard the last bytes sent.
             let _ = crate::buffer::fill(&mut Vec::new(), 64 * 1024, &mut conn.stream);
         }
         let why = if local { CloseReason::Local } else { why };

@@ -1,7 +1,7 @@
-//! The thread that works on files, one operation after the other. Logs have their own: see `logs`.
+//! The file I/O thread, which performs operations sequentially. The AOF has its own: see `logs`.
 //!
-//! Its messages are waited for, so it does not give way to the machine; instead it does in small
-//! steps what would keep a processor busy for long.
+//! The state machine waits for its results, so it keeps normal priority and splits CPU-heavy work
+//! into small steps instead.
 
 use crate::allocator::counted;
 use crate::courtesy::{rest, rest_shortly};
@@ -22,22 +22,21 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
-/// After so many bytes the thread rests.
+/// The thread sleeps after writing this many bytes.
 const STRETCH: usize = 128 << 10;
-/// For so many microseconds, about as long as it takes to write them: the thread takes a processor
-/// from others when it wakes, and they shall have half of it.
+/// Sleep time in microseconds, about the time to write them: the thread preempts others when it
+/// wakes, and this leaves them half the CPU.
 const REST: u64 = 100;
-/// The disk begins with what was written when it is so much; otherwise the next `Sync` would have
-/// to prepare all of it.
+/// Writeback starts after this many bytes, so that the next `Sync` does not have to do it all.
 const BATCH: usize = 1 << 20;
 
-/// The driver's end.
+/// The driver's handle to the file threads.
 pub(crate) struct Files {
-    /// To the thread for all files, and to the one for logs.
+    /// Channels to the general file thread and to the AOF thread.
     senders: Option<[Sender<(Ticket, FileOp)>; 2]>,
-    /// The logs that are open.
+    /// The files opened with `OpenMode::Log`.
     logs: BTreeSet<FileId>,
-    /// Hangs up when the threads have done everything.
+    /// Disconnects when the threads have finished.
     done: Receiver<()>,
 }
 
@@ -50,8 +49,8 @@ impl Files {
         let (beginning, begun) = channel::<()>();
         thread::Builder::new().name("files".into()).spawn(move || {
             let _guard = AbortOnPanic;
-            // The system does not end a thread that waits for a disk. With files of its own it
-            // holds no socket meanwhile, and the peers of a killed process hear of that at once.
+            // A thread blocked on disk cannot be killed. With its own descriptor table it holds no
+            // sockets, so peers notice a killed process at once.
             have_own_files();
             drop(beginning);
             rest_shortly();
@@ -72,13 +71,13 @@ impl Files {
                 }
             });
         })?;
-        // Nothing is ever sent: it ends when the thread has its files. What is opened later, such
-        // as a socket, is not among them.
+        // Nothing is sent: this returns once the thread has its own descriptor table, which then
+        // excludes sockets opened later.
         let _ = begun.recv();
         Ok(Files { senders: Some([sender, for_logs]), logs: BTreeSet::new(), done })
     }
 
-    /// Asks for an operation; its end is reported by a note.
+    /// Submits an operation; its completion arrives as a `Note`.
     pub(crate) fn ask(&mut self, ticket: Ticket, op: FileOp) {
         let of_log = match &op {
             FileOp::Open { file, mode: OpenMode::Log, .. } => {
@@ -96,7 +95,7 @@ impl Files {
         sent.expect("the thread lives as long as this end");
     }
 
-    /// Waits until everything asked for is done.
+    /// Waits for all submitted operations.
     pub(crate) fn finish(&mut self) {
         self.senders = None;
         // Nothing is ever sent: it ends with an error, once the other end is gone. A panic over
@@ -108,12 +107,12 @@ impl Files {
 struct Worker {
     folder: PathBuf,
     open: BTreeMap<FileId, File>,
-    /// What is asked of logs, until there is a first one and a thread for it.
+    /// Operations for the AOF thread, which starts when the first such file is opened.
     logs: Option<Receiver<(Ticket, FileOp)>>,
     work: logs::Work,
-    /// Bytes written since the last rest.
+    /// Bytes written since the last sleep.
     unrested: usize,
-    /// Bytes written since the disk last began.
+    /// Bytes written since writeback was last started.
     unbegun: usize,
 }
 
@@ -166,10 +165,10 @@ impl Worker {
         Ok(FileOutput::Done)
     }
 
-    /// Copies a file, or gives it a second name if `may_link` and that is possible.
+    /// Hard-links a file if `may_link` and linking works; otherwise copies it.
     fn duplicate(&self, from: &str, to: &str, may_link: bool) -> io::Result<()> {
         let (from, to) = (self.folder.join(from), self.folder.join(to));
-        // What stands there is of an attempt that came to nothing.
+        // An existing file is left over from a failed attempt.
         let _ = fs::remove_file(&to);
         if !may_link || fs::hard_link(&from, &to).is_err() {
             fs::copy(&from, &to)?;
@@ -228,12 +227,12 @@ impl Worker {
     }
 }
 
-/// Drops from memory, in steps, what the system keeps there of a file that is about to be replaced:
-/// it would do so at one go. Whoever still reads the file gets it from the disk.
+/// Evicts a file that is about to be replaced from the page cache in steps; the kernel would do it
+/// all at once. Remaining readers get it from disk.
 fn forget(path: &Path) {
     /// Takes about as long as writing [`STRETCH`] bytes.
     const STEP: u64 = 2 << 20;
-    // To open what is no file may take for ever.
+    // Opening a special file may block forever.
     let Ok(true) = fs::metadata(path).map(|metadata| metadata.is_file()) else { return };
     let Ok(file) = File::open(path) else { return };
     let len = file.metadata().map_or(0, |metadata| metadata.len());
@@ -243,7 +242,8 @@ fn forget(path: &Path) {
     }
 }
 
-/// Writes over a file; if that fails, what was there is written back, for which there is room.
+/// Overwrites a file in place. On failure, restores the old content, whose space is still
+/// allocated.
 fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
     let old = fs::read(path)?;
     let write = |data: &[u8]| {
@@ -255,8 +255,8 @@ fn overwrite(path: &Path, data: &[u8]) -> io::Result<()> {
     write(data).inspect_err(|_| drop(write(&old)))
 }
 
-/// Replaces a file as a whole: at any moment a crash leaves the old or the new content. Where a
-/// link leads to it, the link stays; whoever could not read the old one cannot read the new one.
+/// Replaces a file atomically: a crash leaves the old or the new content. Keeps symlinks and does
+/// not widen read permissions.
 fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
     let target = fs::canonicalize(path);
     let path = target.as_deref().unwrap_or(path);
@@ -274,7 +274,7 @@ fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
         fs::rename(&temporary, path)
     })();
     if written.is_err() {
-        // What went wrong matters more than what is left of it.
+        // Report the original error, not a failure to clean up.
         let _ = fs::remove_file(&temporary);
     }
     written.and_then(|()| sync_folder_of(path))
@@ -286,7 +286,7 @@ fn sync_folder_of(path: &Path) -> io::Result<()> {
         _ => Path::new("."),
     };
     match File::open(folder)?.sync_all() {
-        // Some network and FUSE file systems have no such thing for folders.
+        // Some network and FUSE file systems cannot fsync a directory.
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::INVAL | Errno::BADF)) => {
             Ok(())
         }
@@ -303,7 +303,7 @@ pub(crate) fn describe(error: io::Error) -> FileError {
         ErrorKind::WouldBlock => FileErrorKind::Locked,
         _ => FileErrorKind::Other,
     };
-    // The library appends the error number; Redis logs the system's words alone.
+    // `io::Error` appends the error number; Redis logs only the text.
     let mut text = error.to_string();
     if let Some(end) = text.find(" (os error") {
         text.truncate(end);

@@ -1,19 +1,19 @@
-//! A process that keeps the memory of this one until its sockets are closed.
+//! A helper process that makes a killed server's sockets close before its memory is freed.
 //!
-//! A kernel that ends a process frees its memory first and closes its files last. For 8 GiB in
-//! small pages that takes half a second, and for so long peers believe that a killed server lives.
-//! But memory is freed by the last process that has it. The keeper shares this process's memory and
-//! none of its files, and waits until this process is gone, sockets and all.
+//! On exit the kernel frees memory first and closes files last. For 8 GiB in small pages that takes
+//! half a second, during which peers think the server is alive. But memory is freed by the last
+//! process that uses it. The keeper shares this process's address space but none of its files, and
+//! waits until this process has fully exited.
 //!
-//! Who looks for servers must find one, with its memory counted once. So the keeper's first thread
-//! ends at once, and a second one waits: to the system that is a process without a program, a
-//! command line and memory of its own, called `memory-keeper`. Signals that can be held back do not
-//! end it, since whoever ends a service sends them to all its processes.
+//! Monitoring tools must see one server, with its memory counted once. So the keeper's first thread
+//! exits at once and a second one waits: the kernel then shows a process named `memory-keeper`
+//! without an executable, command line or memory. It blocks all signals that it can, because
+//! service managers signal every process of a service.
 //!
-//! Invariant of this module: the keeper runs on stacks that are used once and never freed, with all
-//! signals blocked. Beside them it reads one number that was set before, and writes nothing but the
-//! C library's `errno` when a call fails; calls that may fail are made only while the thread whose
-//! `errno` it is stands still.
+//! Invariants: the keeper runs on stacks that are used once and never freed, with all signals
+//! blocked. Apart from them it reads one number that was set earlier, and writes only libc's
+//! `errno` when a call fails; calls that may fail are made only while the thread that owns that
+//! `errno` is suspended.
 
 use crate::permitted;
 use rustix::process::{Pid, PidfdFlags, Signal, getpid, kill_process, pidfd_open};
@@ -25,7 +25,7 @@ use std::os::fd::AsRawFd;
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering::Relaxed};
 
-/// A process with less memory is gone soon enough: to free this much takes ten milliseconds.
+/// Resident size from which a keeper is started. Freeing this much takes 10 ms.
 const WORTH_IT: u64 = 128 << 20;
 
 /// The keeper's process id; 0: there is none.
@@ -34,8 +34,7 @@ static KEEPER: AtomicI32 = AtomicI32::new(0);
 /// How many files the keeper must close one by one; 0: the system closes ranges.
 static FILES: AtomicU32 = AtomicU32::new(0);
 
-/// Sees to it that there is a keeper if this process has so much memory. Where the system cannot or
-/// may not do that, peers hear of a sudden end later.
+/// Starts the keeper once `resident` is large enough. If that fails, peers notice a crash later.
 pub(crate) fn keep(resident: u64) {
     static TRIED: AtomicBool = AtomicBool::new(false);
     if resident >= WORTH_IT && !TRIED.load(Relaxed) && !TRIED.swap(true, Relaxed) {
@@ -44,8 +43,8 @@ pub(crate) fn keep(resident: u64) {
     }
 }
 
-/// Ends the keeper, before an orderly end that closes the sockets itself. Whoever inherits the
-/// children of this process may not look after them, so none is left.
+/// Kills and reaps the keeper before a clean shutdown, which closes the sockets itself. The process
+/// that would inherit it may not reap children.
 pub(crate) fn end() {
     let Some(keeper) = Pid::from_raw(KEEPER.swap(0, Relaxed)) else { return };
     let _ = kill_process(keeper, Signal::KILL);
@@ -55,7 +54,7 @@ pub(crate) fn end() {
     {}
 }
 
-/// Starts the keeper, which must happen once at most; its process id.
+/// Starts the keeper and returns its pid. Call at most once.
 fn start() -> io::Result<i32> {
     let this = pidfd_open(getpid(), PidfdFlags::empty())?;
     // SAFETY: no pointer is handed over, and no file has such a number.
@@ -79,8 +78,7 @@ fn start() -> io::Result<i32> {
     if pid > 0 { Ok(pid) } else { Err(error) }
 }
 
-/// How many files the table of this process has room for; the format is that of proc(5),
-/// `/proc/pid/status`.
+/// The size of the descriptor table, from `/proc/pid/status` (proc(5)).
 fn room_for_files() -> Option<u32> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|line| line.strip_prefix("FDSize:")?.trim().parse().ok())
@@ -129,7 +127,7 @@ extern "C" fn second(this: *mut c_void) -> c_int {
     0
 }
 
-/// Room for a thread that calls next to nothing.
+/// A small stack for a keeper thread.
 #[repr(align(16))]
 struct Stack(UnsafeCell<[u8; Stack::SIZE]>);
 
@@ -146,7 +144,7 @@ impl Stack {
         Stack(UnsafeCell::new([0; Stack::SIZE]))
     }
 
-    /// Where a stack begins that grows downwards.
+    /// The initial stack pointer; the stack grows downwards.
     fn top(&self) -> *mut c_void {
         // SAFETY: the end of the array that it points into.
         unsafe { self.0.get().cast::<u8>().add(Stack::SIZE).cast() }

@@ -1,13 +1,13 @@
-//! The driver on a real system: the only room with sockets, files, clocks, threads and signals.
+//! The production driver: it owns the sockets, files, clocks, threads and signals.
 //!
-//! A [`Driver`] owns one [`Machine`](machine::Machine) and runs it on the calling thread, keeping
-//! the promises listed in the documentation of crate `machine`. Several drivers in one process run
-//! on threads of their own and reach each other through a [`Post`].
+//! A [`Driver`] runs one [`Machine`](machine::Machine) on the calling thread, with the guarantees
+//! documented in the `machine` crate. Several drivers in one process run on separate threads and
+//! exchange messages through a [`Post`].
 //!
-//! One turn: poll, read both clocks, hand over what is ready (what came from other threads, then
-//! connections in rounds, then the deadline), `TurnEnd`, write. Where reading takes longer than
-//! half a millisecond, there is a `TurnEnd` in between. Other threads move bytes (files, look-ups,
-//! offloaded jobs) and report through one channel; they never touch a machine.
+//! One event-loop iteration: poll, read both clocks, deliver what is ready (messages from other
+//! threads, connections in batches, then the deadline), deliver `TurnEnd`, write. If reading takes
+//! more than half a millisecond, an extra `TurnEnd` splits it. Other threads do file I/O, DNS
+//! lookups and offloaded jobs and report through one channel; they never touch a state machine.
 #![allow(unsafe_code)]
 
 mod accept;

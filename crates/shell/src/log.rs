@@ -1,4 +1,4 @@
-//! Log lines as Redis writes them.
+//! Writes the server log in Redis's format.
 
 use crate::sys;
 use machine::Level;
@@ -12,8 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// The letter of a process in its log lines, shared with whoever changes it: `M` a primary, `S` a
-/// replica, `X` a Sentinel, `C` a child.
+/// The shared role letter of log lines: `M` primary, `S` replica, `X` Sentinel, `C` child.
 #[derive(Clone)]
 pub struct Role(Arc<AtomicU8>);
 
@@ -55,7 +54,7 @@ impl RedisLog {
         Ok(RedisLog { file: Some(file), role, least, line: String::new() })
     }
 
-    /// Writes one line, if it is grave enough.
+    /// Writes one line if `level` is enabled.
     pub fn write(&mut self, level: Level, text: &str) {
         if level < self.least {
             return;
@@ -63,14 +62,14 @@ impl RedisLog {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.line.clear();
         render(&mut self.line, self.role.letter(), now.as_millis() as i64, level, text);
-        // A log that cannot be written has nowhere to complain.
+        // There is nowhere to report a failure to log.
         let _ = match &self.file {
             Some(path) => open(path).and_then(|mut file| file.write_all(self.line.as_bytes())),
             None => io::stdout().lock().write_all(self.line.as_bytes()),
         };
     }
 
-    /// As the sink that [`Options`](crate::Options) takes.
+    /// Converts the log into a sink for [`Options`](crate::Options).
     pub fn into_sink(mut self) -> crate::LogSink {
         Box::new(move |level, text| self.write(level, text))
     }

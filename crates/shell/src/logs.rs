@@ -1,7 +1,7 @@
-//! The threads that work on logs: files that replies wait for.
+//! The threads that write the AOF, or any other `OpenMode::Log` file that replies wait for.
 //!
-//! One hands the system what is appended, in order. Another one has the disk write it, which can
-//! take long and holds up nothing. Both share the files of the thread that opened them.
+//! One thread appends in order. The other runs fsync, which can be slow and so does not block
+//! appends. Both share the descriptor table of the thread that opened the files.
 
 use crate::allocator::counted;
 use crate::files::describe;
@@ -16,10 +16,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-/// The logs that are open. Whoever opens one puts it here before anybody hears of it.
+/// The open files. A file is inserted before its open is reported.
 pub(crate) type Open = Arc<Mutex<BTreeMap<FileId, Arc<File>>>>;
 
-/// What a thread of these needs until its end; `_working` hangs up then.
+/// State shared by both threads. `_working` disconnects when they exit.
 #[derive(Clone)]
 pub(crate) struct Work {
     pub(crate) open: Open,
@@ -27,7 +27,7 @@ pub(crate) struct Work {
     pub(crate) _working: Sender<()>,
 }
 
-/// Starts both threads; the first takes what is asked.
+/// Starts both threads; the writer receives the operations from `asked`.
 pub(crate) fn start(asked: Receiver<(Ticket, FileOp)>, work: Work) -> io::Result<()> {
     let (syncer, syncs) = channel();
     let other = work.clone();
@@ -50,7 +50,7 @@ fn write(asked: &Receiver<(Ticket, FileOp)>, syncer: &Sender<(Ticket, Arc<File>)
             continue;
         };
         match work.file(file) {
-            // Its end is reported over there, for as long as this end is there.
+            // The fsync thread reports the completion; it lives as long as this sender.
             Ok(file) => drop(syncer.send((ticket, file))),
             Err(error) => work.report(ticket, Err(error)),
         }
@@ -69,7 +69,7 @@ impl Work {
         self.notifier.send(Note::FileDone(ticket, result));
     }
 
-    /// A log has been opened.
+    /// Registers an opened file.
     pub(crate) fn put(&self, id: FileId, file: Arc<File>) {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(id, file);
     }

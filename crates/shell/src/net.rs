@@ -1,4 +1,4 @@
-//! Sockets: made, bound and named; and the system's errors in the contract's words.
+//! Socket creation and options, and conversion of OS errors to `NetError`.
 
 use machine::{ListenOn, NetError, Peer};
 use rustix::fd::{AsFd, OwnedFd};
@@ -43,7 +43,7 @@ pub(crate) fn listener(
             if answers(&address) {
                 return Err(Errno::ADDRINUSE);
             }
-            // A socket that a dead process left behind is in nobody's use.
+            // Remove a stale socket file left by a dead process.
             match fs::remove_file(path) {
                 Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(errno(&e)),
                 _ => {}
@@ -59,15 +59,14 @@ pub(crate) fn listener(
     }
 }
 
-/// Whether somebody listens at a Unix socket, perhaps with no time just now.
+/// Whether a process listens on a Unix socket, even if its backlog is full.
 fn answers(address: &SocketAddrUnix) -> bool {
     let probe = socket_with(AddressFamily::UNIX, SocketType::STREAM, FLAGS, None);
     probe.is_ok_and(|probe| matches!(connect(&probe, address), Ok(()) | Err(Errno::AGAIN)))
 }
 
-/// A socket that is about to be connected. Where it cannot come `from` an address, since this host
-/// has no such one or `to` is of the other kind, it comes from any: as with Redis, a wrong
-/// `bind-source-addr` does not part servers.
+/// Starts a non-blocking connect. If `from` is not a local address or has the wrong family, any
+/// source address is used: as in Redis, a wrong `bind-source-addr` does not partition servers.
 pub(crate) fn connecting(to: &SocketAddr, from: Option<IpAddr>) -> Result<OwnedFd, Errno> {
     let fd = socket_with(family(to), SocketType::STREAM, FLAGS, None)?;
     if let Some(from) = from {
@@ -79,8 +78,7 @@ pub(crate) fn connecting(to: &SocketAddr, from: Option<IpAddr>) -> Result<OwnedF
     }
 }
 
-/// The same to a Unix socket. Where too many others wait for it already, it is as if nobody
-/// listened.
+/// Starts a connect to a Unix socket. A full backlog counts as a refused connection.
 pub(crate) fn connecting_local(path: &str) -> Result<OwnedFd, Errno> {
     let fd = socket_with(AddressFamily::UNIX, SocketType::STREAM, FLAGS, None)?;
     match connect(&fd, &SocketAddrUnix::new(path)?) {
@@ -90,10 +88,10 @@ pub(crate) fn connecting_local(path: &str) -> Result<OwnedFd, Errno> {
     }
 }
 
-/// Replies leave at once, and a silent peer is probed.
+/// Sets TCP_NODELAY and TCP keepalive.
 pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
     let fd = fd.as_fd();
-    // A socket that ended in this moment refuses; its end shows when it is read.
+    // This fails if the socket was just closed; the next read reports that.
     let _ = sockopt::set_tcp_nodelay(fd, true);
     if let Some(idle) = keepalive {
         let probe = (idle / 3).max(Duration::from_secs(1));
@@ -104,19 +102,19 @@ pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
     }
 }
 
-/// Whether the system may wait for more output before it sends what there is.
+/// Enables or disables Nagle's algorithm.
 pub(crate) fn gather(fd: impl AsFd, on: bool) {
-    // A Unix socket never waits, and one that ended in this moment refuses.
+    // This fails harmlessly on a Unix socket or one that was just closed.
     let _ = sockopt::set_tcp_nodelay(fd, !on);
 }
 
 /// Closes the sending side.
 pub(crate) fn half_close(fd: impl AsFd) {
-    // A socket that ended in this moment refuses; its end shows when it is read.
+    // This fails if the socket was just closed; the next read reports that.
     let _ = rustix::net::shutdown(fd, rustix::net::Shutdown::Write);
 }
 
-/// Both ends of a connection that we have made, or that came over TCP.
+/// The addresses of an outgoing connection or an accepted TCP connection.
 pub(crate) fn peer(fd: impl AsFd) -> Result<Peer, Errno> {
     let fd = fd.as_fd();
     let remote = getpeername(fd)?.ok_or(Errno::NOTCONN)?;
@@ -129,12 +127,12 @@ pub(crate) fn peer(fd: impl AsFd) -> Result<Peer, Errno> {
     Ok(Peer::Tcp { remote, local })
 }
 
-/// The system's error number of an error, or "input/output error" if it has none.
+/// The `errno` of an error, or EIO if it has none.
 pub(crate) fn errno(error: &io::Error) -> Errno {
     Errno::from_io_error(error).unwrap_or(Errno::IO)
 }
 
-/// A system error in the contract's words.
+/// Converts an `errno` to a `NetError`.
 pub(crate) fn net_error(errno: Errno) -> NetError {
     match errno {
         Errno::CONNREFUSED => NetError::Refused,

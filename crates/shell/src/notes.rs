@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// What another thread has to report.
+/// A message from another thread to the driver.
 pub(crate) enum Note {
     FileDone(Ticket, Result<FileOutput, FileError>),
     JobDone(Ticket, Letter),
@@ -23,14 +23,14 @@ pub(crate) enum Note {
 pub(crate) struct Notifier {
     sender: Sender<Note>,
     waker: Arc<Waker>,
-    /// Whether the driver has been woken and has not looked yet: then waking again is waste.
+    /// Set while a wake-up is pending, to avoid redundant ones.
     woken: Arc<AtomicBool>,
 }
 
 /// The end that the driver holds.
 pub(crate) struct Notes {
     receiver: Receiver<Note>,
-    /// Those of the turn at hand.
+    /// The messages for the current iteration.
     taken: VecDeque<Note>,
     woken: Arc<AtomicBool>,
 }
@@ -44,7 +44,7 @@ pub(crate) fn notes(waker: Waker) -> (Notifier, Notes) {
 }
 
 impl Notifier {
-    /// Reports. A driver that is gone hears nothing.
+    /// Sends a message. It is dropped if the driver is gone.
     pub(crate) fn send(&self, note: Note) {
         if self.sender.send(note).is_ok() && !self.woken.swap(true, Ordering::AcqRel) {
             let woken: io::Result<()> = self.waker.wake();
@@ -54,9 +54,9 @@ impl Notifier {
 }
 
 impl Notes {
-    /// Collects what there is: from now on a new note wakes the driver again, and is for the next
-    /// turn. Otherwise a thread that answers what one note asked for before the next is looked at
-    /// could keep a turn going for as long as it has answers.
+    /// Collects the pending messages; later ones wake the driver again and wait for the next
+    /// iteration. Otherwise a fast request-reply exchange with a thread could extend one iteration
+    /// indefinitely.
     pub(crate) fn look(&mut self) {
         self.woken.swap(false, Ordering::AcqRel);
         self.taken.extend(self.receiver.try_iter());

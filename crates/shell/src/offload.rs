@@ -1,4 +1,4 @@
-//! Threads beside the machine: pure jobs, programs and name look-ups.
+//! Worker threads for offloaded jobs, child processes and DNS lookups.
 
 use crate::allocator::counted;
 use crate::courtesy::{Pauses, give_way};
@@ -10,7 +10,7 @@ use std::io;
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 
-/// Aborts the process when a thread panics: half a process is worse than none.
+/// Aborts the process when a thread panics, so that it never runs with a thread missing.
 pub(crate) struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {
@@ -26,9 +26,9 @@ type Jobs = Sender<(Ticket, Job)>;
 /// The threads that run offloaded jobs, each in order.
 pub(crate) struct Offload {
     notifier: Notifier,
-    /// Gives way to everybody.
+    /// The low-priority thread.
     usual: Jobs,
-    /// For jobs that the machine waits for, from the first one on.
+    /// The thread for awaited jobs, started on first use.
     awaited: Option<Jobs>,
     pub(crate) programs: Programs,
     resolver: Resolver,
@@ -49,19 +49,19 @@ impl Offload {
         jobs.send((ticket, job)).expect("the thread lives as long as this end");
     }
 
-    /// Starts a program.
+    /// Spawns a child process.
     pub(crate) fn start(&self, ticket: Ticket, words: Vec<String>) {
         if self.programs.run(ticket, words, self.notifier.clone()).is_err() {
             self.notifier.send(Note::Program(ticket, NOT_STARTED));
         }
     }
 
-    /// Looks a host name up.
+    /// Resolves a host name.
     pub(crate) fn resolve(&self, token: Token, host: String) {
         self.resolver.resolve(token, host, &self.notifier);
     }
 
-    /// Looks for a program.
+    /// Checks whether `path` is executable.
     pub(crate) fn probe(&self, ticket: Ticket, path: String) {
         if programs::probe(ticket, path, self.notifier.clone()).is_err() {
             self.notifier.send(Note::Program(ticket, NOT_STARTED));

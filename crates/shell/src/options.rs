@@ -1,4 +1,4 @@
-//! What a driver is told when it is made.
+//! Driver configuration.
 
 use crate::{ChildOptions, Post};
 use machine::{Address, Level};
@@ -9,24 +9,24 @@ use std::time::Duration;
 /// Takes log lines.
 pub type LogSink = Box<dyn FnMut(Level, &str) + Send>;
 
-/// What the allocator tells and does.
+/// Hooks into the allocator.
 #[derive(Clone, Copy)]
 pub struct Allocator {
-    /// Bytes handed out, bytes in active pages, and bytes kept in physical memory.
+    /// Returns allocated, active and resident bytes.
     pub report: fn() -> [u64; 3],
-    /// Bytes handed out, at little cost; 0: unknown.
+    /// Cheaply returns allocated bytes; 0 if unknown.
     pub allocated: machine::MemoryGauge,
-    /// Gives back pages that are not needed, by and by.
+    /// Returns unused pages to the OS in the background.
     pub purge: fn(),
 }
 
-/// What a driver is told when it is made.
+/// The options for creating a driver.
 pub struct Options {
     /// Where log lines go.
     pub log: LogSink,
     /// The role letter of those lines, if the machine may change it.
     pub role: Option<crate::Role>,
-    /// Called when the machine says that it serves.
+    /// Called when the state machine reports that it is ready.
     pub ready: Box<dyn FnMut() + Send>,
     /// The allocator, if the program knows it.
     pub memory: Option<Allocator>,
@@ -34,15 +34,14 @@ pub struct Options {
     pub post: Post,
     /// This driver's own address in it.
     pub address: Address,
-    /// The folder to which paths of files are relative; empty: the process's own.
+    /// Base directory of relative paths; empty for the working directory.
     pub folder: PathBuf,
     /// Whether SIGINT and SIGTERM become events of this machine.
     pub signals: bool,
-    /// After how much silence the system probes an idle TCP connection; none: never. A machine may
-    /// change it.
+    /// TCP keepalive time; `None` disables it. The state machine may change it.
     pub keepalive: Option<Duration>,
-    /// Further addresses at which each TCP listener stands, and whether it must: otherwise an
-    /// address that this host does not have is left out.
+    /// Additional addresses to bind for each TCP listener, and whether each is required. An
+    /// optional address that the host lacks is skipped.
     pub also_at: Vec<(IpAddr, bool)>,
     /// How long a connection being closed may take to write what is queued.
     pub linger: Duration,

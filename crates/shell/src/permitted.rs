@@ -1,15 +1,15 @@
-//! What a filter of system calls lets this process do.
+//! Probes which system calls a seccomp filter allows.
 //!
-//! A service may run under a filter that ends it at a call outside of a list, as Debian's
-//! redis-server.service does. What the server can do without is therefore tried first by a child.
+//! A service may run under a filter that kills it on an unlisted call, as Debian's
+//! redis-server.service does. Optional calls are therefore tried in a child process first.
 //!
-//! Invariant of this module: the child is a copy of the calling thread alone. It allocates nothing,
-//! takes no lock, and leaves by `_exit`.
+//! Invariant: the child is a copy of the calling thread only. It does not allocate or lock, and
+//! exits with `_exit`.
 
 use std::fs;
 use std::sync::OnceLock;
 
-/// Whether threads may choose how they are scheduled.
+/// Whether threads may change their scheduling policy and priority.
 pub(crate) fn scheduling() -> bool {
     static ALLOWED: OnceLock<bool> = OnceLock::new();
     *ALLOWED.get_or_init(|| {
@@ -24,7 +24,7 @@ pub(crate) fn scheduling() -> bool {
     })
 }
 
-/// Whether a thread may have files of its own.
+/// Whether a thread may unshare its descriptor table.
 pub(crate) fn own_files() -> bool {
     static ALLOWED: OnceLock<bool> = OnceLock::new();
     *ALLOWED.get_or_init(|| {
@@ -35,7 +35,7 @@ pub(crate) fn own_files() -> bool {
     })
 }
 
-/// Whether there may be a [keeper](crate::keeper).
+/// Whether the calls of the [keeper](crate::keeper) are allowed.
 pub(crate) fn keeping() -> bool {
     is_allowed(|| {
         // SAFETY: no pointer is handed over, and no file has such a number.
@@ -46,7 +46,7 @@ pub(crate) fn keeping() -> bool {
     })
 }
 
-/// Whether calls into the system can be made without being ended for it.
+/// Whether `calls` can run without the process being killed.
 fn is_allowed(calls: impl Fn()) -> bool {
     if !is_filtered(&fs::read_to_string("/proc/self/status").unwrap_or_default()) {
         return true;
@@ -56,7 +56,7 @@ fn is_allowed(calls: impl Fn()) -> bool {
     unsafe {
         let child = libc::syscall(libc::SYS_clone, 0, 0, 0, 0, 0) as libc::pid_t;
         if child == 0 {
-            // Its end is no crash.
+            // Being killed must not produce a core dump.
             libc::prctl(libc::PR_SET_DUMPABLE, 0);
             calls();
             libc::_exit(0);

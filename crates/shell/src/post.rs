@@ -1,4 +1,4 @@
-//! How machines of one process reach each other.
+//! Message passing between the state machines of one process.
 
 use crate::notes::{Note, Notifier};
 use machine::{Address, Letter};
@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 enum Mailbox {
-    /// Its driver has not started yet; letters wait.
+    /// The driver has not started yet, so messages are queued.
     Waiting(Vec<(Address, Letter)>),
     Open(Notifier),
 }
 
-/// The registry of a process: each driver is made with a clone of it and an address of its own.
+/// The mailboxes of a process. Each driver gets a clone and its own address.
 #[derive(Clone, Default)]
 pub struct Post(Arc<Mutex<BTreeMap<Address, Mailbox>>>);
 
@@ -21,7 +21,7 @@ impl Post {
         Self::default()
     }
 
-    /// Opens a mailbox and hands over the letters that waited.
+    /// Opens a mailbox and delivers the queued messages.
     pub(crate) fn open(&self, address: Address, notifier: Notifier) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(Mailbox::Waiting(letters)) = boxes.remove(&address) {
@@ -32,7 +32,7 @@ impl Post {
         boxes.insert(address, Mailbox::Open(notifier));
     }
 
-    /// Sends a letter from one machine to another.
+    /// Sends a message from one state machine to another.
     pub fn send(&self, from: Address, to: Address, letter: Letter) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match boxes.entry(to).or_insert_with(|| Mailbox::Waiting(Vec::new())) {

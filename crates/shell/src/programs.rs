@@ -16,7 +16,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-/// What is reported of a program that could not be started.
+/// The status reported when spawning fails.
 pub(crate) const NOT_STARTED: Course = Course::Ended { status: 2, signal: 0 };
 
 /// How a driver treats child processes.
@@ -33,7 +33,7 @@ pub struct ChildOptions {
 /// lock, so a PID in the table cannot belong to another process.
 type Running = BTreeMap<Ticket, Option<Pid>>;
 
-/// See the module's documentation.
+/// Spawns, kills and reaps a driver's child processes.
 #[derive(Clone)]
 pub(crate) struct Programs {
     running: Arc<Mutex<Running>>,
@@ -45,7 +45,7 @@ impl Programs {
         Programs { running: Arc::default(), options }
     }
 
-    /// Starts one, and reports when it has begun and ended.
+    /// Spawns a child process and reports its start and exit.
     pub(crate) fn run(
         &self,
         ticket: Ticket,
@@ -83,7 +83,7 @@ impl Programs {
         child.wait().ok().map(ended)
     }
 
-    /// Ends one at once.
+    /// Kills a child process.
     pub(crate) fn kill(&self, ticket: Ticket) {
         if let Some(Some(pid)) = self.running().get(&ticket) {
             // It may have exited just now, which is reported.
@@ -110,8 +110,8 @@ impl Programs {
     }
 }
 
-/// Tells whether a program is there and may be run, from a thread of its own: a file system that
-/// hangs holds up nobody.
+/// Checks whether `path` is executable, on a new thread so that a hung file system blocks nothing
+/// else.
 pub(crate) fn probe(ticket: Ticket, path: String, notifier: Notifier) -> io::Result<()> {
     thread::Builder::new().name("probe".into()).spawn(move || {
         let _guard = AbortOnPanic;

@@ -1,4 +1,4 @@
-//! Input: from a readable connection to the machine.
+//! Reads connections and delivers their input to the state machine.
 
 use crate::buffer::{Body, fill};
 use crate::conn::{JOIN, Reads};
@@ -10,7 +10,7 @@ use std::mem;
 use std::sync::Arc;
 
 impl<M: Machine> Driver<M> {
-    /// Has a connection read when its turn comes, whether or not the system reports it again.
+    /// Queues a connection for reading, even without a new readiness event.
     #[inline]
     pub(crate) fn read_again(&mut self, id: ConnId) {
         if let Some(conn) = self.conns.get(id)
@@ -21,8 +21,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Reads once, into the round or, where that does not do, alone. After this the round is still
-    /// to be handed over.
+    /// Reads once, into the batch if possible. The caller must still deliver the batch.
     #[inline]
     pub(crate) fn read(&mut self, id: ConnId) {
         let may_end = self.conns.may_end();
@@ -39,7 +38,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Reads, and hands over at once, what takes no part in a round.
+    /// Reads a connection outside the batch and delivers its input at once.
     fn read_alone(&mut self, id: ConnId) {
         let mut most = TURN_INPUT;
         let Some(conn) = self.conns.get(id) else { return };
@@ -72,8 +71,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Hands over `bytes` from `at` on; up to where they are done with. The answers are still to be
-    /// written.
+    /// Delivers `bytes[at..]` and returns the offset consumed up to. Does not write the replies.
     #[inline]
     pub(crate) fn deliver(&mut self, id: ConnId, bytes: &[u8], mut at: usize) -> usize {
         loop {
@@ -98,8 +96,8 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Starts an announced body with the bytes that have arrived. How many of them it took if it is
-    /// complete and handed over; none if it needs them all and more.
+    /// Starts a requested body with `arrived`. Returns the bytes used if the body was complete and
+    /// delivered, or `None` if it needs more.
     fn begin_body(&mut self, id: ConnId, len: usize, arrived: &[u8]) -> Option<usize> {
         let Some(conn) = self.conns.get(id).filter(|c| c.closing.is_none()) else {
             return Some(arrived.len());
@@ -124,8 +122,8 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Offers kept bytes anew or reads on into a body. How much may still be read in this turn;
-    /// none if the connection is done for now.
+    /// Redelivers unconsumed bytes or continues a body. Returns the remaining read budget of this
+    /// iteration, or `None` to stop reading.
     #[cold]
     fn read_special(&mut self, id: ConnId, mut most: usize) -> Option<usize> {
         let conn = self.conns.get(id)?;
@@ -134,7 +132,7 @@ impl<M: Machine> Driver<M> {
             let done = self.deliver(id, &rest.bytes, rest.start);
             let conn = self.conns.get(id)?;
             conn.rest.put(rest.bytes, done);
-            // The system will not report again what it reported while reads were paused.
+            // Polling is edge-triggered: events from while reads were paused do not repeat.
             self.read_again(id);
             return None;
         }
@@ -142,7 +140,7 @@ impl<M: Machine> Driver<M> {
             let conn = self.conns.get(id).filter(|c| c.is_reading())?;
             let Some(mut body) = conn.body.take() else { return Some(most) };
             if !body.is_complete() {
-                // What a body asked for while another one was handed over may be at hand already.
+                // A body requested during the previous delivery may already be complete.
                 match body.fill(most, &mut conn.stream) {
                     Ok((n, asked)) if n > 0 => {
                         most -= n;
@@ -171,7 +169,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// A read that brought nothing: the end, an error, or only a pause.
+    /// Handles a read without data: EOF, an error or `WouldBlock`.
     #[cold]
     pub(crate) fn read_failed(&mut self, id: ConnId, result: io::Result<usize>) {
         let Some(conn) = self.conns.get(id) else { return };

@@ -1,8 +1,8 @@
-//! Rounds: connections that are ready together are read, then what they sent is handed over one
-//! after another, then they are answered. The hot path.
+//! Batched request processing, the hot path: read the ready connections, deliver their input in
+//! order, then write the replies.
 //!
-//! So the memory that requests need can be fetched for all of them at once, and the code of each
-//! stage stays in the cache.
+//! Batching lets the state machine prefetch memory for all requests at once and keeps each stage's
+//! code in the CPU cache.
 
 use crate::buffer::fill;
 use crate::driver::Driver;
@@ -11,21 +11,21 @@ use std::collections::VecDeque;
 use std::mem;
 use std::ops::Range;
 
-/// A round that has so many bytes takes in no more.
+/// A batch with this many bytes takes no more input.
 const FULL: usize = 32 * 1024;
 
-/// So many bytes of answers are sent at once: kept longer, they would leave the cache.
+/// Replies of this size are written at once, before they leave the CPU cache.
 const MUCH: usize = 8 * 1024;
 
-/// What connections have sent.
+/// A batch of input from several connections.
 #[derive(Default)]
 pub(crate) struct Round {
-    /// One after another.
+    /// The inputs, concatenated.
     bytes: Vec<u8>,
     parts: VecDeque<(ConnId, Range<usize>)>,
-    /// A bit for each of them that may take long, the lowest for the first.
+    /// Bit mask of the inputs that may be slow, lowest bit first.
     lasting: u32,
-    /// When this turn began to read.
+    /// When this iteration began to read.
     pub(crate) since: Instant,
 }
 
@@ -36,7 +36,7 @@ impl Round {
 }
 
 impl<M: Machine> Driver<M> {
-    /// Reads from the next connections in the list, at most so many. From how many it did.
+    /// Reads up to `most` ready connections into the batch. Returns how many it read.
     pub(crate) fn read_round(&mut self, most: usize) -> usize {
         let mut count = 0;
         while count < most && !self.round.is_full() {
@@ -44,7 +44,7 @@ impl<M: Machine> Driver<M> {
             if let Some(conn) = self.conns.get(id).filter(|conn| conn.ready) {
                 let alone = conn.is_read_alone();
                 if alone && count > 0 {
-                    // Those before it come first.
+                    // Deliver the earlier connections first.
                     self.ready.push_front(id);
                     break;
                 }
@@ -61,7 +61,7 @@ impl<M: Machine> Driver<M> {
         count
     }
 
-    /// Reads at most `most` bytes of a connection into the round, behind what was kept of it.
+    /// Appends a connection's unconsumed input and up to `most` new bytes to the batch.
     #[inline]
     pub(crate) fn take_in(&mut self, id: ConnId, most: usize) {
         let Some(conn) = self.conns.get(id) else { return };
@@ -84,7 +84,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Shows the machine what comes.
+    /// Lets the state machine preview the batch.
     fn look_ahead(&mut self) {
         let Round { parts, bytes, lasting, .. } = &mut self.round;
         *lasting = 0;
@@ -97,12 +97,12 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Whether all that was read has been handed over.
+    /// Whether the whole batch has been delivered.
     pub(crate) fn is_round_over(&self) -> bool {
         self.round.parts.is_empty()
     }
 
-    /// Hands over what was read, until the turn has become long, and answers.
+    /// Delivers the batch until the iteration's time is up, and writes the replies.
     pub(crate) fn hand_over_round(&mut self) {
         let bytes = mem::take(&mut self.round.bytes);
         let mut queued = 0;

@@ -1,5 +1,4 @@
-//! SIGINT and SIGTERM as readable sockets; SIGHUP, which a closed terminal sends, is nothing to a
-//! server.
+//! Turns SIGINT and SIGTERM into readable sockets. SIGHUP is ignored.
 
 use crate::sys::ignore_hangup;
 use machine::Signal;
@@ -9,13 +8,13 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 
-/// One socket pair a signal; the handler writes a byte to the other end.
+/// One socket pair per signal; the handler writes a byte to the other end.
 pub(crate) struct Signals {
     pipes: [(Signal, UnixStream); 2],
 }
 
 impl Signals {
-    /// Takes the signals over for this process and registers both pipes under `token`.
+    /// Installs the signal handlers and registers both sockets under `token`.
     pub(crate) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
         ignore_hangup();
         let pipe = |signal: Signal, number| -> io::Result<(Signal, UnixStream)> {

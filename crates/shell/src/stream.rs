@@ -1,4 +1,4 @@
-//! Ordered byte streams, whatever carries them.
+//! An abstraction over the transports of a connection.
 
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags};
@@ -7,11 +7,11 @@ use std::mem::MaybeUninit;
 
 /// A non-blocking byte stream over a file descriptor.
 pub(crate) trait Stream {
-    /// Reads into the front of `into`; how many bytes were written there. 0: the end.
+    /// Reads into `into` and returns the number of bytes; 0 means EOF.
     fn read(&mut self, into: &mut [MaybeUninit<u8>]) -> io::Result<usize>;
-    /// Writes; how many bytes were taken.
+    /// Writes and returns the number of bytes accepted.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize>;
-    /// Writes several pieces; how many bytes were taken.
+    /// Vectored write; returns the number of bytes accepted.
     fn write_pieces(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize>;
     /// The descriptor to poll.
     fn fd(&self) -> BorrowedFd<'_>;
@@ -42,10 +42,9 @@ impl Stream for Socket {
     }
 }
 
-/// Every kind of stream a connection can have. An enum, so that the usual kind costs no call
-/// through a pointer.
+/// Any transport. An enum avoids dynamic dispatch on the hot path.
 pub(crate) enum AnyStream {
-    /// Bytes as they are.
+    /// A plain socket.
     Socket(Socket),
 }
 

@@ -10,19 +10,19 @@ use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::AsRawFd;
 
-/// Processor time in microseconds.
+/// CPU time in microseconds.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct CpuTime {
     pub(crate) user: u64,
     pub(crate) system: u64,
 }
 
-/// Processor time of the whole process.
+/// CPU time of the whole process.
 pub(crate) fn process_time() -> CpuTime {
     usage(libc::RUSAGE_SELF)
 }
 
-/// Processor time of the calling thread.
+/// CPU time of the calling thread.
 pub(crate) fn thread_time() -> CpuTime {
     #[cfg(target_os = "linux")]
     let who = libc::RUSAGE_THREAD;
@@ -42,29 +42,28 @@ fn usage(who: libc::c_int) -> CpuTime {
     CpuTime { user: micros(usage.ru_utime), system: micros(usage.ru_stime) }
 }
 
-/// Has the calling thread interrupt nobody when there is something to do for it: it waits until the
-/// processor is free, or its share of it is due. Where that is not allowed, all is as before.
+/// Sets SCHED_BATCH, if permitted, so that the calling thread does not preempt others on wake-up.
 pub(crate) fn schedule_as_batch() {
     let param = libc::sched_param { sched_priority: 0 };
     // SAFETY: see the module's invariant; 0 is the calling thread.
     unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH, &raw const param) };
 }
 
-/// From now on a closed terminal does not end this process.
+/// Ignores SIGHUP.
 pub(crate) fn ignore_hangup() {
     // SAFETY: no pointer is handed over, and no handler of ours is replaced.
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
 }
 
-/// Ends all connections of this process, and whatever listens. Its end does so, too, but frees the
-/// memory first: for so long peers would wait for answers.
+/// Shuts down all sockets of this process. Exiting does so only after freeing memory, during which
+/// peers would wait for replies.
 pub fn hang_up() {
     let files = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
     let files = files.filter_map(|file| file.file_name().to_str()?.parse::<i32>().ok());
     for file in files {
         // SAFETY: no pointer is handed over, and a file that is no socket refuses.
         unsafe {
-            // Others may go on with what this process was started with: that has no such mark.
+            // Inherited descriptors lack FD_CLOEXEC and may be in use by other processes.
             if libc::fcntl(file, libc::F_GETFD) & libc::FD_CLOEXEC == libc::FD_CLOEXEC {
                 libc::shutdown(file, libc::SHUT_RDWR);
             }
@@ -72,8 +71,7 @@ pub fn hang_up() {
     }
 }
 
-/// From now on the calling thread has the files that are open now, and others that it opens, for
-/// itself. Where that is not allowed, it shares all files as before.
+/// Gives the calling thread a private copy of the descriptor table, if permitted.
 pub(crate) fn have_own_files() {
     #[cfg(target_os = "linux")]
     if permitted::own_files() {
@@ -82,7 +80,7 @@ pub(crate) fn have_own_files() {
     }
 }
 
-/// Has the disk begin to write what was written to a file; does not wait for it.
+/// Starts writeback of a file without waiting for it.
 pub(crate) fn start_writing(file: &File) {
     // SAFETY: the descriptor is open; no pointer is handed over.
     #[cfg(target_os = "linux")]
@@ -91,7 +89,7 @@ pub(crate) fn start_writing(file: &File) {
     };
 }
 
-/// A child that has exited and has not been reaped; it stays that way.
+/// Returns a child that has exited, without reaping it.
 pub(crate) fn exited_child() -> Option<Pid> {
     let mut info = MaybeUninit::<libc::siginfo_t>::zeroed();
     let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
@@ -114,7 +112,7 @@ pub(crate) struct LocalTime {
     pub(crate) second: i32,
 }
 
-/// What the clock on the wall shows at this Unix time.
+/// Converts Unix time to local time.
 pub(crate) fn local_time(seconds: i64) -> LocalTime {
     let seconds = seconds as libc::time_t;
     let mut tm = MaybeUninit::<libc::tm>::zeroed();
@@ -133,14 +131,14 @@ pub(crate) fn local_time(seconds: i64) -> LocalTime {
     }
 }
 
-/// So many files a process keeps for itself, as Redis counts them: the others may be connections.
+/// File descriptors reserved for uses other than clients, as in Redis.
 pub const SPARE_FILES: u64 = 32;
 
 /// How far [`raise_open_files`] can go.
 pub fn most_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let (Some(_), Some(maximum)) = (limit.current, limit.maximum) else { return u64::MAX };
-    // Who may raise the maximum by one may raise it as far as the system goes.
+    // A process that may raise the hard limit by one may raise it to the system maximum.
     match setrlimit(Resource::Nofile, Rlimit { maximum: Some(maximum + 1), ..limit }) {
         Ok(()) => std::fs::read_to_string("/proc/sys/fs/nr_open")
             .ok()
@@ -150,8 +148,7 @@ pub fn most_open_files() -> u64 {
     }
 }
 
-/// Raises the number of files this process may open to at least `wanted`, or as far as the system
-/// allows. The limit that then holds.
+/// Raises the open-file limit to `wanted`, or as far as allowed. Returns the resulting limit.
 pub fn raise_open_files(wanted: u64) -> io::Result<u64> {
     let limit = getrlimit(Resource::Nofile);
     let Some(current) = limit.current else { return Ok(u64::MAX) };
@@ -162,15 +159,15 @@ pub fn raise_open_files(wanted: u64) -> io::Result<u64> {
     if setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).is_ok() {
         return Ok(wanted);
     }
-    // Not privileged: up to what the system set as our maximum.
+    // Unprivileged: raise it up to the hard limit.
     let reachable = limit.maximum.map_or(wanted, |m| m.min(wanted));
     setrlimit(Resource::Nofile, Rlimit { current: Some(reachable), maximum: limit.maximum })?;
     Ok(reachable)
 }
 
-/// Has the system make room for `count` files of this process now. Later it would do so by doubling
-/// a table, in the middle of an accept, and wait until no thread looks at the old one any more:
-/// that takes up to tens of milliseconds. Call it before there are other threads.
+/// Grows the descriptor table to `count` entries now. Otherwise the kernel doubles it during an
+/// accept and waits until no thread uses the old table, which takes up to tens of milliseconds.
+/// Call it before starting other threads.
 pub fn make_room_for_files(count: u64) -> io::Result<()> {
     let last = count.clamp(1, MOST_FILES) - 1;
     let some = File::open("/dev/null")?;
@@ -179,7 +176,7 @@ pub fn make_room_for_files(count: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// For more files than this no room is made beforehand: their table would take 8 MiB.
+/// Upper limit for preallocation; a table of this size takes 8 MiB.
 const MOST_FILES: u64 = 1 << 20;
 
 #[cfg(all(test, target_os = "linux"))]

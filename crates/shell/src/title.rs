@@ -1,7 +1,7 @@
-//! The command line that the system shows of this process, changed while it runs.
+//! Changes the process title at run time.
 //!
-//! Invariant of this module: the text that the system is told of is terminated and never freed, and
-//! all other addresses are those that the system itself has given.
+//! Invariant: the text passed to the kernel is NUL-terminated and never freed, and all other
+//! addresses are those that the kernel reported.
 
 use std::ffi::CString;
 use std::fs;
@@ -18,7 +18,7 @@ struct Map {
     executable: u32,
 }
 
-/// Shows this text. Where the system does not allow it, the old one stays.
+/// Sets the process title, if the kernel permits it.
 pub(crate) fn show(text: &str) {
     let Ok(text) = CString::new(text) else { return };
     let len = text.as_bytes_with_nul().len() as u64;
@@ -47,7 +47,7 @@ fn parse(stat: &str, heap_end: u64) -> Option<Map> {
         environment: [field(50)?, field(51)?],
         auxiliary: 0,
         auxiliary_size: 0,
-        // None: it stays what it is.
+        // -1 keeps the current executable.
         executable: u32::MAX,
     })
 }

@@ -19,7 +19,7 @@ mod hardware {
         unsafe { _rdtsc() }
     }
 
-    /// Ticks a second, if the counter runs at an even rate.
+    /// Ticks per second, if the counter is invariant.
     pub(crate) fn rate() -> Option<u64> {
         static RATE: OnceLock<Option<u64>> = OnceLock::new();
         *RATE.get_or_init(|| is_even().then(calibrate))

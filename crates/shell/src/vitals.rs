@@ -1,4 +1,4 @@
-//! Facts about the process and its host.
+//! Collects process and host statistics.
 
 use crate::options::Allocator;
 use crate::sys;
@@ -36,7 +36,7 @@ pub(crate) fn measure(vitals: &mut Vitals, memory: Option<Allocator>) {
     vitals.cpu_system_thread_us = thread.system;
     vitals.cpu_user_thread_us = thread.user;
     vitals.memory_resident = memory_resident();
-    // Without an allocator's report the resident size is the nearest figure there is.
+    // Without allocator statistics, the resident size is the best approximation.
     [vitals.memory_allocated, vitals.memory_active, vitals.memory_kept] =
         memory.map_or([vitals.memory_resident; 3], |allocator| (allocator.report)());
 }

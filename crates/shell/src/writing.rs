@@ -1,4 +1,4 @@
-//! Output: from a connection's queue to the system.
+//! Writes the connections' output queues to their sockets.
 
 use crate::driver::{Driver, Later};
 use crate::net;
@@ -6,18 +6,18 @@ use crate::stream::Stream;
 use machine::{ConnId, Gate, Machine, Output};
 use std::io::{self, IoSlice};
 
-/// How many pieces one system call takes.
+/// Maximum slices per vectored write.
 const PIECES: usize = 64;
-/// How much one connection may write in a turn before others get theirs.
+/// Maximum bytes written per connection and iteration, for fairness.
 const TURN_OUTPUT: usize = 1024 * 1024;
 
-/// What became of a write.
+/// The outcome of a write.
 enum Written {
-    /// Everything that may be written is.
+    /// All writable bytes were written.
     All,
-    /// The system takes no more for now.
+    /// The socket buffer is full.
     Blocked,
-    /// Others first.
+    /// The iteration's write limit was reached.
     Enough,
     Failed(io::Error),
 }
@@ -42,7 +42,7 @@ impl<M: Machine> Driver<M> {
         self.touched.clear();
     }
 
-    /// At the end of a turn: as [`Driver::flush_touched`], marked connections first.
+    /// Like [`Driver::flush_touched`] at the end of an iteration, marked connections first.
     pub(crate) fn flush_turn(&mut self) {
         if self.gates_moved || self.opened != self.out.opened() {
             self.retry_gated();
@@ -54,11 +54,11 @@ impl<M: Machine> Driver<M> {
                 self.flush(id);
             }
         }
-        // Those already written have nothing left: the second round passes over them.
+        // The second pass skips connections that are already written.
         self.flush_touched();
     }
 
-    /// Goes on writing what an earlier turn left; in its order if output is held for the turn's end.
+    /// Continues output left by an earlier iteration, at the end of this one if writes are held.
     #[cold]
     pub(crate) fn write_again(&mut self, id: ConnId) {
         self.touched.push(id);
@@ -67,7 +67,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Those held back by a gate try again.
+    /// Retries the connections that wait behind a barrier.
     #[cold]
     fn retry_gated(&mut self) {
         self.gates_moved = false;
@@ -80,7 +80,7 @@ impl<M: Machine> Driver<M> {
         }
     }
 
-    /// Remembers who asked to hear when all output is gone.
+    /// Records which connections wait for `Event::Drained`.
     #[cold]
     fn note_drained(&mut self) {
         for id in std::mem::take(&mut self.asked) {
@@ -95,7 +95,7 @@ impl<M: Machine> Driver<M> {
     #[inline]
     pub(crate) fn flush(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get(id).filter(|conn| !conn.dropped) else {
-            // It ended before its output left.
+            // The connection closed before its output was written.
             let (output, pool) = self.out.output_of(id);
             output.clear(pool);
             return;
@@ -119,7 +119,7 @@ impl<M: Machine> Driver<M> {
         self.flush_rest(id);
     }
 
-    /// The same for whatever is not one plain run of bytes taken at once.
+    /// The slow path of `flush`: segmented output or a partial write.
     fn flush_rest(&mut self, id: ConnId) {
         let Some(conn) = self.conns.get(id) else { return };
         let unfinished = &self.unfinished;
@@ -153,7 +153,7 @@ impl<M: Machine> Driver<M> {
         self.drained(id);
     }
 
-    /// If all output is gone, tells those who waited for it.
+    /// Once the queue is empty, completes a pending close or drain notification.
     fn drained(&mut self, id: ConnId) {
         if self.out.queued(id) > 0 {
             return;
@@ -168,7 +168,7 @@ impl<M: Machine> Driver<M> {
     }
 }
 
-/// Writes until there is no more to write, the system takes no more, or it is enough for a turn.
+/// Writes until the queue is empty, the socket blocks or the iteration's limit is reached.
 fn write_out(
     stream: &mut impl Stream,
     output: &mut Output,

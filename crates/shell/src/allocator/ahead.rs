@@ -1,13 +1,13 @@
-//! Memory that a machine is about to grow into is touched by another thread first.
+//! Prefaults the memory that the dataset is about to grow into, and tracks `used_memory`.
 //!
-//! The first touch of a huge page clears two mebibytes, and on a virtual machine whose host has not
-//! given that memory out yet it takes milliseconds: inside a turn, that is a stall. So the arena of
-//! the machine's thread grows within large regions, upwards, and a thread keeps the next 4 to 64
-//! mebibytes above what is in use ready. Where the system cannot do that, turns touch them.
+//! The first touch of a huge page zeroes 2 MiB, which takes milliseconds in a VM whose host has not
+//! backed the memory yet and would stall the event loop. So the event-loop thread's arena grows
+//! upwards within large regions, and a background thread prefaults the next 4 to 64 MiB. Where the
+//! kernel does not support that, the event loop takes the faults.
 //!
-//! Invariant of this module: a region is mapped when it is chosen and never unmapped; its addresses
-//! from `next` on have been handed to nobody; the hooks do not allocate, and wait neither on the
-//! machine's thread nor where jemalloc holds a lock that allocating takes.
+//! Invariants: a region is mapped when it is chosen and never unmapped; its addresses from `next`
+//! on are unused; the hooks do not allocate, and never block on the event-loop thread or while
+//! jemalloc holds a lock that allocation needs.
 
 use super::counters::{CounterList, Counters};
 use crate::courtesy::{MachineThread, Pauses, give_way};
@@ -22,41 +22,41 @@ use tikv_jemalloc_sys::{extent_hooks_s, extent_hooks_t, mallctl};
 
 /// A huge page.
 const PAGE: usize = 2 << 20;
-/// Of what is allocated, so much is kept ready above the highest address in use: when a snapshot
-/// begins, nearly every change copies something.
+/// Prefault 1/`SHARE` of the allocated bytes: when a snapshot begins, nearly every write copies
+/// something.
 const SHARE: usize = 32;
-/// But at least and at most this.
+/// Lower and upper bound of the prefaulted bytes.
 const AHEAD: (usize, usize) = (2 * PAGE, 32 * PAGE);
-/// While the machine needs the processor, a page waits so long before it is its turn again.
+/// Delay before retrying a prefault while the event loop needs the CPU.
 const PATIENCE: Duration = Duration::from_millis(1);
 /// Size of a region: address space only, until it is used.
 const REGION: usize = 1 << 30;
 /// Extents above this are left to jemalloc.
 const LARGEST: usize = REGION / 4;
 
-/// What jemalloc did before.
+/// jemalloc's original extent hooks.
 static BEFORE: OnceLock<extent_hooks_s> = OnceLock::new();
 static THREAD: OnceLock<Thread> = OnceLock::new();
 static MACHINE: OnceLock<MachineThread> = OnceLock::new();
 static REGION_IN_USE: Mutex<Region> = Mutex::new(Region { start: 0, end: 0, next: 0, ready: 0 });
-/// The highest address in use, in the region at hand.
+/// The highest address in use in the current region.
 static USED: AtomicUsize = AtomicUsize::new(0);
 /// The end of that region.
 static END: AtomicUsize = AtomicUsize::new(0);
 
-/// What is handed out beyond what the counted threads hold: one number, so that nobody sees half of
-/// a new report. [`NEVER`] before the first.
+/// Allocated bytes not covered by the thread counters. A single atomic, so that updates cannot be
+/// seen half done. [`NEVER`] before the first report.
 static BASE: AtomicI64 = AtomicI64::new(NEVER);
 const NEVER: i64 = i64::MIN;
-/// The other figures of the last report, and whether one is wanted anew.
+/// The other values of the last report, and whether a new report is wanted.
 static REPORT: [AtomicU64; 2] = [const { AtomicU64::new(0) }; 2];
 static WANTED: AtomicBool = AtomicBool::new(false);
-/// A thread has come to be counted since the last report: jemalloc keeps some memory for it.
+/// A thread was registered since the last report; jemalloc uses some memory for it.
 static JOINED: AtomicBool = AtomicBool::new(false);
 static PURGE: AtomicBool = AtomicBool::new(false);
-/// Of the machine's thread first, and of all others that live long and allocate.
+/// Counters of the event-loop thread, then of the other long-lived threads that allocate.
 static COUNTERS: CounterList = CounterList::new();
-/// Of the one among them whose memory is not the server's.
+/// Counters of the thread that is excluded from `used_memory`.
 static EXCLUDED: OnceLock<Counters> = OnceLock::new();
 
 /// What the counted threads have allocated and not freed.
@@ -65,8 +65,7 @@ fn held() -> i64 {
     COUNTERS.iter().map(Counters::held).sum()
 }
 
-/// Bytes handed out: what the counted threads have allocated and not freed, and what else there is
-/// according to the reports; 0 without a report.
+/// Allocated bytes: the thread counters plus the remainder from reports; 0 before the first report.
 pub(super) fn allocated() -> u64 {
     match BASE.load(Relaxed) {
         NEVER => 0,
@@ -74,13 +73,14 @@ pub(super) fn allocated() -> u64 {
     }
 }
 
-/// Whether there is a thread to make a report, which it then does.
+/// Requests a report from the memory thread. Returns whether that thread exists.
 fn want_report() -> bool {
     WANTED.store(true, Relaxed);
     THREAD.get().map(Thread::unpark).is_some()
 }
 
-/// The last report, as of now, if the thread is there to make one; asks for the next.
+/// Returns the last report, brought up to date, and requests the next. `None` without the memory
+/// thread.
 pub(super) fn last_report() -> Option<[u64; 3]> {
     if !want_report() {
         return None;
@@ -89,7 +89,7 @@ pub(super) fn last_report() -> Option<[u64; 3]> {
     (allocated > 0).then(|| [allocated, REPORT[0].load(Relaxed), REPORT[1].load(Relaxed)])
 }
 
-/// Has unused pages given back, by the thread if there is one: it can take long.
+/// Returns unused pages to the OS. This can be slow, so the memory thread does it if there is one.
 pub(super) fn purge() {
     match THREAD.get() {
         None => super::purge(),
@@ -100,8 +100,8 @@ pub(super) fn purge() {
     }
 }
 
-/// Does a thread's work, counting what it allocates and frees if the machine's thread is counted.
-/// Such a thread does not end before the program: its counters are still read.
+/// Runs a thread's `work` and includes its allocations in `used_memory`, if the event-loop thread
+/// is counted. The thread must live until the program exits, because its counters are still read.
 pub fn counted<T>(work: impl FnOnce() -> T) -> T {
     let counters = COUNTERS.iter().next().and_then(|_| Counters::of_this_thread());
     let counted = counters.map(|own| COUNTERS.push(own)).is_some();
@@ -128,16 +128,15 @@ pub fn excluded<T>(work: impl FnOnce() -> T) -> T {
     })
 }
 
-/// What reports say about memory that no thread's counters tell of.
+/// An estimate of the allocated memory that no thread counter covers.
 ///
-/// Jemalloc adds up while threads allocate, so that a figure is off by what they fetch in batches,
-/// either way: too much would cost keys, too little would make a limit meaningless. What the
-/// counters tell is exact. So a report changes nothing by itself, but when none of many allows what
-/// is believed, the nearest of them is. After a thread came into being, which takes what it needs
-/// for itself, many are few.
+/// jemalloc sums its statistics while threads allocate in batches, so a report can be too high,
+/// which would evict keys, or too low, which would defeat the limit. The counters are exact. The
+/// estimate therefore changes only when it lies outside the range of a whole series of reports, and
+/// then moves to the nearest. The series is shorter after a thread starts, since that allocates.
 struct Beyond {
     believed: i64,
-    /// Reports still to come before a new belief, and after that.
+    /// Reports left in this series, and the length of the next.
     left: u32,
     many: u32,
     /// The lowest and the highest of these reports.
@@ -145,7 +144,7 @@ struct Beyond {
 }
 
 impl Beyond {
-    /// So many reports make up a new belief in the end.
+    /// The full length of a series.
     const MANY: u32 = 16;
 
     fn new(report: i64) -> Self {
@@ -156,7 +155,7 @@ impl Beyond {
         Beyond { believed, left: many, many, range: [i64::MAX, i64::MIN] }
     }
 
-    /// Takes a report; what is believed now.
+    /// Records a report and returns the current estimate.
     fn report(&mut self, report: i64) -> i64 {
         self.range = [self.range[0].min(report), self.range[1].max(report)];
         self.left -= 1;
@@ -168,7 +167,7 @@ impl Beyond {
     }
 }
 
-/// Adds up anew; what no counters tell of.
+/// Collects jemalloc's statistics and returns the bytes that no counter covers.
 fn make_report() -> Option<i64> {
     let totals = || {
         let all = COUNTERS.iter().map(Counters::totals);
@@ -198,12 +197,12 @@ struct Region {
     end: usize,
     /// Where the next extent begins.
     next: usize,
-    /// All below has been touched, or will be by who uses it.
+    /// Everything below this address is prefaulted, or will be faulted in by its user.
     ready: usize,
 }
 
-/// Has the calling thread's arena grow into memory that is ready. Call it once, from the thread
-/// that runs the machine. Whether it could be arranged.
+/// Enables prefaulting for the calling thread's arena. Call it once, from the event-loop thread.
+/// Returns whether it succeeded.
 pub fn keep_memory_ready() -> bool {
     let Some(arena) = read_setting::<c_uint>(c"thread.arena") else { return false };
     let name = format!("arena.{arena}.extent_hooks\0");
@@ -247,8 +246,7 @@ pub fn keep_memory_ready() -> bool {
     failed == 0
 }
 
-/// Has jemalloc give unused pages back on a thread of its own, which interrupts as little as the
-/// calling one: it inherits that.
+/// Enables jemalloc's background purge thread, which inherits the caller's low scheduling priority.
 fn purge_in_background() {
     let mut on = true;
     // SAFETY: the name is terminated, and the new value is a `bool`, as it asks for. If it is
@@ -316,7 +314,7 @@ unsafe extern "C" fn alloc(
     new
 }
 
-/// An extent is being cut to use its first part.
+/// Extent hook: an extent is split so that its first part can be used.
 unsafe extern "C" fn split(
     hooks: *mut extent_hooks_t,
     at: *mut c_void,
@@ -338,8 +336,8 @@ thread_local! {
     static PAUSES: RefCell<Pauses> = RefCell::new(Pauses::new());
 }
 
-/// An extent's pages are given back, by jemalloc's own thread as a rule. After a save there is much
-/// of that, so it rests in between: no lock is held that allocating takes.
+/// Extent hook: returns pages to the OS, usually on jemalloc's thread. There are many after a save,
+/// so it sleeps between steps; no lock that allocation needs is held.
 unsafe extern "C" fn purge_forced(
     hooks: *mut extent_hooks_t,
     at: *mut c_void,
@@ -363,7 +361,7 @@ unsafe extern "C" fn purge_forced(
     failed
 }
 
-/// Notes what is in use, and wakes the thread when that has come to another page.
+/// Records the highest address in use and wakes the memory thread when it reaches a new page.
 fn used_up_to(address: usize) {
     let before = USED.load(Relaxed);
     // Extents of earlier regions lie anywhere.
@@ -422,7 +420,7 @@ impl Region {
         Some(())
     }
 
-    /// The next page to make ready, if one is due.
+    /// The next page to prefault, if any.
     fn due(&mut self) -> Option<usize> {
         let used = USED.load(Relaxed);
         // Pages that are in use have been touched by their users.
@@ -433,8 +431,8 @@ impl Region {
     }
 }
 
-/// The thread: touches page after page, and sleeps when enough of them are ready. It also adds up
-/// what the allocator has handed out.
+/// The memory thread: prefaults pages, sleeps when enough are ready, and collects jemalloc's
+/// statistics.
 fn look_after_memory(machine: MachineThread) {
     let mut beyond = None;
     let mut touching = Touching::Done;
@@ -461,19 +459,19 @@ fn look_after_memory(machine: MachineThread) {
     }
 }
 
-/// How far the pages ahead have come.
+/// The outcome of a prefault pass.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Touching {
     /// Enough are ready.
     Done,
-    /// The machine needs the processor. If it needs the page first, it will touch it.
+    /// The event loop needs the CPU. If it needs the page first, it takes the fault itself.
     Later,
-    /// An older system, or no memory: whoever needs a page will touch it.
+    /// The kernel is too old or out of memory; pages are faulted in on first use.
     Unable,
 }
 
-/// Touches the pages that are due. Where the machine waits for this processor, none is begun: one
-/// can take milliseconds, and it would spend them in mid-turn.
+/// Prefaults the pages that are due. Starts none while the event loop waits for this CPU, because
+/// one page can take milliseconds.
 fn touch_ahead(machine: MachineThread) -> Touching {
     loop {
         let due = REGION_IN_USE.lock().ok().and_then(|mut region| region.due());
