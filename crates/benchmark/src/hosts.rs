@@ -1,13 +1,13 @@
-//! What the servers that are measured say of themselves.
+//! Reads the configuration of the servers under test, for the report.
 
 use super::error::Error;
 use super::options::Target;
 use super::spread::Spread;
 use tool_client::{Code, Endpoint, reply};
 
-/// A server, and its settings that matter for figures, if it tells them.
+/// A server and its persistence settings, if it reports them.
 pub(crate) struct Host {
-    /// Its name in the cluster; empty without one.
+    /// Its cluster node ID; empty outside a cluster.
     pub(crate) name: String,
     pub(crate) endpoint: Endpoint,
     pub(crate) settings: Option<Settings>,
@@ -19,8 +19,8 @@ pub(crate) struct Settings {
     pub(crate) append_only: String,
 }
 
-/// Asks the server, or all primaries of its cluster. One that cannot be reached or entered is found
-/// here.
+/// Queries the server, or all primaries of its cluster. Connection and authentication errors
+/// surface here.
 pub(crate) fn ask(target: &Target) -> Result<Vec<Host>, Error> {
     let nodes = Spread::new(target)?.nodes.into_iter();
     let host = |settings, name, endpoint| Host { name, endpoint, settings };

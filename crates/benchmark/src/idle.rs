@@ -1,4 +1,4 @@
-//! `-I`: connections that are opened and left alone.
+//! `-I`: opens idle connections.
 
 use super::error::Error;
 use super::options::{Options, Style};
@@ -28,7 +28,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
     }
     if matches!(options.style, Style::Full | Style::Quiet) {
         print!("clients: {count}\r");
-        // Who does not see it still has the connections.
+        // An output error does not affect the connections.
         let _ = io::stdout().flush();
     }
     let mut events = Events::with_capacity(1024);
@@ -41,7 +41,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
     }
 }
 
-/// What a server says to somebody who asks for nothing is why it closes the connection.
+/// Reads from an idle connection. Any data is the server's reason for closing it.
 fn listen(socket: &mut File) -> Result<(), Error> {
     let mut buffer = [0; 4096];
     loop {

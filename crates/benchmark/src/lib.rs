@@ -1,7 +1,7 @@
 //! `holdfast bench`: a load generator with the arguments of redis-benchmark.
 //!
-//! It reads every reply: an error ends the run. With `--cluster` it goes on through redirections
-//! and failovers, and says how many requests it had to send again.
+//! It checks every reply, and an error ends the run. With `--cluster` it follows redirects and
+//! failovers and reports how many requests it retried.
 #![forbid(unsafe_code)]
 
 mod error;
@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use tool_client::Code;
 use workload::Template;
 
-/// Runs it with these arguments.
+/// Runs the benchmark.
 pub fn main(args: &[Vec<u8>]) -> ExitCode {
     let options = match options::parse(args) {
         Ok(options) => options,
@@ -57,7 +57,7 @@ pub fn main(args: &[Vec<u8>]) -> ExitCode {
         Err(error) => {
             eprintln!("{error}");
             if matches!(&error, Error::Reply(reply) if reply.code() == Code::Moved) && !cluster {
-                eprintln!("The server is a node of a cluster; --cluster goes to all of its nodes.");
+                eprintln!("The server is a cluster node; use --cluster to benchmark the cluster.");
             }
             ExitCode::FAILURE
         }
@@ -101,8 +101,8 @@ fn run(mut options: Options) -> Result<(), Error> {
     }
 }
 
-/// An interrupt ends the process, except that JSON is told of what was done until then: the flag
-/// says so. Nothing ends with the terminal it was started from.
+/// Installs signal handlers. An interrupt exits, except with JSON output, where it sets the
+/// returned flag so that partial results are printed. SIGHUP is ignored.
 fn signals(style: Style) -> std::io::Result<Arc<AtomicBool>> {
     let (stop, hung_up) = (Arc::new(AtomicBool::new(false)), Arc::default());
     signal_hook::flag::register(SIGHUP, hung_up)?;
@@ -142,7 +142,7 @@ fn jobs(options: &Options) -> Result<Vec<Job>, Error> {
     Ok(vec![Job { title, template, payload }])
 }
 
-/// One test on all threads; how many requests were answered.
+/// Runs one test on all threads. Returns the number of completed requests with the results.
 fn measure(options: &Options, job: &Job, stop: &AtomicBool) -> Result<(u64, Outcome), Error> {
     let (tally, over) = (Tally::default(), AtomicBool::new(false));
     let works: Vec<Work<'_>> = shares(&options.load)
@@ -180,8 +180,8 @@ fn measure(options: &Options, job: &Job, stop: &AtomicBool) -> Result<(u64, Outc
     Ok((tally.requests.load(Relaxed), all))
 }
 
-/// Of each thread: the connections of those before it, its own, and its requests. One without a
-/// connection would have nothing to do.
+/// For each thread that gets a connection: the connections of earlier threads, its own, and its
+/// requests.
 fn shares(load: &Load) -> impl Iterator<Item = (usize, usize, u64)> {
     let threads = load.threads.clamp(1, load.clients) as u64;
     let (clients, requests) = (load.clients as u64, load.requests);
@@ -192,7 +192,7 @@ fn shares(load: &Load) -> impl Iterator<Item = (usize, usize, u64)> {
     })
 }
 
-/// Four times a second, on a terminal: how fast it is just now and was so far.
+/// Shows current and overall throughput on a terminal, four times a second.
 fn show_progress(title: &str, tally: &Tally, over: &AtomicBool) {
     let began = Instant::now();
     let (mut before, mut at) = ((0, 0), began);
@@ -210,7 +210,7 @@ fn show_progress(title: &str, tally: &Tally, over: &AtomicBool) {
             mean(done.0, done.1),
         );
         print!("\r{line:width$}");
-        // What cannot be shown is not worth stopping for.
+        // Output errors do not stop the run.
         let _ = std::io::stdout().flush();
         (before, at, width) = (done, now, line.len());
     }

@@ -1,4 +1,4 @@
-//! The generator: one thread, many connections, a pipeline at a time on each.
+//! The load generator of one thread: many connections, each with one pipeline in flight.
 
 use super::error::Error;
 use super::options::{Load, Target};
@@ -14,7 +14,7 @@ use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// A server that says nothing for so long has failed.
+/// A server that does not reply within this time has failed.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a cluster may take to serve again.
 const FAILOVER: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ pub(crate) struct Work<'a> {
     pub(crate) load: &'a Load,
     pub(crate) template: &'a Template,
     pub(crate) clients: usize,
-    /// How many connections other threads have: all together are spread evenly.
+    /// Connections of earlier threads, used to spread all connections evenly over the nodes.
     pub(crate) before: usize,
     pub(crate) requests: u64,
     /// Significant digits of latencies.
@@ -45,18 +45,18 @@ pub(crate) struct Tally {
     pub(crate) micros: AtomicU64,
 }
 
-/// What came of it.
+/// The results of a run.
 pub(crate) struct Outcome {
     /// Microseconds.
     pub(crate) latencies: Histogram<u64>,
-    /// Requests that were sent again: redirected, or lost with a connection.
+    /// Requests retried after a redirect or a lost connection.
     pub(crate) repeated: u64,
     /// From the first request to the last reply.
     pub(crate) took: Duration,
 }
 
 impl Outcome {
-    /// Of nothing.
+    /// Creates an empty result.
     pub(crate) fn new(digits: u8) -> Self {
         let latencies = Histogram::new_with_max(LONGEST, digits).expect("the bounds are in order");
         Outcome { latencies, repeated: 0, took: Duration::ZERO }
@@ -75,12 +75,12 @@ struct Link {
     sent_at: Instant,
 }
 
-/// How reading went on.
+/// The state of a pipeline after a read.
 enum Progress {
     Waiting,
     /// The pipeline is answered.
     Done,
-    /// A cluster has changed; so many answers were no results.
+    /// The topology changed; this many requests must be retried.
     Moved(usize),
 }
 
@@ -94,13 +94,13 @@ struct Generator<'a> {
     spread: Spread,
     poll: Poll,
     links: Vec<Option<Link>>,
-    /// Requests that nobody has sent yet.
+    /// Requests not sent yet.
     left: u64,
     done: u64,
     chance: u64,
     outcome: Outcome,
     last_reply: Instant,
-    /// The cluster is not what it was.
+    /// The slot map is out of date.
     stale: bool,
 }
 
@@ -240,7 +240,7 @@ impl<'a> Generator<'a> {
         }
     }
 
-    /// A connection is lost: without a cluster that is the end.
+    /// Handles a lost connection, which is fatal without `--cluster`.
     fn lost(&mut self, error: Error) -> Result<(), Error> {
         if !self.work.target.cluster || matches!(error, Error::Reply(_) | Error::Protocol(_)) {
             return Err(error);
@@ -253,7 +253,7 @@ impl<'a> Generator<'a> {
         (0..self.links.len()).try_for_each(|index| self.begin(index))
     }
 
-    /// Learns the cluster anew and opens all connections again. What was on its way is sent again.
+    /// Reloads the slot map, reconnects and retries the requests that were in flight.
     fn again(&mut self) -> Result<(), Error> {
         while self.stale {
             let late = self.last_reply.elapsed() > FAILOVER || self.work.stop.load(Relaxed);
@@ -262,7 +262,7 @@ impl<'a> Generator<'a> {
             let repeated = self.work.requests - self.done - self.left;
             self.outcome.repeated += repeated;
             self.left += repeated;
-            // Whoever answers that the cluster is down does so at once.
+            // CLUSTERDOWN replies are immediate, so avoid a busy loop.
             std::thread::sleep(PAUSE);
             match self.reconnect() {
                 Ok(()) => self.begin_all()?,
@@ -296,7 +296,7 @@ impl Link {
         Ok(())
     }
 
-    /// Takes in what has come; `answered` is told the latency of each result, in microseconds.
+    /// Reads replies and calls `answered` with the latency of each success, in microseconds.
     fn read(&mut self, cluster: bool, mut answered: impl FnMut(u64)) -> Result<Progress, Error> {
         let mut buffer = [0; 64 << 10];
         let mut again = 0;
@@ -343,7 +343,7 @@ impl Link {
     }
 }
 
-/// xorshift: which keys are drawn need not be secret.
+/// xorshift; the choice of keys need not be unpredictable.
 fn random(state: &mut u64) -> u64 {
     *state ^= *state << 13;
     *state ^= *state >> 7;

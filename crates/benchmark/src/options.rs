@@ -13,45 +13,45 @@ use tool_client::{ConnectionOptions, Connector, Endpoint};
 pub(crate) const USAGE: &str = "\
 Usage: holdfast bench [OPTIONS] [command [argument ...]]
 
-  -h <host>          server (default 127.0.0.1)
+  -h <host>          server host (default 127.0.0.1)
   -p <port>          port (default 6379)
   -s <socket>        a Unix socket instead of host and port
-  -u <uri>           all in one: redis://[user[:password]@]host[:port][/database]
+  -u <uri>           server URI: redis://[user[:password]@]host[:port][/database]
   -a <password>      password; REDISCLI_AUTH in the environment is safer
   --pass <password>  the same as -a
   --askpass          prompt for the password
-  --user <name>      with -a: another user than the default one
+  --user <name>      user to authenticate as; needs a password
   --dbnum <n>        database
-  -3                 speak RESP3
-  --enable-tracking  say CLIENT TRACKING on before everything else
-  -c <clients>       connections at the same time (default 50)
-  -n <requests>      requests of each test (default 100000)
+  -3                 use RESP3
+  --enable-tracking  send CLIENT TRACKING on after connecting
+  -c <clients>       concurrent connections (default 50)
+  -n <requests>      requests per test (default 100000)
   -d <bytes>         size of a value (default 3)
-  -r <range>         put a random number below this for __rand_int__ in keys and values
-  -P <requests>      pipeline so many requests (default 1)
-  -k <0|1>           0: a new connection for each pipeline
-  -t <tests>         only these, separated by commas: ping (ping_inline, ping_mbulk), set, get,
+  -r <range>         replace __rand_int__ in keys and values with a random number below <range>
+  -P <requests>      requests per pipeline (default 1)
+  -k <0|1>           1 keeps connections open (default); 0 reconnects for each pipeline
+  -t <tests>         comma-separated tests to run: ping (ping_inline, ping_mbulk), set, get,
                      incr, lpush, rpush, lpop, rpop, sadd, hset, spop, zadd, zpopmin, lrange
                      (lrange_100, _300, _500, _600), mset
-  -l                 begin again when all tests are done, until interrupted
+  -l                 repeat the tests until interrupted
   -I                 open the connections and leave them idle, until interrupted
   -x                 read the last argument of the command from standard input
-  -q                 one line for each test
-  --csv              a table of comma-separated values
-  --json             one line of JSON when all is done
+  -q                 print one line per test
+  --csv              print results as CSV
+  --json             print results as one line of JSON at the end
   --precision <n>    significant digits of latencies, 1 to 4 (default 3)
-  --threads <n>      generate from so many threads
-  --cluster          spread over all primaries of a cluster: {tag} in a key becomes a tag of the
-                     server it goes to; redirections and failovers are followed
+  --threads <n>      number of load-generating threads
+  --cluster          load all primaries of a cluster, following redirects and failovers; {tag} in
+                     a key becomes a hash tag that the target node serves
   --help, --version
 
-TLS is not built: its options are refused.
+TLS is not implemented: its options are rejected.
 
-A command measures itself instead of the tests:
+To benchmark a custom command instead of the built-in tests:
   holdfast bench -r 1000 -n 10000 SET key:__rand_int__ x
 ";
 
-/// How results are told.
+/// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Style {
     Full,
@@ -60,15 +60,15 @@ pub(crate) enum Style {
     Json,
 }
 
-/// Where the server is, and how to enter.
+/// The server address and connection settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) endpoint: Endpoint,
     pub(crate) connector: Connector,
-    /// Any number: the server says which databases there are.
+    /// Not range-checked; the server validates it.
     pub(crate) database: i64,
     pub(crate) resp3: bool,
-    /// The server is to remember what a connection reads.
+    /// Enable CLIENT TRACKING.
     pub(crate) tracking: bool,
     pub(crate) cluster: bool,
     /// The cluster's primaries at the start, which are asked for the slot map if `endpoint` fails.
@@ -85,17 +85,17 @@ pub(crate) struct Load {
     pub(crate) range: Option<u64>,
     pub(crate) pipeline: usize,
     pub(crate) keep_alive: bool,
-    /// As asked for: none is one without a name.
+    /// As given with `--threads`; 0 means single-threaded.
     pub(crate) threads: usize,
 }
 
-/// All of them.
+/// The parsed command line.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) target: Target,
     pub(crate) load: Load,
     pub(crate) tests: Vec<&'static Test>,
-    /// A command of one's own, instead of the tests.
+    /// A custom command to run instead of the tests.
     pub(crate) command: Vec<Vec<u8>>,
     pub(crate) last_from_input: bool,
     pub(crate) endless: bool,
@@ -103,18 +103,18 @@ pub(crate) struct Options {
     pub(crate) style: Style,
     /// Significant digits of latencies.
     pub(crate) digits: u8,
-    /// Show how it goes while it goes.
+    /// Show live progress.
     pub(crate) live: bool,
-    /// What the user should know before it begins.
+    /// Warnings to print before the run.
     pub(crate) warnings: Vec<String>,
 }
 
-/// Why nothing is measured.
+/// Why parsing ended without options to run.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Stop {
     Help,
     Version,
-    /// This word is no option, or has no argument.
+    /// An unknown option, or one without its value.
     Invalid(Vec<u8>),
     Wrong(String),
 }
@@ -152,7 +152,7 @@ const MOST_THREADS: i64 = 500;
 const DEFAULT_DIGITS: u8 = 3;
 const MOST_DIGITS: i64 = 4;
 
-/// What the arguments have said so far.
+/// The state of the argument parser.
 struct Words {
     options: Options,
     connection: ConnectionOptions,
@@ -228,7 +228,7 @@ fn defaults() -> Options {
     }
 }
 
-/// What is no number would be taken for none by redis-benchmark, which then never ends.
+/// Parses a number. redis-benchmark would treat invalid text as 0 and then never finish.
 fn number(arg: &[u8], value: &[u8]) -> Result<i64, Stop> {
     if arg == b"-r" && value.first() == Some(&b'-') && !value.get(1).is_some_and(u8::is_ascii_digit)
     {
@@ -239,12 +239,12 @@ fn number(arg: &[u8], value: &[u8]) -> Result<i64, Stop> {
     match text.trim().parse::<i64>() {
         Ok(number) => Ok(number),
         Err(error) if *error.kind() == IntErrorKind::PosOverflow => Ok(i64::MAX),
-        Err(_) => Err(Stop::Wrong(format!("{arg} wants a number, not '{text}'"))),
+        Err(_) => Err(Stop::Wrong(format!("{arg} requires a number, not '{text}'"))),
     }
 }
 
 impl Words {
-    /// Options without a value; whether it was one.
+    /// Applies an option without a value. Returns whether `arg` is one.
     fn switch(&mut self, arg: &[u8]) -> Result<bool, Stop> {
         let options = &mut self.options;
         match arg {
@@ -266,7 +266,7 @@ impl Words {
         Ok(true)
     }
 
-    /// Numbers out of range are taken as the nearest that can be, as redis-benchmark does.
+    /// Applies an option with a value. Numbers are clamped to their range, as in redis-benchmark.
     fn with_value(&mut self, arg: &[u8], value: &[u8]) -> Result<(), Stop> {
         let (target, load) = (&mut self.options.target, &mut self.options.load);
         let number = match arg {
@@ -304,7 +304,7 @@ impl Words {
         Ok(())
     }
 
-    /// Those that are none are passed over.
+    /// Selects tests by name. Unknown names cause a warning.
     fn tests(&mut self, list: &[u8]) {
         self.chosen = true;
         let list = String::from_utf8_lossy(list).to_ascii_lowercase();
@@ -313,7 +313,7 @@ impl Words {
         let names = test_names();
         for unknown in wanted.iter().filter(|name| !names.contains(name)) {
             let names = names.join(", ");
-            let text = format!("WARNING: '{unknown}' is no test; there are: {names}");
+            let text = format!("WARNING: unknown test '{unknown}'; available: {names}");
             self.options.warnings.push(text);
         }
     }

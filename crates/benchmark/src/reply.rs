@@ -1,17 +1,17 @@
-//! Replies as the generator sees them: how long, and whether good. The short ones are not decoded.
+//! A fast reply scanner that finds each reply's length and status without decoding short ones.
 
 use crate::error::Error;
 use tool_client::{Code, ErrorReply};
 use wire::value::{Value, decode};
 
-/// What a reply says.
+/// The kind of a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Reply {
     Good,
     Error,
-    /// An error of a cluster that changes: the request is worth sending again.
+    /// A redirect or transient cluster error; retry the request.
     Moved,
-    /// Not a reply.
+    /// A push message.
     Push,
 }
 

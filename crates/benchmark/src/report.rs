@@ -1,4 +1,4 @@
-//! How results are told: in redis-benchmark's forms, and as JSON.
+//! Prints results in redis-benchmark's formats or as JSON.
 
 use super::hosts::Host;
 use super::load::Outcome;
@@ -10,13 +10,13 @@ use std::time::Duration;
 /// One test's result.
 pub(crate) struct Row {
     pub(crate) title: String,
-    /// Bytes of a value, or of a whole request that is none of the tests'.
+    /// The value size in bytes, or the request size of a custom command.
     pub(crate) payload: usize,
     pub(crate) requests: u64,
     pub(crate) outcome: Outcome,
 }
 
-/// How to tell them.
+/// Prints the results of a run.
 pub(crate) struct Report<'a> {
     pub(crate) style: Style,
     pub(crate) load: &'a Load,
@@ -37,7 +37,7 @@ impl Row {
         rate(self.requests, self.outcome.took)
     }
 
-    /// Mean, least, median, 95 and 99 percent, most, in milliseconds.
+    /// Mean, minimum, p50, p95, p99 and maximum, in milliseconds.
     fn latencies(&self) -> [f64; 6] {
         let h = &self.outcome.latencies;
         let at = |share: f64| h.value_at_quantile(share) as f64;
@@ -46,7 +46,7 @@ impl Row {
 }
 
 impl Report<'_> {
-    /// What comes before all rows.
+    /// Prints the header.
     pub(crate) fn head(&self) {
         match self.style {
             Style::Csv => println!("{CSV_HEAD}"),
@@ -124,7 +124,7 @@ impl Report<'_> {
         }
     }
 
-    /// What comes after all rows.
+    /// Prints what follows the last row.
     pub(crate) fn tail(&self, rows: &[Row]) {
         match self.style {
             Style::Json => println!("{}", told(rows)),
@@ -134,7 +134,7 @@ impl Report<'_> {
     }
 }
 
-/// How many requests took how long, by shares of them and by latencies.
+/// Prints the percentile and cumulative latency distributions.
 fn distribution(row: &Row) {
     let h = &row.outcome.latencies;
     let line = |percent: f64, micros: u64, count: u64| {
@@ -147,8 +147,7 @@ fn distribution(row: &Row) {
         line(step.quantile_iterated_to() * 100.0, micros, h.count_between(0, micros));
     }
     println!("\nCumulative distribution of latencies:");
-    // The lines are drawn where redis-benchmark, which counts in coarser steps, has them: who
-    // compares runs looks for its figures.
+    // Use redis-benchmark's coarser bucket boundaries, so that runs are comparable.
     let coarse = Histogram::<u64>::new_with_bounds(10, 3_000_000, h.sigfig());
     let coarse = coarse.expect("the bounds are in order");
     let (mut step, mut before) = (100, None);
@@ -156,7 +155,7 @@ fn distribution(row: &Row) {
         let micros = coarse.highest_equivalent(step);
         let count = h.count_between(0, micros);
         let last = micros >= h.max();
-        // Where nobody was answered, nothing is to be told.
+        // Skip empty buckets.
         if before != Some(count) || last {
             line(count as f64 * 100.0 / row.requests.max(1) as f64, micros, count);
         }

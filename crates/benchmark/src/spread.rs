@@ -1,4 +1,4 @@
-//! Where requests go: to one server, or over the primaries of a cluster.
+//! The target nodes: one server, or the primaries of a cluster.
 
 use super::error::Error;
 use super::options::Target;
@@ -7,7 +7,7 @@ use std::fs::File;
 use tool_client::{Connection, Endpoint, Error as ClientError, cluster_nodes};
 use wire::slot::{SLOTS, slot};
 
-/// The servers of a run; of each, the tags of its slots.
+/// The nodes of a run, each with hash tags for its slots.
 pub(crate) struct Spread {
     pub(crate) nodes: Vec<Node>,
     all_tags: Vec<[u8; TAG]>,
@@ -16,7 +16,7 @@ pub(crate) struct Spread {
 /// One server.
 #[derive(Clone)]
 pub(crate) struct Node {
-    /// Its name in the cluster.
+    /// Its cluster node ID.
     pub(crate) name: String,
     pub(crate) endpoint: Endpoint,
     /// A tag for each slot it owns; none without a cluster.
@@ -24,7 +24,7 @@ pub(crate) struct Node {
 }
 
 impl Spread {
-    /// Asks the cluster for its primaries, if there is to be one.
+    /// Uses the target server or, with `--cluster`, discovers the primaries.
     pub(crate) fn new(target: &Target) -> Result<Self, Error> {
         let given =
             Node { name: String::new(), endpoint: target.endpoint.clone(), tags: Vec::new() };
@@ -37,7 +37,7 @@ impl Spread {
         Ok(spread)
     }
 
-    /// Learns who owns which slot from the first server that answers.
+    /// Reloads the slot map from the first server that responds.
     pub(crate) fn refresh(&mut self, target: &Target) -> Result<(), Error> {
         let mut last = ClientError::NoAddress;
         let known = self.nodes.iter().map(|node| node.endpoint.clone());
@@ -85,19 +85,19 @@ pub(crate) fn enter(target: &Target, endpoint: &Endpoint) -> Result<Connection, 
     Ok(connection)
 }
 
-/// A socket that does not wait.
+/// Converts a connection to a non-blocking socket.
 pub(crate) fn without_waiting(connection: Connection) -> std::io::Result<File> {
     let socket = connection.into_socket();
     rustix::io::ioctl_fionbio(&socket, true)?;
     Ok(socket)
 }
 
-/// For each slot a tag that leads to it.
+/// A hash tag for each slot.
 fn tags() -> Vec<[u8; TAG]> {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let mut found = vec![None; SLOTS];
     let mut left = SLOTS;
-    // A few hundred thousand tags lead everywhere; there are sixty million.
+    // A few hundred thousand of the 60 million tags cover all slots.
     for n in 0..36usize.pow(TAG as u32) {
         let mut rest = n;
         let tag = std::array::from_fn(|_| {

@@ -1,4 +1,4 @@
-//! What is measured: the tests by name, and the requests they send.
+//! The built-in tests and their request templates.
 
 use super::options::Load;
 
@@ -45,20 +45,20 @@ pub(crate) static TESTS: [Test; 20] = [
     test(&["mset"], "MSET (10 keys)", MSET),
 ];
 
-/// The one test that speaks without a frame.
+/// The only test that uses the inline protocol.
 const INLINE: &str = "PING_INLINE";
 const MSET: &str = "MSET key@:__rand_int__ % key@:__rand_int__ % key@:__rand_int__ % \
                     key@:__rand_int__ % key@:__rand_int__ % key@:__rand_int__ % \
                     key@:__rand_int__ % key@:__rand_int__ % key@:__rand_int__ % \
                     key@:__rand_int__ %";
 
-/// What stands for a random number: as many digits as it has characters are put in its place.
+/// The placeholder for a random number, which is padded to the same length.
 const RANDOM: &[u8] = b"__rand_int__";
 /// Characters of a tag.
 pub(crate) const TAG: usize = 5;
 
 impl Test {
-    /// Whether one of these names is its own.
+    /// Whether `wanted` contains one of this test's names.
     pub(crate) fn is_among(&self, wanted: &[&str]) -> bool {
         self.names.iter().any(|name| wanted.contains(name))
     }
@@ -80,7 +80,7 @@ impl Test {
     }
 }
 
-/// What the tests can be called, each once.
+/// The distinct test names.
 pub(crate) fn test_names() -> Vec<&'static str> {
     let mut names: Vec<&str> = Vec::new();
     for name in TESTS.iter().flat_map(|test| test.names) {
@@ -101,7 +101,7 @@ fn value(size: usize) -> String {
     (0..size).map(byte).collect()
 }
 
-/// One request, and where it changes from one sending to the next.
+/// An encoded request, with the offsets of the parts that vary.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Template {
     pub(crate) bytes: Vec<u8>,
@@ -154,7 +154,7 @@ impl Template {
     }
 }
 
-/// Makes room for tags in a word, and says where.
+/// Expands the `{tag}` placeholders in a word and returns their offsets.
 fn fill_tags(word: &[u8]) -> (Vec<u8>, Vec<usize>) {
     const NAME: &[u8] = b"{tag}";
     let (mut filled, mut places) = (Vec::with_capacity(word.len()), Vec::new());

@@ -1,4 +1,4 @@
-//! `--lru-test`: a cache under load, a fifth of whose keys are asked for four times in five.
+//! `--lru-test`: simulates a cache workload with an 80-20 key distribution.
 
 use super::options::Options;
 use super::session::Session;
@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use tool_client::reason;
 use wire::value::Value;
 
-/// So many requests are sent at once.
+/// Pipeline depth.
 const BATCH: usize = 250;
 /// How steep the distribution of the keys is.
 const POWER: f64 = 7.2;
 
-/// Writes and reads for ever, and says each second how many reads found something.
+/// Writes and reads until interrupted, printing the hit rate every second.
 pub(super) fn load(session: &mut Session, keys: u64, options: &Options) -> Result<(), String> {
     let lost = |error: io::Error| format!("Error: {}", reason(&error));
     let mut chance = Chance::new().map_err(|error| error.to_string())?;
@@ -50,7 +50,7 @@ pub(super) fn load(session: &mut Session, keys: u64, options: &Options) -> Resul
     }
 }
 
-/// Numbers from 0 to 1, one after the other.
+/// A generator of random numbers from 0 to 1.
 struct Chance(u64);
 
 impl Chance {

@@ -1,4 +1,4 @@
-//! A command: sent, sent on where a cluster wants it, and its replies printed.
+//! Sends a command, follows cluster redirects and prints the replies.
 
 mod manner;
 mod remember;
@@ -16,31 +16,31 @@ use tool_client::{ErrorReply, Redirect, reason};
 use wire::command::{category, flag, lookup};
 use wire::value::Value;
 
-/// How often a command may be sent on: a cluster whose nodes disagree must not keep us for ever.
+/// Redirect limit, so that nodes that disagree cannot cause an endless loop.
 const REDIRECTIONS: usize = 16;
 
-/// What came back.
+/// The result of sending a command.
 enum Outcome {
     Done,
     Error,
-    /// The user did not want to wait for it.
+    /// The user interrupted the wait.
     GivenUp,
-    /// The reply was null: for EXEC, a transaction that did not happen.
+    /// A null reply; for EXEC, an aborted transaction.
     Nothing,
-    /// Another node is in charge.
+    /// A MOVED or ASK redirect.
     Elsewhere(Redirect),
 }
 
-/// Somebody who sends commands.
+/// Sends commands over a session.
 pub(super) struct Sender<'s> {
     pub(super) session: &'s mut Session,
     pub(super) options: &'s Options,
-    /// The next line follows, whatever comes of this one.
+    /// Interactive mode: continue with the next line after an error.
     pub(super) at_prompt: bool,
 }
 
 impl Sender<'_> {
-    /// Sends a command as often as wanted; whether that was a success.
+    /// Sends a command `repeat` times. Returns whether it succeeded.
     pub(super) fn run(&mut self, words: &[Vec<u8>], mut repeat: i64) -> Result<bool, String> {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let mut asking = false;
@@ -79,7 +79,7 @@ impl Sender<'_> {
         Ok(true)
     }
 
-    /// Whether an error ends it all.
+    /// Whether an error reply ends the program.
     fn is_strict(&self) -> bool {
         self.options.strict && !self.at_prompt
     }
@@ -91,7 +91,7 @@ impl Sender<'_> {
         self.session.go(host, port);
     }
 
-    /// Sends a command once. When the user gives it up, that is no failure.
+    /// Sends a command once. An interrupt by the user is not a failure.
     fn interruptible(&mut self, words: &[&[u8]], asking: bool) -> io::Result<Outcome> {
         let interrupt = self.session.interrupt.clone();
         let streams = matches!(Manner::of(words), Manner::Monitor | Manner::Subscription);
@@ -99,14 +99,14 @@ impl Sender<'_> {
         interrupt.iter().for_each(|interrupt| interrupt.waits(waits));
         let outcome = self.once(words, asking);
         interrupt.iter().for_each(|interrupt| interrupt.waits(false));
-        // It ended the connection, also if the reply had come by then.
+        // Ctrl-C closed the connection, even if the reply had arrived.
         let given_up = interrupt.is_some_and(|interrupt| interrupt.happened());
         if outcome.is_err() || given_up {
             self.session.hang_up();
         }
         if given_up {
             say!();
-            // The next command would connect as well, but the prompt tells where we are.
+            // Reconnect now, because the prompt shows the connection state.
             return self.session.connect().map(|_| Outcome::GivenUp).map_err(io::Error::other);
         }
         outcome
@@ -129,7 +129,7 @@ impl Sender<'_> {
                 }
                 self.stream(true)
             }
-            // It asks for itself.
+            // `replica::follow` sends SYNC itself.
             Manner::Sync => replica::follow(self.session, true).map(|()| Outcome::Done),
             Manner::Shutdown => self.reply(false).or_else(|_| {
                 self.session.hang_up();
@@ -138,7 +138,7 @@ impl Sender<'_> {
         }
     }
 
-    /// One reply; what the server says unasked may come before it.
+    /// Reads one reply, which push messages may precede.
     fn reply(&mut self, text: bool) -> io::Result<Outcome> {
         let format = &self.options.format;
         let mut out = Screen::new(self.session.interrupt.clone());
@@ -192,7 +192,7 @@ impl Sender<'_> {
         }
     }
 
-    /// What the server says unasked, if it is to be seen.
+    /// Prints a push message if they are enabled.
     fn pushed(&self, items: &[Value], value: &Value, out: &mut Screen) -> io::Result<()> {
         let format = &self.options.format;
         if !self.options.pushes {
@@ -217,8 +217,7 @@ impl Sender<'_> {
     }
 }
 
-/// Refuses what would happen to another database than the one that was asked for, because SELECT
-/// had failed.
+/// Refuses a command that would run in the wrong database because SELECT failed.
 fn refuse_astray(session: &Session, words: &[&[u8]]) -> Result<(), String> {
     let harmless = lookup(words[0]).is_some_and(|command| {
         let of = |category| command.categories.has(category);

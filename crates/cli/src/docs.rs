@@ -1,5 +1,4 @@
-//! What commands there are and what they take: from the server, or from our own table when it
-//! cannot say.
+//! Command help, from COMMAND DOCS or, failing that, from the built-in command table.
 
 use super::session::Session;
 use std::io::{self, Write};
@@ -17,7 +16,7 @@ pub(super) struct Entry {
     since: String,
 }
 
-/// All of them, in the order of their names.
+/// All commands, sorted by name.
 pub(super) struct Docs {
     pub(super) entries: Vec<Entry>,
     /// Such as `@string`.
@@ -46,7 +45,7 @@ impl Docs {
         Docs { entries, groups }
     }
 
-    /// The command that a line begins with, and of how many words its name is.
+    /// The command that a line begins with, and the number of words in its name.
     pub(super) fn find(&self, words: &[Vec<u8>]) -> Option<(&Entry, usize)> {
         let matches = |entry: &&Entry| {
             let count = entry.name.split(' ').count();
@@ -56,7 +55,7 @@ impl Docs {
         self.entries.iter().filter(matches).map(counted).max_by_key(|(_, count)| *count)
     }
 
-    /// Prints what there is on a command, on those of a group, or on help itself.
+    /// Prints help for a command or a group, or general help.
     pub(super) fn help(&self, words: &[Vec<u8>], out: &mut dyn Write) -> io::Result<()> {
         let Some(first) = words.first() else { return out.write_all(HELP.as_bytes()) };
         let group = first.strip_prefix(b"@");
@@ -75,14 +74,14 @@ impl Docs {
 
 const HELP: &str = "\
 Type a command, such as \"set greeting hello\", or:
-      \"help <command>\"    what it does and which arguments it takes
-      \"help @<group>\"     the commands of a group; the tab key shows the groups
-      \"5 incr n\"          a command five times
-      \"connect <host> <port>\"  another server
-      \":set nohints\"      no hints while you type; \":set hints\" brings them back
-      \"clear\"             an empty screen
-      \"quit\"              the end
-Lines such as \":set nohints\" may also stand in ~/.redisclirc.
+      \"help <command>\"    show a command's summary and arguments
+      \"help @<group>\"     list the commands of a group; Tab completes group names
+      \"5 incr n\"          repeat a command five times
+      \"connect <host> <port>\"    connect to another server
+      \":set nohints\"      disable argument hints; \":set hints\" enables them
+      \"clear\"             clear the screen
+      \"quit\"              exit
+Lines such as \":set nohints\" can also go in ~/.redisclirc.
 ";
 
 impl Entry {
@@ -174,7 +173,7 @@ fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
     entries.push(entry);
 }
 
-/// What matters of an argument for how it is written.
+/// The parts of an argument that determine its syntax.
 #[derive(Default)]
 struct Shape {
     name: String,
@@ -194,7 +193,7 @@ fn shape(argument: &Argument) -> Shape {
     }
 }
 
-/// An argument as COMMAND DOCS tells it.
+/// Parses an argument from a COMMAND DOCS reply.
 fn told(value: &Value) -> Shape {
     let mut shape = Shape::default();
     for (field, value) in pairs(value) {

@@ -1,4 +1,4 @@
-//! Ctrl-C at the prompt: it ends the command that waits for its reply, not the client.
+//! Ctrl-C at the prompt: aborts the pending command instead of exiting.
 
 use rustix::net::{Shutdown, shutdown};
 use signal_hook::consts::SIGINT;
@@ -9,20 +9,20 @@ use std::process::exit;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-/// See the module's documentation.
+/// Handles SIGINT by shutting down the connection of the pending command.
 #[derive(Clone)]
 pub(super) struct Interrupt(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
     socket: Option<File>,
-    /// A command waits that may be given up.
+    /// An interruptible command is pending.
     waits: bool,
     happened: bool,
 }
 
 impl Interrupt {
-    /// Listens for the signal from now on.
+    /// Installs the signal handler.
     pub(super) fn listen() -> io::Result<Self> {
         let (mut receiver, sender) = UnixStream::pair()?;
         signal_hook::low_level::pipe::register(SIGINT, sender)?;
@@ -43,7 +43,7 @@ impl Interrupt {
         }
         state.happened = true;
         if let Some(socket) = &state.socket {
-            // Whoever reads from it is told that it has ended. It may have ended already.
+            // This wakes the reader with EOF. The socket may already be closed.
             let _ = shutdown(socket, Shutdown::Both);
         }
     }
@@ -52,22 +52,22 @@ impl Interrupt {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Which connection is to be ended.
+    /// Sets the connection to shut down on Ctrl-C.
     pub(super) fn watch(&self, socket: Option<File>) {
         self.state().socket = socket;
     }
 
-    /// A command waits from now on, or no longer.
+    /// Sets whether a command is pending.
     pub(super) fn waits(&self, waits: bool) {
         self.state().waits = waits;
     }
 
-    /// Whether it has happened to the command at hand.
+    /// Whether the current command was interrupted.
     pub(super) fn is_on(&self) -> bool {
         self.state().happened
     }
 
-    /// The same; from here on it has not.
+    /// Returns and clears the interrupt flag.
     pub(super) fn happened(&self) -> bool {
         std::mem::take(&mut self.state().happened)
     }

@@ -1,4 +1,4 @@
-//! `--intrinsic-latency`: how long the machine itself keeps a process from running.
+//! `--intrinsic-latency`: measures the host's scheduling latency.
 
 use signal_hook::consts::SIGINT;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use tool_client::reason;
 
-/// Measures for so many seconds.
+/// Runs the measurement for `seconds`.
 pub(super) fn measure(seconds: u64) -> Result<(), String> {
     let stop = Arc::new(AtomicBool::new(false));
     signal_hook::flag::register(SIGINT, Arc::clone(&stop)).map_err(|error| reason(&error))?;
@@ -31,7 +31,7 @@ pub(super) fn measure(seconds: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Less than a microsecond, without any call of the system.
+/// Takes less than a microsecond and makes no system calls.
 fn some_work() -> u64 {
     (0..100u64).fold(1, |sum, n| std::hint::black_box(sum.rotate_left(5) ^ n))
 }

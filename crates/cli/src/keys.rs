@@ -1,4 +1,4 @@
-//! `--bigkeys`, `--memkeys` and `--hotkeys`: which keys stand out.
+//! `--bigkeys`, `--memkeys` and `--hotkeys`: find the largest and most accessed keys.
 
 use super::options::Options;
 use super::scan::Walk;
@@ -17,10 +17,10 @@ pub(super) enum Measure {
     Memory { samples: Option<u32> },
 }
 
-/// What is known of the values of one type.
+/// Statistics for one value type.
 struct Kind {
     name: String,
-    /// The command that tells the length; none for types of modules.
+    /// The command that returns the length; empty for module types.
     command: &'static str,
     unit: &'static str,
     count: u64,
@@ -37,7 +37,7 @@ impl Kind {
     }
 }
 
-/// How far a walk has come.
+/// The progress of a scan.
 struct Progress {
     keys: u64,
     sampled: u64,
@@ -122,7 +122,7 @@ pub(super) fn biggest(
         let types = types(session, &keys, &mut kinds)?;
         let sizes = sizes(session, &keys, &types, &kinds, measure)?;
         for ((key, kind), size) in keys.iter().zip(types).zip(sizes) {
-            // It went while we looked.
+            // The key was deleted during the scan.
             let Some(kind) = kind else { continue };
             length += key.len() as u64;
             note(&mut kinds[kind], key, size, measure, progress.percent);
@@ -137,7 +137,7 @@ pub(super) fn biggest(
     Ok(())
 }
 
-/// Takes a key into account; tells of it when it is the largest so far.
+/// Adds a key to the statistics and prints it if it is the largest so far.
 fn note(kind: &mut Kind, key: &[u8], size: u64, measure: Measure, percent: f64) {
     kind.total += size;
     kind.count += 1;
@@ -178,7 +178,7 @@ impl Measure {
     }
 }
 
-/// Sends a request for each key at once; the replies in their order.
+/// Pipelines one request per key and returns the replies in order.
 fn ask<'k>(
     session: &mut Session,
     requests: impl Iterator<Item = Vec<&'k [u8]>>,
@@ -189,7 +189,7 @@ fn ask<'k>(
     requests.iter().map(|_| connection.receive().map_err(|error| lost(&error))).collect()
 }
 
-/// The type of each key, as its place among `kinds`; none if it has gone.
+/// The type of each key as an index into `kinds`; `None` if the key is gone.
 fn types(
     session: &mut Session,
     keys: &[Vec<u8>],
@@ -243,7 +243,7 @@ fn sizes(
         let Some(request) = request(at) else { return 0 };
         match replies.next() {
             Some(Value::Integer(size)) => size.unsigned_abs(),
-            // It may have become another between the two questions.
+            // The key's type may have changed between the two requests.
             _ => {
                 let command = String::from_utf8_lossy(request[0]);
                 let key = String::from_utf8_lossy(&keys[at]);

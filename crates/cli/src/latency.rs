@@ -1,4 +1,4 @@
-//! How long a server takes to answer.
+//! `--latency`, `--latency-history` and `--latency-dist`.
 
 use super::options::Options;
 use super::print::Style;
@@ -8,10 +8,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use wire::value::Value;
 
-/// Between two questions.
+/// Delay between two PINGs.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Sends a command to a server that may be away for a while: it is waited for.
+/// Sends a command, reconnecting until the server responds.
 pub(super) fn ask_patiently(session: &mut Session, words: &[&[u8]]) -> Value {
     let mut tries = 0;
     loop {
@@ -24,13 +24,13 @@ pub(super) fn ask_patiently(session: &mut Session, words: &[&[u8]]) -> Value {
         tries += 1;
         print!("\r\x1b[0KReconnecting... {tries}\r");
         flush();
-        // Also one that takes connections and ends them at once is given time.
+        // Also wait if the server accepts connections and closes them at once.
         sleep(Duration::from_secs(1));
         let _ = session.connect();
     }
 }
 
-/// Shows what stands in an unfinished line.
+/// Flushes a partial line to standard output.
 pub(super) fn flush() {
     if io::stdout().flush().is_err() {
         std::process::exit(1);
@@ -101,7 +101,7 @@ pub(super) fn watch(session: &mut Session, options: &Options, history: bool) -> 
     }
 }
 
-/// Up to how many microseconds a wait counts for which character.
+/// Latency buckets: the upper bound in microseconds, and the character shown.
 const SPECTRUM: [(u128, char); 30] = [
     (10, '.'),
     (125, '-'),
@@ -135,19 +135,19 @@ const SPECTRUM: [(u128, char); 30] = [
     (60_000_000, 'Q'),
 ];
 
-/// Colours of a terminal with 256 of them, from none to all of the waits.
+/// The 256-color palette, from 0% to 100% of the samples.
 const COLOURS: [u8; 19] =
     [0, 233, 234, 235, 237, 239, 241, 243, 245, 247, 144, 143, 142, 184, 226, 214, 208, 202, 196];
 const GREYS: [u8; 13] = [0, 233, 234, 235, 237, 239, 241, 243, 245, 247, 249, 251, 253];
 
-/// Shows, interval by interval, how waits are spread.
+/// Prints the latency distribution of each interval.
 pub(super) fn spectrum(session: &mut Session, options: &Options) -> Result<(), String> {
     let colours: &[u8] = if options.monochrome { &GREYS } else { &COLOURS };
     let range = options.interval.unwrap_or(Duration::from_secs(1));
     let mut lines = 0;
     loop {
         let began = Instant::now();
-        // The last one is for all that is longer.
+        // The last bucket counts all longer latencies.
         let mut counts = [0u32; SPECTRUM.len() + 1];
         while began.elapsed() <= range {
             let asked = Instant::now();

@@ -1,9 +1,9 @@
-//! `holdfast cli`: redis-cli. One command, a prompt, or one of the tasks that look at a server.
+//! `holdfast cli`: runs one command, an interactive prompt, or a mode such as `--scan`.
 //!
 //! Its options, output and exit status are those of redis-cli 7.0.
 #![forbid(unsafe_code)]
 
-/// Prints a line on standard error. That may be closed, or its disk full, which stops nothing.
+/// Prints a line on standard error, ignoring write errors.
 macro_rules! warn {
     ($($text:tt)*) => {{
         use std::io::Write;
@@ -11,7 +11,8 @@ macro_rules! warn {
     }};
 }
 
-/// The same on standard output, at the prompt: commands go on though nobody reads their replies.
+/// Prints a line on standard output, ignoring write errors, so that the prompt keeps running
+/// commands.
 macro_rules! say {
     ($($text:tt)*) => {{
         use std::io::Write;
@@ -79,7 +80,7 @@ fn run(options: Options, command: &[Vec<u8>]) -> Result<bool, String> {
     Ok(true)
 }
 
-/// What needs a server.
+/// Runs the tasks other than `--help` and `--version`.
 fn connected(options: Options, command: &[Vec<u8>]) -> Result<bool, String> {
     let connector = options.connection.connector(session::CONNECT_TIMEOUT);
     let connector = connector.map_err(|error| error.to_string())?;
@@ -101,7 +102,7 @@ fn connected(options: Options, command: &[Vec<u8>]) -> Result<bool, String> {
     };
     let words = arguments(&options, command)?;
     if [&b"help"[..], b"?"].contains(&&words[0].to_ascii_lowercase()[..]) {
-        // Without a server our own table answers.
+        // Without a server, the built-in command table is used.
         let _ = session.connect();
         let docs = Docs::load(&mut session);
         return docs
@@ -113,7 +114,7 @@ fn connected(options: Options, command: &[Vec<u8>]) -> Result<bool, String> {
     sender.run(&words, options.repeat)
 }
 
-/// The command without the quotes that were asked for.
+/// Unquotes the arguments if `--quoted-input` is set.
 fn unquoted(options: &Options, command: &[Vec<u8>]) -> Option<Vec<Vec<u8>>> {
     if !options.quoted {
         return Some(command.to_vec());
@@ -121,7 +122,7 @@ fn unquoted(options: &Options, command: &[Vec<u8>]) -> Option<Vec<Vec<u8>>> {
     command.iter().map(|word| options::unquoted(word)).collect()
 }
 
-/// The command with what comes from standard input.
+/// Adds the argument that `-x` or `-X` reads from standard input.
 fn arguments(options: &Options, mut words: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, String> {
     let at = match &options.input {
         Input::None => return Ok(words),
@@ -143,7 +144,7 @@ fn arguments(options: &Options, mut words: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>,
     Ok(words)
 }
 
-/// What looks at a server instead of sending it a command.
+/// Runs a mode such as `--scan` or `--latency`.
 fn task(session: &mut Session, options: &Options) -> Result<bool, String> {
     if let Task::Intrinsic { seconds } = options.task {
         return intrinsic::measure(seconds).map(|()| true);

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::time::Duration;
 use tool_client::{ConnectionOptions, Endpoint, UriError};
 
-/// What is asked for.
+/// The parsed command line.
 pub(super) struct Options {
     pub(super) target: Target,
     pub(super) connection: ConnectionOptions,
@@ -26,15 +26,15 @@ pub(super) struct Options {
     /// An error reply is a failure.
     pub(super) strict: bool,
     pub(super) format: Format,
-    /// Show what a server says without being asked.
+    /// Print push messages.
     pub(super) pushes: bool,
-    /// Which keys `--scan` and its kin look at.
+    /// The key pattern for `--scan` and the other scanning modes.
     pub(super) pattern: Option<Vec<u8>>,
     pub(super) pipe_patience: Duration,
     pub(super) monochrome: bool,
 }
 
-/// A server, and the state that a connection to it is given.
+/// The server address, database and protocol to use.
 #[derive(Clone)]
 pub(super) struct Target {
     pub(super) host: String,
@@ -60,7 +60,7 @@ pub(super) enum Protocol {
     Default,
     Two,
     Three,
-    /// For the sake of how replies look: a server that does not know it is no failure.
+    /// RESP3 for better output, falling back to RESP2 if the server rejects it.
     ThreeIfKnown,
 }
 
@@ -72,7 +72,7 @@ pub(super) enum Input {
     Tag(Vec<u8>),
 }
 
-/// What to do. Of several, the first of this list is done.
+/// The mode to run. If several are given, the first in this list wins.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
     Help,
@@ -128,7 +128,7 @@ const WITH_VALUE: [&str; 20] = [
     "--sni",
 ];
 
-/// Those of `--cluster`, which may stand before it as well.
+/// Options of `--cluster` that take a value; they may also precede it.
 const CLUSTER_WITH_VALUE: [&str; 11] = [
     "--cluster-replicas",
     "--cluster-master-id",
@@ -143,7 +143,7 @@ const CLUSTER_WITH_VALUE: [&str; 11] = [
     "--cluster-threshold",
 ];
 
-/// What is known to Redis's client, and not to this one.
+/// redis-cli options that are not implemented, with the missing feature.
 const UNBUILT: [(&str, &str); 9] = [
     ("--tls", "TLS"),
     ("--sni", "TLS"),
@@ -156,7 +156,7 @@ const UNBUILT: [(&str, &str); 9] = [
     ("--tls-ciphersuites", "TLS"),
 ];
 
-/// Where the words for the cluster's administrator begin, if `--cluster` stands among the options.
+/// The index of `--cluster`, if it is among the options.
 pub(super) fn cluster(args: &[Vec<u8>]) -> Option<usize> {
     let mut at = 0;
     while args.get(at)? != b"--cluster" {
@@ -185,13 +185,13 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
         let name = String::from_utf8_lossy(arg);
         if name.starts_with("--ldb") {
             return Err(format!(
-                "{name}: scripts are not run step by step here; redis.log() in a script writes to \
+                "{name}: the Lua debugger is not implemented; use redis.log() to write to \
                  the server's log"
             ));
         }
         if let Some((_, part)) = UNBUILT.iter().find(|(known, _)| *known == name) {
             return Err(format!(
-                "{name} is not built yet: Holdfast's client knows no {part} so far"
+                "{name} is not implemented: Holdfast's client does not support {part}"
             ));
         }
         rest = after;
@@ -226,7 +226,7 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
 
 impl Options {
     fn new() -> Self {
-        // Redis's own tests say so where there is no terminal.
+        // Redis's test suite sets FAKETTY to simulate a terminal.
         let terminal = io::stdout().is_terminal() || std::env::var_os("FAKETTY").is_some();
         Options {
             target: Target {
@@ -252,7 +252,7 @@ impl Options {
         }
     }
 
-    /// Options without a value; whether it was one.
+    /// Applies an option without a value. Returns whether `name` is one.
     fn switch(&mut self, name: &str, tasks: &mut Vec<Task>) -> bool {
         match name {
             "-x" => self.input = Input::Last,
@@ -267,7 +267,7 @@ impl Options {
             "--quoted-json" => self.json(Style::QuotedJson),
             "--quoted-input" => self.quoted = true,
             "--mono" => self.monochrome = true,
-            // It is for the cluster's administrator.
+            // Used only by the cluster manager.
             "--verbose" => {}
             "--help" => tasks.push(Task::Help),
             "--version" | "-v" => tasks.push(Task::Version),
@@ -312,7 +312,7 @@ impl Options {
                 }
             }
             "-n" => {
-                let wrong = |_| format!("'{}' is no number of a database", text());
+                let wrong = |_| format!("'{}' is not a valid database number", text());
                 self.target.database = number(name, value).map_err(wrong)?;
             }
             "-r" => self.repeat = number(name, value)?,
@@ -354,29 +354,29 @@ impl Options {
             target.port = u16::try_from(port).map_err(|_| UriError::Port(port).to_string())?;
         }
         if let Some(database) = uri.database {
-            let wrong = |_| format!("-u: {database} is no number of a database");
+            let wrong = |_| format!("-u: {database} is not a valid database number");
             target.database = i32::try_from(database).map_err(wrong)?;
         }
         Ok(())
     }
 }
 
-/// A number; what a script left empty is 0, as for Redis.
+/// Parses a number. An empty value is 0, as in redis-cli.
 fn number<T: FromStr + Default>(name: &str, value: &[u8]) -> Result<T, String> {
     let text = String::from_utf8_lossy(value);
     match text.trim() {
         "" => Ok(T::default()),
-        text => text.parse().map_err(|_| format!("{name} wants a number, not '{text}'")),
+        text => text.parse().map_err(|_| format!("{name} requires a number, not '{text}'")),
     }
 }
 
 fn seconds(name: &str, value: &[u8]) -> Result<Option<Duration>, String> {
     let seconds = Duration::try_from_secs_f64(number(name, value)?)
-        .map_err(|_| format!("{name} wants seconds, such as 0.1"))?;
+        .map_err(|_| format!("{name} requires a number of seconds, such as 0.1"))?;
     Ok(Some(seconds).filter(|seconds| !seconds.is_zero()))
 }
 
-/// What one word in quotes stands for.
+/// Unquotes a single word.
 pub(super) fn unquoted(text: &[u8]) -> Option<Vec<u8>> {
     let mut words = wire::words::split(text).ok()?;
     words.pop().filter(|_| words.is_empty())

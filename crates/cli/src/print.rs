@@ -1,4 +1,4 @@
-//! How replies look.
+//! Reply formatting.
 
 mod json;
 mod typed;
@@ -7,10 +7,10 @@ use std::io::{self, Write};
 use tool_client::{Connection, Long};
 use wire::value::Value;
 
-/// The manners of printing that one can choose.
+/// An output style.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
-    /// With types and numbers, as for people.
+    /// Human-readable, with types and element numbers.
     Typed,
     /// The bytes as they are.
     Raw,
@@ -24,9 +24,9 @@ pub(super) enum Style {
 #[derive(Clone)]
 pub(super) struct Format {
     pub(super) style: Style,
-    /// Stands between the elements of an array, when they are raw.
+    /// Delimiter between the elements of a raw array (`-d`).
     pub(super) between: Vec<u8>,
-    /// Stands after a raw reply.
+    /// Delimiter after a raw reply (`-D`).
     pub(super) after: Vec<u8>,
 }
 
@@ -94,7 +94,7 @@ fn quoted(text: &[u8], out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&quoted)
 }
 
-/// Maps and arrays in arrays become one flat list: the format knows no other.
+/// Prints CSV. Nested maps and arrays are flattened.
 fn csv(value: &Value, out: &mut dyn Write) -> io::Result<()> {
     let mut list = |items: &mut dyn Iterator<Item = &Value>| {
         for (at, item) in items.enumerate() {

@@ -17,7 +17,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::{Duration, Instant};
 
-/// From then on it is said how long a command took.
+/// The duration of a command is printed if it exceeds this.
 const SLOW: Duration = Duration::from_millis(500);
 
 /// Reads commands until the end of the input, or `exit`.
@@ -40,7 +40,7 @@ pub(super) fn run(session: &mut Session, options: &Options) -> Result<(), String
     }
     let mut input = io::stdin().lock();
     let mut line = Vec::new();
-    // Any bytes may come; only a line feed ends them.
+    // Input may be binary; only a line feed ends a line.
     while input.read_until(b'\n', &mut line).map_err(|error| tool_client::reason(&error))? > 0 {
         if prompt.line(&line, None).is_break() {
             return Ok(());
@@ -99,7 +99,7 @@ impl Prompt<'_> {
         Continue(())
     }
 
-    /// Does what is ours to do, and sends the rest.
+    /// Runs built-in commands and sends all others to the server.
     fn obey(
         &mut self,
         words: &[Vec<u8>],
@@ -125,7 +125,7 @@ impl Prompt<'_> {
     fn go(&mut self, host: &[u8], port: &[u8]) {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let Ok(port) = text(port).parse() else {
-            say!("'{}' is no port", text(port));
+            say!("'{}' is not a valid port", text(port));
             return;
         };
         self.session.move_to(text(host), port);
@@ -139,7 +139,7 @@ impl Prompt<'_> {
             Some(terminal) => terminal.docs(),
             None => self.docs.get_or_insert_with(|| Docs::load(self.session)),
         };
-        // Without a reader the process has ended.
+        // A closed pipe has already ended the process.
         let _ = docs.help(words, &mut Screen::new(self.session.interrupt.clone()));
     }
 

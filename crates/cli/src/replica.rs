@@ -1,4 +1,4 @@
-//! What a replica does, for people: `--replica` shows the stream, `--rdb` keeps the snapshot.
+//! Acts as a replica: `--replica` prints the replication stream and `--rdb` saves the snapshot.
 
 use super::print::{Format, Style};
 use super::screen::Screen;
@@ -10,7 +10,7 @@ use tool_client::reason;
 use tool_client::snapshot::{self, Size};
 use wire::value::Value;
 
-/// Shows what the server sends to its replicas. It ends when the server ends it, or the user.
+/// Prints the replication stream until the server closes it or the user interrupts.
 pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
     if at_prompt {
         println!("Entering replica output mode...  (press Ctrl-C to quit)");
@@ -34,7 +34,7 @@ pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
         Size::Known(_) => warn!("SYNC done. Logging commands from master."),
         Size::Marked(_) => {
             warn!("SYNC done after {length} bytes. Logging commands from master.");
-            // It sends nothing more to a replica that has not said so.
+            // The primary starts the replication stream only after this ACK.
             connection.send(&[b"REPLCONF", b"ACK", b"0"])?;
         }
     }
@@ -47,7 +47,7 @@ pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
     }
 }
 
-/// Says something of ourselves; whether the server knows it.
+/// Sends a REPLCONF option. Returns whether the server accepted it.
 fn tell(session: &mut Session, name: &[u8], value: &[u8]) -> io::Result<bool> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     warn!("sending REPLCONF {} {}", text(name), text(value));

@@ -1,4 +1,4 @@
-//! Walking through all keys of a database, and `--scan`, which lists them.
+//! Iterates over a database with SCAN, and implements `--scan`.
 
 use super::options::Options;
 use super::print::Style;
@@ -15,17 +15,17 @@ use wire::value::Value;
 /// How many keys to ask for at once, unless the user wants it slow.
 const COUNT: &[u8] = b"100";
 
-/// A walk, one SCAN after the other.
+/// A SCAN iteration.
 pub(super) struct Walk<'o> {
     options: &'o Options,
     cursor: Vec<u8>,
-    /// So many requests were sent.
+    /// Number of SCAN calls so far.
     steps: u64,
     stop: Arc<AtomicBool>,
 }
 
 impl<'o> Walk<'o> {
-    /// A walk that Ctrl-C ends early, with a summary of what was seen.
+    /// Starts an iteration that Ctrl-C can stop early.
     pub(super) fn new(options: &'o Options) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         // Without it Ctrl-C ends the process at once, which is no harm.
@@ -65,12 +65,12 @@ impl<'o> Walk<'o> {
         Ok(Some(keys.into_iter().map(bytes).collect()))
     }
 
-    /// Whether the user has had enough.
+    /// Whether the user pressed Ctrl-C.
     pub(super) fn is_stopped(&self) -> bool {
         self.stop.load(Relaxed)
     }
 
-    /// Rests for a moment after every so many steps, if that is wanted.
+    /// Sleeps for the `-i` interval after each `every` calls.
     pub(super) fn rest(&self, every: u64) {
         if let Some(interval) = self.options.interval.filter(|_| self.steps.is_multiple_of(every)) {
             sleep(interval);
@@ -92,7 +92,7 @@ pub(super) fn list(session: &mut Session, options: &Options) -> Result<(), Strin
                 line.extend(key);
             }
             line.push(b'\n');
-            // What cannot be written ends the process.
+            // A write error ends the process.
             let _ = out.write_all(&line);
         }
         if options.interval.is_some() {

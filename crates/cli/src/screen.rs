@@ -1,14 +1,14 @@
 //! Standard output for replies.
 //!
-//! When it takes nothing more a command ends: whoever reads has left, or would take what is missing
-//! for all there was. At the prompt the next commands are run all the same, and Ctrl-C ends a reply
-//! that is being printed.
+//! A write error ends a non-interactive run, so that truncated output is not mistaken for a
+//! complete reply. At the prompt, later commands still run, and Ctrl-C aborts a reply that is being
+//! printed.
 
 use super::interrupt::Interrupt;
 use std::io::{self, BufWriter, StdoutLock, Write};
 use std::process::exit;
 
-/// See the module's documentation.
+/// A writer for standard output that handles write errors and Ctrl-C.
 pub(super) struct Screen {
     out: BufWriter<StdoutLock<'static>>,
     /// At the prompt only.

@@ -11,7 +11,7 @@ pub(super) fn call(path: &Path, words: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, Strin
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err(format!("'{}' is UTF-16: save it as UTF-8", path.display()));
     }
-    // Some editors begin a file with a mark that is no part of the text.
+    // Strip a UTF-8 byte order mark.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
     let comma = words.iter().position(|word| word == b",");
     let (keys, args) = match comma {

@@ -1,5 +1,4 @@
-//! A connection, and what must be said again when it breaks: who we are, which database and which
-//! version of the protocol were chosen.
+//! The connection, and the state to restore after a reconnect: credentials, database and protocol.
 
 use super::interrupt::Interrupt;
 use super::options::{Protocol, Target};
@@ -8,10 +7,10 @@ use std::time::Duration;
 use tool_client::{Code, Connection, Connector, Credentials, Error, ErrorReply, reason};
 use wire::value::Value;
 
-/// Who checks the health of a host that is gone wants to know it soon.
+/// Short, so that a health check of an unreachable host fails quickly.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module's documentation.
+/// A connection to a server that can be re-established with the same state.
 pub(super) struct Session {
     /// Where commands go now.
     pub(super) target: Target,
@@ -23,9 +22,9 @@ pub(super) struct Session {
     connection: Option<Connection>,
     /// The database that the connection is in.
     pub(super) selected: i32,
-    /// The server let us in, but not into the database that was asked for.
+    /// Authentication succeeded, but selecting the requested database failed.
     pub(super) astray: bool,
-    /// Before a transaction was begun: the database.
+    /// The database that was selected before MULTI.
     pub(super) before_multi: Option<i32>,
     pub(super) interrupt: Option<Interrupt>,
 }
@@ -50,8 +49,8 @@ impl Session {
         self.connection.is_some()
     }
 
-    /// Connects anew and logs in. Whether the server agreed to all of it; what it refused is said
-    /// on standard error, and the connection stands all the same, as with redis-cli.
+    /// Reconnects, authenticates and restores the session. Returns whether every step succeeded. As
+    /// in redis-cli, failures go to standard error and the connection stays open.
     pub(super) fn connect(&mut self) -> Result<bool, String> {
         self.hang_up();
         let opened = self.connector.open(self.target.endpoint());
@@ -88,7 +87,7 @@ impl Session {
         }
     }
 
-    /// Goes into the database that is wanted; whether the server agreed.
+    /// Selects the requested database. Returns whether that succeeded.
     pub(super) fn select(&mut self) -> io::Result<bool> {
         let wanted = self.target.database;
         if wanted == self.selected {
@@ -98,7 +97,7 @@ impl Session {
         let reply = self.call(&[b"SELECT", number.as_bytes()])?;
         self.astray = false;
         match ErrorReply::of(&reply) {
-            // That has been said, or will be in answer to the command.
+            // Already reported, or reported in the reply to the command.
             Some(error) if error.code() == Code::NoAuth => return Ok(false),
             Some(error) => {
                 self.astray = true;
@@ -110,14 +109,14 @@ impl Session {
         Ok(true)
     }
 
-    /// Whether the server does something; a refusal is reported.
+    /// Sends a command and returns whether it succeeded; an error is reported.
     fn agreed(&mut self, words: &[&[u8]], what: &str) -> io::Result<bool> {
         let Value::Error(text) = self.call(words)? else { return Ok(true) };
         warn!("{what} failed: {}", String::from_utf8_lossy(&text));
         Ok(false)
     }
 
-    /// The connection, made when there is none.
+    /// Connects if there is no connection.
     pub(super) fn ready(&mut self) -> Result<(), String> {
         if self.connection.is_none() {
             self.connect()?;
@@ -125,7 +124,7 @@ impl Session {
         Ok(())
     }
 
-    /// Forgets the connection and what went with it.
+    /// Drops the connection and its state.
     pub(super) fn hang_up(&mut self) {
         self.connection = None;
         self.selected = 0;
@@ -143,19 +142,19 @@ impl Session {
         self.connection()?.call(words)
     }
 
-    /// Goes to another server.
+    /// Switches to another server for a redirect.
     pub(super) fn go(&mut self, host: String, port: u16) {
         (self.target.host, self.target.port) = (host, port);
         self.target.socket = None;
         self.hang_up();
     }
 
-    /// Goes back to where the user sent us.
+    /// Switches back to the server that the user named.
     pub(super) fn go_home(&mut self) {
         self.go(self.home.host.clone(), self.home.port);
     }
 
-    /// The user says where to go.
+    /// Switches to a server that the user names with `connect`.
     pub(super) fn move_to(&mut self, host: String, port: u16) {
         (self.home.host, self.home.port) = (host.clone(), port);
         self.connector.credentials.clone_from(&self.initial);

@@ -1,4 +1,4 @@
-//! `--stat`: a line of figures after the other.
+//! `--stat`: prints server statistics continuously.
 
 use super::latency::{ask_patiently, flush};
 use super::options::Options;

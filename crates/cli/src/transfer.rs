@@ -1,4 +1,4 @@
-//! `--pipe`: requests from standard input, sent as they are, and their replies counted.
+//! `--pipe`: sends raw protocol from standard input and counts the replies.
 
 use super::session::Session;
 use std::fs::File;
@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use tool_client::reason;
 use wire::value::Value;
 
-/// How often the reader looks whether it has waited too long.
+/// How often the reader checks its timeout.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Sends everything; whether no reply was an error. After the end of the input no reply may take
-/// longer than `patience`; 0: it may take for ever.
+/// Sends all input. Returns whether no reply was an error. `patience` is the reply timeout after
+/// the end of the input; 0 disables it.
 pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, String> {
     let mut mark = [0; 20];
     getrandom::fill(&mut mark).map_err(|error| error.to_string())?;
@@ -24,7 +24,7 @@ pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, Str
     let sender = {
         let ended = Arc::clone(&ended);
         move || {
-            // The reader notices when the server is gone; what cannot be read ends us here.
+            // The reader detects a lost connection; an input error exits here.
             if let Err(error) = send(socket, mark, &ended) {
                 warn!("{error}");
                 std::process::exit(1);
@@ -64,8 +64,7 @@ pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, Str
     Ok(errors == 0)
 }
 
-/// Copies standard input to the server. Behind it comes a question whose answer is known: with it
-/// all replies have come.
+/// Copies standard input to the server, followed by an ECHO of `mark`, whose reply is the last.
 fn send(mut socket: File, mark: [u8; 20], ended: &OnceLock<Instant>) -> Result<(), String> {
     let mut input = io::stdin().lock();
     let mut buffer = vec![0; 128 * 1024];
@@ -84,7 +83,7 @@ fn send(mut socket: File, mark: [u8; 20], ended: &OnceLock<Instant>) -> Result<(
     ended.get_or_init(Instant::now);
     // An empty line first: what came before it may have ended in the middle of one.
     let question = [b"\r\n*2\r\n$4\r\nECHO\r\n$20\r\n", &mark[..], b"\r\n"].concat();
-    // If it fails, the reader knows.
+    // The reader detects a failure.
     let _ = socket.write_all(&question);
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! A file that takes its place when it is whole: a backup that breaks off does not cost the last
-//! one, and leaves nothing behind.
+//! Atomic file replacement: an interrupted backup keeps the previous one and leaves no partial
+//! file.
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat};
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -8,16 +8,16 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-/// See the module's documentation.
+/// A file that replaces its destination only when it is complete.
 pub(super) struct WholeFile {
     file: File,
-    /// Where it is to stand; none if it is written in place.
+    /// The destination; `None` if the file is written in place.
     path: Option<PathBuf>,
 }
 
 impl WholeFile {
-    /// Begins a file. One that is there keeps its owner and who may read it. In place is written
-    /// what is no ordinary file, such as a pipe, and what lies in a folder that takes no new ones.
+    /// Starts a file, keeping the owner and permissions of an existing one. Writes in place if
+    /// `path` is a special file, such as a pipe, or its directory is not writable.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
         let before = fs::metadata(&path).ok();
@@ -25,7 +25,7 @@ impl WholeFile {
             && let Ok(file) = nameless(&path)
         {
             if let Some(before) = before {
-                // Only root may give a file away.
+                // Only root can change the owner.
                 let _ = fchown(&file, Some(before.uid()), Some(before.gid()));
                 file.set_permissions(Permissions::from_mode(before.mode() & 0o777))?;
             }
@@ -35,7 +35,7 @@ impl WholeFile {
         Ok(WholeFile { file, path: None })
     }
 
-    /// It is whole: it takes its place.
+    /// Moves the complete file to its destination.
     pub(super) fn keep(self) -> io::Result<()> {
         let Some(path) = self.path else { return Ok(()) };
         self.file.sync_all()?;
@@ -49,7 +49,7 @@ impl WholeFile {
     }
 }
 
-/// A file without a name in the folder of `path`: it goes with the process.
+/// Creates an unnamed file in the directory of `path`; it disappears if the process exits.
 fn nameless(path: &Path) -> io::Result<File> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;

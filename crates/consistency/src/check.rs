@@ -1,9 +1,8 @@
-//! `holdfast check`: proves that a cluster, or a primary under Sentinels, loses nothing that was
-//! acknowledged.
+//! `holdfast check`: detects lost acknowledged writes in a cluster or Sentinel deployment.
 //!
-//! A thousand counters are raised; what each must hold is remembered. Before a counter is raised it
-//! is read: less than remembered means that acknowledged writes were lost, more that a write was
-//! carried out whose reply never came.
+//! It increments 1,000 counters and remembers their expected values. Each counter is read before it
+//! is incremented: a lower value means that acknowledged writes were lost, a higher one that a
+//! write was applied without a reply.
 
 mod counts;
 mod route;
@@ -22,31 +21,31 @@ const KEYS: usize = 1000;
 /// Pause after an error.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Options of the command.
+/// Options of `holdfast check`.
 #[derive(clap::Args, Debug)]
 pub struct Options {
-    /// Nodes to begin with, or a proxy: HOST:PORT or HOST PORT, one or more
+    /// Seed nodes or a proxy: HOST:PORT [HOST:PORT ...], or HOST PORT
     #[arg(required_unless_present_any = ["sentinel", "uri"])]
     nodes: Vec<String>,
     #[command(flatten)]
     watched: route::Watched,
-    /// Stop after so many seconds
+    /// Stop after this many seconds
     #[arg(long)]
     duration: Option<u64>,
-    /// Clients that write at the same time, each its own counters
+    /// Number of concurrent clients, each with its own counters
     #[arg(long, default_value_t = 4)]
     clients: usize,
-    /// A reply that takes longer counts as an error
+    /// Reply timeout in milliseconds; a slower reply counts as an error
     #[arg(long, default_value_t = 250, value_parser = clap::value_parser!(u64).range(1..))]
     timeout_ms: u64,
-    /// Print the result as JSON at the end, and nothing else
+    /// Print only the final result, as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
-/// Runs the check; whether nothing was lost.
+/// Runs the check. Returns whether no acknowledged write was lost.
 pub fn run(options: &Options) -> Result<bool, Error> {
     let clients = options.clients.clamp(1, KEYS);
     let timeout = Duration::from_millis(options.timeout_ms);
@@ -79,7 +78,7 @@ pub fn run(options: &Options) -> Result<bool, Error> {
     threads.into_iter().for_each(|thread| drop(thread.join()));
     report(&counts, options.json);
     if Counts::get(&counts.writes) == 0 {
-        return Err("nothing was proved: no write succeeded; the errors say why".into());
+        return Err("inconclusive: no write succeeded; see the reported errors".into());
     }
     Ok(Counts::get(&counts.lost) == 0)
 }
@@ -89,7 +88,7 @@ struct Worker {
     route: Route,
     /// Key and the value it must hold, once known.
     counters: Vec<(String, Option<i64>)>,
-    /// Since when each part of the store has not answered.
+    /// When each slot group became unavailable.
     down: Vec<Option<Instant>>,
     chance: u64,
 }
@@ -112,15 +111,14 @@ impl Worker {
                 std::thread::sleep(PAUSE);
             }
         }
-        // What never came back was away until the end.
+        // An outage that never ended lasts until the end of the run.
         for part in 0..self.down.len() {
             self.note(part, true, counts);
         }
         self.look_again(counts);
     }
 
-    /// Compares all counters once more: what was lost last has not been met yet. What is away now
-    /// is not waited for.
+    /// Compares all counters a final time to catch the latest losses. Skips unavailable ones.
     fn look_again(&mut self, counts: &Counts) {
         for index in 0..self.counters.len() {
             let key = self.counters[index].0.clone();
@@ -131,7 +129,7 @@ impl Worker {
         }
     }
 
-    /// Reads a counter, compares, and raises it; whether both went well.
+    /// Reads, compares and increments a counter. Returns whether both commands succeeded.
     fn step(&mut self, index: usize, counts: &Counts) -> bool {
         let key = self.counters[index].0.clone();
         let part = self.route.part(key.as_bytes());
@@ -175,13 +173,13 @@ impl Worker {
         self.settle(index, found, counts);
     }
 
-    /// INCR answered `n`: one more than was there just before.
+    /// Records that INCR returned `n`.
     fn raised(&mut self, index: usize, n: i64, counts: &Counts) {
         self.settle(index, n - 1, counts);
         self.counters[index].1 = Some(n);
     }
 
-    /// Books the difference between what is there and what must be, and takes it from there.
+    /// Counts the difference between the found and the expected value, then expects the found one.
     fn settle(&mut self, index: usize, found: i64, counts: &Counts) {
         let expected = &mut self.counters[index].1;
         if let Some(expected) = *expected {
@@ -194,7 +192,7 @@ impl Worker {
         *expected = Some(found);
     }
 
-    /// A part of the store answered, or did not.
+    /// Records whether a slot group responded.
     fn note(&mut self, part: usize, answered: bool, counts: &Counts) {
         match (&mut self.down[part], answered) {
             (since @ Some(_), true) => {
@@ -206,7 +204,7 @@ impl Worker {
         }
     }
 
-    /// xorshift: the order of the counters need not be secret.
+    /// xorshift; the order of the counters need not be unpredictable.
     fn random(&mut self) -> usize {
         self.chance ^= self.chance << 13;
         self.chance ^= self.chance >> 7;

@@ -1,5 +1,5 @@
-//! `holdfast example`: the example program of the cluster tutorial. It writes one number after the
-//! other, reads it back and prints it, and remembers where it was; nothing makes it end.
+//! `holdfast example`: the cluster tutorial's demo client. It writes consecutive numbers, reads
+//! each back and prints it. It stores its progress in the cluster and retries after errors.
 
 use crate::Error;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use tool_client::reply::text;
 use tool_client::{ClusterClient, ConnectionOptions};
 use wire::value::Value;
 
-/// Where it was.
+/// The key that stores the last number written.
 const LAST: &[u8] = b"__last__";
 /// A reply that takes longer is an error.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -15,23 +15,23 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(100);
 const END: u64 = 1_000_000_000;
 
-/// Options of the command.
+/// Options of `holdfast example`.
 #[derive(clap::Args, Debug)]
 pub struct Options {
-    /// Nodes to begin with, tried in turn: HOST:PORT [HOST:PORT ...], or HOST PORT
+    /// Seed nodes, tried in order: HOST:PORT [HOST:PORT ...], or HOST PORT
     #[arg(required_unless_present = "uri")]
     nodes: Vec<String>,
-    /// As fast as possible
+    /// Do not pause between writes
     #[arg(long)]
     no_sleep: bool,
-    /// Stop after so many numbers
+    /// Stop after writing this many numbers
     #[arg(long)]
     count: Option<u64>,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
-/// Runs until it is ended.
+/// Runs until interrupted or until `--count` is reached.
 pub fn run(options: &Options) -> Result<(), Error> {
     let seeds = crate::seeds(&options.nodes, &options.connection)?;
     let mut client = ClusterClient::new(seeds, options.connection.connector(TIMEOUT)?);
@@ -57,7 +57,7 @@ pub fn run(options: &Options) -> Result<(), Error> {
                     std::thread::sleep(PAUSE);
                 }
             }
-            // The same number again: none is left out.
+            // Retry the same number, so that none is skipped.
             Err(error) => complain(&error),
         }
     }
@@ -72,7 +72,7 @@ fn complain(error: &str) {
 fn last(client: &mut ClusterClient) -> Result<u64, String> {
     match client.query(LAST, &[b"GET", LAST]).map_err(|error| error.cause())? {
         Value::Null => Ok(0),
-        other => text(&other).and_then(|it| it.parse().ok()).ok_or("__last__ is no number".into()),
+        other => text(&other).and_then(|it| it.parse().ok()).ok_or("__last__ is not a number".into()),
     }
 }
 

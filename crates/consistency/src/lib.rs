@@ -8,7 +8,7 @@ pub mod example;
 
 use tool_client::{Address, ConnectionOptions, address};
 
-/// Why a client could not start, or proved nothing.
+/// Why a client could not start, or why a check was inconclusive.
 pub type Error = Box<dyn std::error::Error>;
 
 /// The nodes in `words` or, if there are none, the one in `-u`.

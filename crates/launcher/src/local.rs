@@ -1,5 +1,5 @@
-//! `holdfast local`, also called `create-cluster`: servers of a cluster in the folder where it is
-//! called, in the background, and what one does with them.
+//! `holdfast local`, also installed as `create-cluster`: manages background cluster nodes in the
+//! current directory.
 
 use std::fs;
 use std::io;
@@ -12,14 +12,14 @@ use std::time::Duration;
 use tool_client::reply::info_field;
 use tool_client::{ConnectionOptions, Connector, Credentials, Error, wait_until};
 
-/// A server's bus port is so much higher than that of its clients.
+/// Offset from a node's client port to its cluster bus port.
 const BUS: u16 = 10_000;
-/// More servers than this are a mistake in the settings.
+/// A larger node count is treated as a configuration error.
 const MOST_NODES: u16 = 100;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may take to answer.
 const START: Duration = Duration::from_secs(20);
-/// How long a server may take to end; it saves its data before.
+/// How long a server may take to save and exit.
 const STOP: Duration = Duration::from_secs(60);
 const SETTINGS: &str = "config.sh";
 
@@ -29,21 +29,21 @@ fn usage(name: &str) -> String {
          start       -- Launch Redis Cluster instances.\n\
          create [-f] -- Create a cluster using redis-cli --cluster create.\n\
          stop        -- Stop Redis Cluster instances.\n\
-         restart     -- Stop them, and launch them again.\n\
+         restart     -- Restart Redis Cluster instances.\n\
          watch       -- Show CLUSTER NODES output (first 30 lines) of first node.\n\
          tail <id>   -- Run tail -f of instance at base port + ID.\n\
          tailall     -- Run tail -f for all the log files at once.\n\
          clean       -- Remove all instances data, logs, configs.\n\
          clean-logs  -- Remove just instances logs.\n\
          call <cmd>  -- Call a command on all nodes.\n\n\
-         Everything happens in the folder where it is called. PORT, NODES, REPLICAS, TIMEOUT, \
+         All files are kept in the current directory. PORT, NODES, REPLICAS, TIMEOUT, \
          CLUSTER_HOST, PROTECTED_MODE and ADDITIONAL_OPTIONS are read from {SETTINGS} there.\n\
          The servers' password is taken from -a, -u or --askpass before the subcommand, from \
          --requirepass in ADDITIONAL_OPTIONS, or from REDISCLI_AUTH."
     )
 }
 
-/// Runs a verb; `name` is what we are called.
+/// Runs a subcommand. `name` is the program name for the usage text.
 pub fn main(name: &str, args: &[String]) -> ExitCode {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let result = prepare(&words).and_then(|(settings, words)| match *words {
@@ -103,16 +103,16 @@ fn prepare<'w>(mut words: &'w [&'w str]) -> Result<(Settings, &'w [&'w str]), St
     Ok((settings, words))
 }
 
-/// What went wrong was said already.
+/// Converts the result of a tool that has already printed its error.
 fn return_code(done: bool) -> Result<(), String> {
     if done { Ok(()) } else { Err(String::new()) }
 }
 
-/// How many servers there are, and where.
+/// The variables of `config.sh`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Settings {
     host: String,
-    /// The servers have the ports after this one.
+    /// The nodes use the ports after this one.
     port: u16,
     nodes: u16,
     replicas: u16,
@@ -123,7 +123,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// Reads a file of the classic script: assignments of a shell.
+    /// Parses the shell assignments of a `config.sh` written for Redis's script.
     fn read(path: &Path) -> Result<Settings, String> {
         let mut settings = Settings {
             host: String::from("127.0.0.1"),
@@ -146,8 +146,8 @@ impl Settings {
         let highest = u32::from(settings.port) + u32::from(settings.nodes) + u32::from(BUS);
         if settings.nodes == 0 || settings.nodes > MOST_NODES || highest > 65_535 {
             return Err(format!(
-                "{} servers after port {} cannot be: at most {MOST_NODES} can, and each needs the \
-                 port 10000 higher, too",
+                "{} servers after port {} are not possible: the maximum is {MOST_NODES}, and each \
+                 needs a cluster bus port 10000 higher",
                 settings.nodes, settings.port
             ));
         }
@@ -164,7 +164,7 @@ impl Settings {
             None => value.split([' ', '\t', '#', ';']).next().unwrap_or_default(),
         };
         fn number<T: std::str::FromStr>(name: &str, value: &str) -> Result<T, String> {
-            value.parse().map_err(|_| format!("{name} wants a number, not {value:?}"))
+            value.parse().map_err(|_| format!("{name} requires a number, not {value:?}"))
         }
         match name {
             "PORT" => self.port = number(name, value)?,
@@ -176,7 +176,7 @@ impl Settings {
             "ADDITIONAL_OPTIONS" => {
                 self.more = value.split_whitespace().map(String::from).collect();
             }
-            // Where the programs are, we know; the rest is not for us.
+            // Program paths and other variables are not needed.
             _ => {}
         }
         Ok(())
@@ -222,7 +222,7 @@ impl Settings {
                 false => failed.push(port.to_string()),
             }
         }
-        // So that what comes next finds them all.
+        // Wait for all nodes, so that a following `create` can reach them.
         let answers = |port: &u16| {
             self.say(*port, &["PING"]).map_or_else(|error| error.is_authentication(), |_| true)
         };
@@ -240,18 +240,18 @@ impl Settings {
         Err(format!("not started: {}{lines}{taken}", failed.join(", ")))
     }
 
-    /// What to do about a port that somebody has.
+    /// Advice for the user if `port` is in use.
     fn advice(&self, port: u16) -> Option<String> {
         let error = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).err()?;
         let bus = port.checked_sub(BUS).filter(|clients| self.ports().any(|p| p == *clients));
         let use_of = bus.map_or(String::new(), |clients| format!(" (the bus port of {clients})"));
         let outgoing = match outgoing_ports() {
             Some(range) if range.contains(&port) => {
-                // The highest bus port is below the range then.
+                // With this base port, the highest bus port is below the range.
                 let most = range.start().saturating_sub(BUS + self.nodes + 1);
                 format!(
-                    "; it may be the near end of a connection, since the system takes {} to {} \
-                     for these: with PORT={most} or less in {SETTINGS} that cannot be",
+                    "; an outgoing connection may hold it, since {} to {} are ephemeral ports: \
+                     set PORT={most} or less in {SETTINGS} to avoid them",
                     range.start(),
                     range.end()
                 )
@@ -259,8 +259,8 @@ impl Settings {
             _ => String::new(),
         };
         Some(format!(
-            "\nport {port}{use_of}: {error}; end what has it (`ss -tanp 'sport = :{port}'` names \
-             it), or choose another PORT in {SETTINGS}{outgoing}"
+            "\nport {port}{use_of}: {error}; stop the process that uses it (see `ss -tanp \
+             'sport = :{port}'`), or choose another PORT in {SETTINGS}{outgoing}"
         ))
     }
 
@@ -288,7 +288,7 @@ impl Settings {
         Connector::new(self.credentials.clone(), TIMEOUT).query_text((&*self.host, port), words)
     }
 
-    /// All are asked first: each saves its data, and would wait for the others.
+    /// Sends SHUTDOWN to all nodes before waiting for any, since each saves its data first.
     fn stop(&self) -> Result<(), String> {
         let (mut ending, mut refused) = (Vec::new(), Vec::new());
         for port in self.ports() {
@@ -302,7 +302,7 @@ impl Settings {
                 }
             };
             let pid = info_field(&info, "process_id");
-            // The end of the connection is its answer. NOW: not one of them is to wait for another.
+            // SHUTDOWN replies by closing the connection. NOW skips waiting for replicas.
             let _ = self.say(port, &["SHUTDOWN", "SAVE", "NOW"]);
             ending.extend(pid.map(|pid| (port, format!("/proc/{}", pid.trim()))));
         }
@@ -315,7 +315,7 @@ impl Settings {
             .collect();
         match left.is_empty() {
             true => Ok(()),
-            false => Err(format!("these still run: {}", left.join(", "))),
+            false => Err(format!("nodes still running: {}", left.join(", "))),
         }
     }
 
@@ -324,14 +324,14 @@ impl Settings {
             let text =
                 self.say(self.port + 1, &["CLUSTER", "NODES"]).unwrap_or_else(|e| e.to_string());
             let lines: Vec<&str> = text.lines().take(30).collect();
-            // Home, and clear what is below.
+            // Move the cursor home and clear the screen.
             println!("\x1b[H\x1b[2J{}\n{}", date(), lines.join("\n"));
             std::thread::sleep(Duration::from_secs(1));
         }
     }
 
     fn tail(&self, id: &str) -> Result<(), String> {
-        let id: u16 = id.parse().map_err(|_| format!("'{id}' is no number of a server"))?;
+        let id: u16 = id.parse().map_err(|_| format!("'{id}' is not a node number"))?;
         follow(&[format!("{}.log", self.port.saturating_add(id))])
     }
 
@@ -350,7 +350,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Removes what servers of this kind leave, whatever ports they had.
+    /// Removes the files of nodes on any port.
     fn clean(&self, only_logs: bool) -> Result<(), String> {
         let running: Vec<String> = self
             .ports()
@@ -359,7 +359,7 @@ impl Settings {
             .map(|port| port.to_string())
             .collect();
         if !running.is_empty() && !only_logs {
-            return Err(format!("these still run: {}; stop them first", running.join(", ")));
+            return Err(format!("nodes still running: {}; stop them first", running.join(", ")));
         }
         let all = [
             ("", ".log"),
@@ -376,13 +376,13 @@ impl Settings {
     }
 }
 
-/// Removes what is named by a number between `begin` and `end`, and what was kept beside it.
+/// Removes files named `<begin><port><end>`, with their lock files and backup copies.
 fn remove(begin: &str, end: &str) -> Result<(), String> {
     let at = |error: io::Error| error.to_string();
     for entry in fs::read_dir(".").map_err(at)? {
         let entry = entry.map_err(at)?;
         let name = entry.file_name();
-        // A lock on data is hidden, and says behind a % which file of a folder it is for.
+        // Lock files are hidden, and use `%` in place of `/`.
         let name = name.to_str().and_then(|name| name.trim_start_matches('.').split('%').next());
         let Some(name) = name else { continue };
         let middle = name.strip_prefix(begin).and_then(|rest| {
@@ -403,7 +403,7 @@ fn remove(begin: &str, end: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The ports that the system takes for connections by itself.
+/// The kernel's ephemeral port range.
 fn outgoing_ports() -> Option<RangeInclusive<u16>> {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?;
     let mut words = text.split_whitespace().map_while(|word| word.parse().ok());
@@ -414,7 +414,7 @@ fn follow(files: &[String]) -> Result<(), String> {
     Err(format!("tail: {}", Command::new("tail").arg("-f").args(files).exec()))
 }
 
-/// The time of day, of the whole world's clock.
+/// The time of day in UTC.
 fn date() -> String {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let seconds = now.map_or(0, |since| since.as_secs()) % 86_400;

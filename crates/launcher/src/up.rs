@@ -1,5 +1,5 @@
-//! `holdfast up`: a local cluster in the foreground, watched over; or a primary with its replicas
-//! and Sentinels, in [`group`].
+//! `holdfast up`: runs and supervises a local cluster in the foreground. The Sentinel variant is in
+//! [`group`].
 
 mod folder;
 mod group;
@@ -20,54 +20,54 @@ use std::time::{Duration, Instant};
 use tool_client::reply::info_field;
 use tool_client::{ConnectionOptions, Connector, Credentials, cluster_nodes, wait_until};
 
-/// More processes than this are a mistake in the arguments.
+/// A larger node count is treated as a usage error.
 const MOST_NODES: u16 = 100;
-/// How much higher the port is at which a node's clients reach the whole cluster.
+/// Offset from a node's client port to its `cluster-proxy-port`.
 const PROXIES: u16 = 500;
 const HOST: &str = "127.0.0.1";
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the cluster may take until all slots are served.
 const START: Duration = Duration::from_secs(60);
-/// How long a bus port is tried at the start where somebody answers, and where nobody does: the
-/// system keeps the port of a connection that has ended for a minute.
+/// How long to retry a bus port that has a listener, and one that does not: a closed connection
+/// holds its port in TIME_WAIT for a minute.
 const BUS_PATIENCE: Duration = Duration::from_millis(1500);
 const LEFTOVER: Duration = Duration::from_secs(65);
-/// The first pause in between, and the longest; each is twice the one before.
+/// The first and the longest retry delay; the delay doubles each time.
 const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PASSWORD_DIRECTIVES: &[&str] = &["requirepass", "masterauth"];
 const PASSWORD_HINT: &str = "Clients need the password: set REDISCLI_AUTH, or pass -a.";
 
-/// Options of the command.
+/// Options of `holdfast up`.
 #[derive(clap::Args, Debug)]
 pub struct Options {
-    /// A primary with two replicas, and three Sentinels that watch over them, instead of a cluster
+    /// Run one primary, two replicas and three Sentinels instead of a cluster
     #[arg(long)]
     sentinel: bool,
-    /// Primaries of the cluster
+    /// Number of primaries
     #[arg(long, default_value_t = 3, conflicts_with = "sentinel")]
     primaries: u16,
-    /// Replicas of each primary
+    /// Number of replicas per primary
     #[arg(long, default_value_t = 1, conflicts_with = "sentinel")]
     replicas: u16,
-    /// Port of the first node; the others follow. Each bus port is 10000 higher; the Sentinels'
-    /// ports are 20000 higher, and the first port is 6379 with them
+    /// Port of the first node (6379 with --sentinel); the others use the next ports. Cluster bus
+    /// ports are 10000 higher, Sentinel ports 20000 higher
     #[arg(long, default_value_t = 30001, default_value_if("sentinel", "true", "6379"))]
     port: u16,
-    /// Folder for the data of all nodes; with --sentinel it is holdfast-data/sentinel
+    /// Data directory for all nodes (holdfast-data/sentinel with --sentinel)
     #[arg(long, default_value = "holdfast-data")]
     #[arg(default_value_if("sentinel", "true", "holdfast-data/sentinel"))]
     dir: PathBuf,
-    /// Milliseconds of silence after which a node counts as dead; 3000 with --sentinel, where the
-    /// first start in a folder decides
+    /// Milliseconds without a reply before a node is considered down. With --sentinel the default
+    /// is 3000, and only the first start in a directory applies it
     #[arg(long, default_value_t = 2000, default_value_if("sentinel", "true", "3000"))]
     node_timeout: u64,
-    /// Leave a dead node dead
+    /// Do not restart nodes that exit
     #[arg(long)]
     no_restart: bool,
-    /// Directives for every server: --directive value ... With --requirepass, or a password among
-    /// the connection options, the servers require that password
+    /// Directives for every server: --directive value ... With --requirepass, or a password in the
+    /// connection options, the servers require that password
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     directives: Vec<String>,
     #[command(flatten)]
@@ -89,8 +89,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     let nodes = u32::from(options.primaries) * (u32::from(options.replicas) + 1);
     if options.primaries < 3 {
         return Err(String::from(
-            "a cluster needs at least 3 primaries: a majority of them must be able to agree that \
-             one is dead",
+            "a cluster needs at least 3 primaries: a failover needs the votes of a majority \
+             of them",
         ));
     }
     let count = u16::try_from(nodes).ok().filter(|count| *count <= MOST_NODES);
@@ -137,10 +137,10 @@ fn credentials(options: &Options) -> Result<Option<Credentials>, String> {
     }
 }
 
-/// Set when somebody wants the end.
+/// Returns a flag that is set on SIGHUP, SIGINT or SIGTERM.
 fn stop_at_signals() -> Result<Arc<AtomicBool>, String> {
     let stop = Arc::new(AtomicBool::new(false));
-    // The nodes outlive a closed terminal, so they must be ended then, too.
+    // The nodes would outlive a closed terminal, so stop them on SIGHUP too.
     for signal in [SIGHUP, SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, Arc::clone(&stop))
             .map_err(|error| error.to_string())?;
@@ -150,13 +150,13 @@ fn stop_at_signals() -> Result<Arc<AtomicBool>, String> {
 
 fn say_end(dir: &Path) {
     let dir = dir.display();
-    // Whoever read this may be gone.
-    let _ = writeln!(io::stdout(), "All nodes have stopped. `up` goes on with the data in {dir}.");
+    // Standard output may be closed.
+    let _ = writeln!(io::stdout(), "All nodes have stopped. Run `up` again to resume from {dir}.");
 }
 
-/// Holds the data folder, so that two clusters never share it.
+/// Locks the data directory so that two clusters never share it.
 fn lock(dir: &Path) -> Result<File, String> {
-    fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+    fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     let path = dir.join("up.lock");
     let file = File::create(&path).map_err(|error| format!("{}: {error}", path.display()))?;
     rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive).map_err(
@@ -170,22 +170,22 @@ fn lock(dir: &Path) -> Result<File, String> {
     Ok(file)
 }
 
-/// Ports must be free. A bus port may be some connection's for a moment: the default ones lie where
-/// the system takes ports for outgoing connections. The nodes themselves try again as well.
+/// Checks that the ports are free. Bus ports are retried, because the default ones are in the
+/// ephemeral range and an outgoing connection may hold one briefly. The nodes also retry.
 fn check_ports(first: u16, count: u16) -> Result<(), String> {
     for port in (first..first + count).flat_map(|port| [port, port + 10_000]) {
         let (began, mut pause) = (Instant::now(), BUS_PAUSE);
         while let Err(error) = TcpListener::bind((HOST, port)) {
             let patience = match port >= first + 10_000 {
                 true if TcpStream::connect((HOST, port)).is_ok() => BUS_PATIENCE,
-                // Nobody is there: it is what a connection has left behind.
+                // No listener: the port is held by a closed connection.
                 true => LEFTOVER,
                 false => Duration::ZERO,
             };
             if began.elapsed() >= patience {
                 return Err(format!("port {port} cannot be used ({error}); choose another --port"));
             }
-            println!("bus port {port} is taken; trying again in {} ms", pause.as_millis());
+            println!("bus port {port} is in use; retrying in {} ms", pause.as_millis());
             std::thread::sleep(pause);
             pause = (pause * 2).min(LONGEST_BUS_PAUSE);
         }
@@ -196,17 +196,17 @@ fn check_ports(first: u16, count: u16) -> Result<(), String> {
 /// The nodes' processes.
 struct Cluster {
     nodes: Vec<Process>,
-    /// Where clients that know no clusters reach all of it, first of all.
+    /// The first proxy port, for clients without cluster support.
     proxy: Option<u16>,
     connector: Connector,
-    /// A cluster is being made of new nodes; what there is of it is worth nothing yet.
+    /// Cluster creation is in progress, so its partial state can be discarded.
     unfinished: bool,
 }
 
 impl Cluster {
     fn start(options: &Options, count: u16) -> Result<Self, String> {
         let ports = options.port + PROXIES..options.port + PROXIES + count;
-        // Whoever has them may keep them: few need these.
+        // Proxy ports are optional: skip them if any is in use.
         let proxies = ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
         let connector = Connector::new(credentials(options)?, TIMEOUT);
@@ -221,7 +221,7 @@ impl Cluster {
                 ("--logfile", "node.log".to_string()),
                 ("--cluster-enabled", "yes".to_string()),
                 ("--appendonly", "yes".to_string()),
-                // Nobody waits here for more replicas to join a sync.
+                // Start a full resync without waiting for more replicas.
                 ("--repl-diskless-sync-delay", "0".to_string()),
                 ("--enable-debug-command", "local".to_string()),
                 ("--cluster-config-file", "nodes.conf".to_string()),
@@ -244,7 +244,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Waits for the nodes, makes a cluster of new ones, and waits until it serves all slots.
+    /// Waits for the nodes, creates the cluster if they are new, and waits until all slots are
+    /// served.
     fn form(&mut self, options: &Options, stop: &AtomicBool) -> Result<(), String> {
         let stopped = || stop.load(Ordering::Relaxed);
         let mut dead = None;
@@ -260,7 +261,7 @@ impl Cluster {
         let is_alone = |node: &Process| self.view_of(node).is_some_and(|nodes| nodes.len() == 1);
         let fresh = self.nodes.iter().all(is_alone);
         if stopped() {
-            return Err(String::from("stopped before the cluster stood"));
+            return Err(String::from("stopped before the cluster was created"));
         }
         if fresh {
             let plan = Plan::new(&addresses, usize::from(options.replicas))?;
@@ -288,11 +289,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Takes back a cluster that was never finished, so that the next start begins anew. Data is
-    /// never touched: whatever a dump holds, it is not ours to judge.
+    /// Discards the configuration of a partly created cluster so that the next start creates it
+    /// again. Data files are never removed.
     fn undo(&self) {
         for node in &self.nodes {
-            // What is not there need not be removed.
+            // The file may not exist.
             let _ = fs::remove_file(node.dir.join("nodes.conf"));
         }
     }
@@ -301,7 +302,7 @@ impl Cluster {
         self.nodes.iter().filter_map(|node| self.view_of(node)).count()
     }
 
-    /// Every primary takes a write: one that has no lease yet says that the cluster is down.
+    /// Whether every primary accepts a write. One without a lease replies CLUSTERDOWN.
     fn takes_writes(&self) -> bool {
         let view = self.view().unwrap_or_default();
         view.iter().filter(|node| !node.slots.is_empty()).all(|node| {
@@ -309,13 +310,13 @@ impl Cluster {
                 let slot = wire::slot::slot(key.as_bytes());
                 node.slots.contains(slot)
             };
-            // Of a key that nobody has, so that nothing is changed.
+            // Use a key that does not exist, so that nothing changes.
             let key = (0..1_000_000).map(|n| format!("holdfast:up:{n}")).find(owned);
             key.is_some_and(|key| self.connector.query((HOST, node.port), &["DEL", &key]).is_ok())
         })
     }
 
-    /// Every node says that all slots are served, and every replica follows its primary.
+    /// Whether every node reports all slots served and every replica is connected to its primary.
     fn is_serving(&self, primaries: usize) -> bool {
         self.nodes.iter().all(|node| {
             let [state, size] = ["cluster_state", "cluster_size"]
@@ -370,12 +371,12 @@ impl Cluster {
             self.nodes[0].port
         );
         if let Some(port) = self.proxy {
-            println!("Clients that know no clusters connect to port {port}: redis-cli -p {port}");
+            println!("Clients without cluster support can use port {port}: redis-cli -p {port}");
         }
         let aof = self.field(&self.nodes[0], &["INFO", "persistence"], "aof_enabled");
         if aof.as_deref() == Some("1") {
             println!(
-                "What is answered is in the append-only files: kill any node, or all of them."
+                "Acknowledged writes are in the append-only files: you can kill any or all nodes."
             );
         }
         if self.connector.credentials.is_some() {
@@ -385,7 +386,7 @@ impl Cluster {
         println!();
     }
 
-    /// Shows changes, and starts dead nodes again.
+    /// Prints state changes and restarts nodes that exit.
     fn watch(&mut self, options: &Options, stop: &AtomicBool) {
         let began = Instant::now();
         let mut last: BTreeMap<u16, String> = BTreeMap::new();

@@ -1,17 +1,17 @@
-//! How commands differ for who prints their replies.
+//! Classifies commands by how their replies are read and printed.
 
 /// How a command is printed, and when it is over.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Manner {
     /// One reply.
     Plain,
-    /// One reply that is a text for people, and ends its own lines.
+    /// One reply of human-readable text with its own line endings.
     Text,
     /// Lines until the connection ends.
     Monitor,
     /// Messages until the connection ends.
     Subscription,
-    /// A replica's stream.
+    /// The replication stream.
     Sync,
     /// The end of the connection is a success.
     Shutdown,

@@ -1,11 +1,11 @@
-//! What a command changes of the session: it is said again when the connection breaks.
+//! Tracks the connection state that commands change, to restore it after a reconnect.
 
 use super::Outcome;
 use crate::options::Protocol;
 use crate::session::Session;
 use tool_client::Credentials;
 
-/// Keeps what a command changed.
+/// Records the effect of a command on the session.
 pub(super) fn remember(session: &mut Session, words: &[&[u8]], outcome: &Outcome) {
     let name = words[0].to_ascii_lowercase();
     let done = !matches!(outcome, Outcome::Error);
@@ -20,7 +20,7 @@ pub(super) fn remember(session: &mut Session, words: &[&[u8]], outcome: &Outcome
             let user = (words.len() == 3).then(|| words[1].to_vec());
             let password = words[words.len() - 1].to_vec();
             session.connector.credentials = Some(Credentials { user, password });
-            // What was refused to a stranger. A refusal is reported there.
+            // Retry a SELECT that failed before authentication; `select` reports errors.
             let _ = session.select();
         }
         (b"hello", 2..) if done => greeted(session, &words[1..]),

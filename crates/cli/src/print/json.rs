@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use wire::value::Value;
 
-/// Prints a value. Bytes that are no text stay as they are, unless `ascii` asks for escapes.
+/// Prints a value. Non-ASCII bytes are escaped only if `ascii` is set.
 pub(super) fn value(value: &Value, ascii: bool, out: &mut dyn Write) -> io::Result<()> {
     match value {
         Value::Simple(text) | Value::Bulk(text) | Value::Verbatim { text, .. } => {
@@ -40,7 +40,7 @@ fn comma(at: usize, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(if at > 0 { b"," } else { b"" })
 }
 
-/// Names are strings in JSON, whatever they are in a reply.
+/// Prints a map key, which in JSON is always a string.
 fn key(name: &Value, ascii: bool, out: &mut dyn Write) -> io::Result<()> {
     let mut text = Vec::new();
     value(name, ascii, &mut text)?;
@@ -63,7 +63,7 @@ fn string(text: &[u8], ascii: bool, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&quoted)
 }
 
-/// What stands between the quotes.
+/// Escapes the content of a JSON string.
 pub(super) fn escape(text: &[u8], out: &mut Vec<u8>) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     for &byte in text {
@@ -84,7 +84,7 @@ pub(super) fn escape(text: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// The same for a string that is shown in quotes: its escapes are text, too.
+/// Escapes a string in its quoted form, so that its backslash escapes become JSON text too.
 pub(super) fn escape_to_ascii(text: &[u8], out: &mut Vec<u8>) {
     let mut escaped = Vec::with_capacity(text.len());
     wire::words::escape(text, &mut escaped);

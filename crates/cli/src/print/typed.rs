@@ -1,10 +1,10 @@
-//! Replies with their types, for people.
+//! The human-readable reply format.
 
 use super::quoted;
 use std::io::{self, Write};
 use wire::value::Value;
 
-/// Prints a value; `indent` stands before each of its lines but the first.
+/// Prints a value, prefixing every line but the first with `indent`.
 pub(super) fn value(value: &Value, indent: &str, out: &mut dyn Write) -> io::Result<()> {
     match value {
         Value::Array(items) => return list(items, ("array", ')'), indent, out),

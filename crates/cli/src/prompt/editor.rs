@@ -15,24 +15,24 @@ use std::borrow::Cow;
 use std::io::{self, BufRead, ErrorKind};
 use std::path::PathBuf;
 
-/// See the module's documentation.
+/// The line editor of the interactive prompt.
 pub(super) struct Terminal {
     editor: Editor<Assistant, MemHistory>,
     file: Option<PathBuf>,
 }
 
-/// What helps while a line is typed.
+/// Provides completion and hints.
 struct Assistant {
     docs: Docs,
     preferences: Preferences,
-    /// Columns behind the prompt.
+    /// Columns available after the prompt.
     room: usize,
 }
 
-/// What came of reading a line.
+/// The result of reading a line.
 enum Typed {
     Line(String),
-    /// Bytes that are no text ended it; the rest of it is still to come.
+    /// Invalid UTF-8 interrupted the line; the rest is still unread.
     Broken,
     End,
 }
@@ -55,7 +55,7 @@ impl Terminal {
         editor.set_helper(Some(Assistant { docs, preferences, room: 0 }));
         let file = dotfile("REDISCLI_HISTFILE", ".rediscli_history");
         for line in file.iter().flat_map(|file| history::load(file)) {
-            // It takes all that is not too much, and drops the oldest.
+            // The editor drops the oldest entries when the history is full.
             let _ = editor.add_history_entry(line);
         }
         Ok(Terminal { editor, file })
@@ -69,8 +69,8 @@ impl Terminal {
                 Typed::Line(line) => return Ok(Some(line)),
                 Typed::Broken => {
                     say!(
-                        "\nThis line is no UTF-8 and is ignored: press Enter to go on. Other bytes \
-                         are written as in \"\\xe4\"."
+                        "\nThis line is not UTF-8 and is ignored: press Enter to continue. Escape \
+                         other bytes as in \"\\xe4\"."
                     );
                     // Half a line is no command.
                     let rest = io::stdin().lock().read_until(b'\n', &mut Vec::new());
@@ -93,7 +93,7 @@ impl Terminal {
         }
     }
 
-    /// Keeps a line for the arrow keys, and for the next time; not one with a password.
+    /// Adds a line to the history and its file, unless it contains a password.
     pub(super) fn remember(&mut self, line: &[u8], command: &[Vec<u8>]) {
         if history::is_secret(command) {
             return;
@@ -101,7 +101,7 @@ impl Terminal {
         let line = String::from_utf8_lossy(line);
         let new = self.editor.add_history_entry(&*line).unwrap_or_default();
         if let Some(file) = self.file.as_ref().filter(|_| new) {
-            // A home that cannot be written to is no reason to stop.
+            // An unwritable history file is not an error.
             let _ = history::append(file, &line);
         }
     }
@@ -146,7 +146,7 @@ impl Completer for Assistant {
     }
 }
 
-/// The arguments that are still to come. It is shown, and never taken for what was typed.
+/// A hint with the remaining arguments. It is displayed but never inserted.
 struct Rest(String);
 
 impl Hint for Rest {
@@ -177,7 +177,7 @@ impl Hinter for Assistant {
             rest = rest.split_once(' ').map_or("", |(_, rest)| rest);
         }
         let gap = if line.ends_with(char::is_whitespace) { "" } else { " " };
-        // It stays on the line: what is typed next would jump otherwise.
+        // Keep the hint on one line, or the input would jump.
         let room = self.room.saturating_sub(line.chars().count() + gap.len() + 1);
         let rest: String = rest.chars().take(room).collect();
         (!rest.is_empty()).then(|| Rest(format!("{gap}{rest}")))

@@ -1,4 +1,4 @@
-//! What was typed before, in a file that redis-cli reads, too.
+//! The command history file, shared with redis-cli.
 
 use std::env;
 use std::fs::{self, OpenOptions};
@@ -6,10 +6,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// So many lines are kept.
+/// Maximum number of lines.
 pub(super) const LENGTH: usize = 1000;
 
-/// A file of the user's: named by a variable, or at home; none for /dev/null.
+/// The path in `variable`, or else `name` in the home directory; `None` for /dev/null.
 pub(super) fn dotfile(variable: &str, name: &str) -> Option<PathBuf> {
     let path = match env::var_os(variable).filter(|path| !path.is_empty()) {
         Some(path) => PathBuf::from(path),
@@ -18,7 +18,7 @@ pub(super) fn dotfile(variable: &str, name: &str) -> Option<PathBuf> {
     Some(path).filter(|path| path != Path::new("/dev/null"))
 }
 
-/// The lines of a file; too long a file is cut.
+/// Reads the history, and trims a file that is too long.
 pub(super) fn load(path: &Path) -> Vec<String> {
     let text = fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
@@ -31,12 +31,12 @@ pub(super) fn load(path: &Path) -> Vec<String> {
     last.iter().map(|line| (*line).to_string()).collect()
 }
 
-/// Adds a line. Prompts that are open at the same time all keep theirs.
+/// Appends a line, so that concurrent prompts do not overwrite each other.
 pub(super) fn append(path: &Path, line: &str) -> io::Result<()> {
     write(path, true, &format!("{line}\n"))
 }
 
-/// For the user's eyes only.
+/// Writes the file, readable only by its owner.
 fn write(path: &Path, append: bool, text: &str) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.create(true).mode(0o600);
@@ -48,7 +48,7 @@ fn write(path: &Path, append: bool, text: &str) -> io::Result<()> {
     options.open(path)?.write_all(text.as_bytes())
 }
 
-/// The words of a line whose quotes do not match, well enough to see what it was about.
+/// Splits a line with unbalanced quotes well enough to identify its command.
 pub(super) fn roughly_split(line: &[u8]) -> Vec<Vec<u8>> {
     let words = line.split(|byte| byte.is_ascii_whitespace() || *byte == b'"' || *byte == b'\'');
     let words = words.filter(|word| !word.is_empty()).map(<[u8]>::to_vec);

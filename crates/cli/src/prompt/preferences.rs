@@ -1,9 +1,9 @@
-//! `:set hints` and its like, at the prompt and in `~/.redisclirc`.
+//! Preferences such as `:set hints`, from the prompt and `~/.redisclirc`.
 
 use super::history::dotfile;
 use std::fs;
 
-/// See the module's documentation.
+/// The user's prompt preferences.
 #[derive(Clone, Copy)]
 pub(super) struct Preferences {
     /// Show the arguments of a command while it is typed.
@@ -27,7 +27,7 @@ impl Preferences {
     fn read(bytes: &[u8]) -> Self {
         let mut preferences = Preferences::default();
         if bytes.contains(&0) {
-            say!(".redisclirc: this is no plain text; save it as UTF-8");
+            say!(".redisclirc: not a plain text file; save it as UTF-8");
             return preferences;
         }
         let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
@@ -40,7 +40,7 @@ impl Preferences {
         preferences
     }
 
-    /// Does what a line says; `place` stands before what is wrong with it.
+    /// Applies a `:set` line. `place` prefixes error messages.
     pub(super) fn set(&mut self, words: &[Vec<u8>], place: &str) {
         let text = |at: usize| String::from_utf8_lossy(&words[at]).into_owned();
         if words.len() < 2 || !words[0].eq_ignore_ascii_case(b":set") {

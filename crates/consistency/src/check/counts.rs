@@ -1,14 +1,14 @@
-//! What a check counts, and how it tells.
+//! The statistics of a check, and their output.
 
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// So many different causes of errors are told apart.
+/// Maximum number of distinct error causes.
 const CAUSES: usize = 20;
 
-/// What all clients count together.
+/// Totals over all clients.
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) reads: AtomicU64,
@@ -19,9 +19,9 @@ pub(super) struct Counts {
     pub(super) unacknowledged: AtomicU64,
     /// The longest time a group of slots did not answer, in microseconds.
     pub(super) longest_us: AtomicU64,
-    /// The longest that a write took which was acknowledged.
+    /// The latency of the slowest acknowledged write, in microseconds.
     pub(super) slowest_us: AtomicU64,
-    /// What requests failed of, and how often.
+    /// Failed requests by cause.
     causes: Mutex<BTreeMap<String, u64>>,
     pub(super) stop: Arc<AtomicBool>,
 }
@@ -35,7 +35,7 @@ impl Counts {
         counter.load(Ordering::Relaxed)
     }
 
-    /// A request failed.
+    /// Counts a failed request under `cause`.
     pub(super) fn blame(&self, cause: String) {
         let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
         let known = causes.len() < CAUSES || causes.contains_key(&cause);

@@ -1,5 +1,4 @@
-//! How a check reaches what it writes to: the nodes of a cluster, or the primary that Sentinels
-//! name.
+//! Routes a check's requests to a cluster or to the primary that Sentinels report.
 
 use crate::Error;
 use std::sync::Arc;
@@ -11,17 +10,18 @@ use tool_client::{address, retry};
 use wire::slot::{SLOTS, slot};
 use wire::value::Value;
 
-/// How long it may take until somebody answers at first.
+/// Timeout for the initial connection.
 const FIRST: Duration = Duration::from_secs(5);
 /// Slots are watched for unavailability in groups of this many.
 const GROUP: u16 = 1024;
-/// Where Sentinels listen as a rule.
+/// The default Sentinel port.
 const SENTINEL: u16 = 26379;
 
-/// Options for a primary under Sentinels.
+/// Options for a Sentinel deployment.
 #[derive(clap::Args, Debug)]
 pub(super) struct Watched {
-    /// Sentinels to ask for the primary, instead of nodes of a cluster: HOST:PORT[,HOST:PORT...]
+    /// Check the primary that these Sentinels monitor instead of a cluster:
+    /// HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "nodes")]
     sentinel: Vec<String>,
     /// Name of the primary, if the Sentinels monitor several
@@ -32,7 +32,7 @@ pub(super) struct Watched {
     sentinel_pass: Option<String>,
 }
 
-/// A client of either.
+/// A cluster client or a Sentinel client.
 pub(super) enum Route {
     Cluster(ClusterClient),
     Watched(SentinelClient),
@@ -47,7 +47,7 @@ impl Route {
         }
     }
 
-    /// How many parts of the store may be away while others are there.
+    /// The number of slot groups whose availability is tracked separately.
     pub(super) fn parts(&self) -> usize {
         match self {
             Route::Cluster(_) => SLOTS / usize::from(GROUP),
@@ -55,7 +55,7 @@ impl Route {
         }
     }
 
-    /// In which of them a key is.
+    /// The slot group of `key`.
     pub(super) fn part(&self, key: &[u8]) -> usize {
         match self {
             Route::Cluster(_) => usize::from(slot(key) / GROUP),
@@ -64,17 +64,17 @@ impl Route {
     }
 }
 
-/// What makes clients of that which the options name. Errors are counted later for as long as it
-/// takes, but there must have been somebody once.
+/// Returns a client factory for the deployment in the options. The first connection must succeed;
+/// later errors are only counted.
 pub(super) fn find(
     seeds: Vec<Address>,
     watched: &Watched,
     connector: Connector,
 ) -> Result<Arc<dyn Fn() -> Route + Send + Sync>, Error> {
     if watched.sentinel.is_empty() {
-        // Clap lets them through, since the nodes exclude what these need.
+        // clap does not reject these, because the nodes conflict with the option that they require.
         if watched.sentinel_pass.is_some() || watched.master.is_some() {
-            return Err("--master and --sentinel-pass go with --sentinel".into());
+            return Err("--master and --sentinel-pass require --sentinel".into());
         }
         let read = ClusterClient::new(seeds.clone(), connector.with_timeout(FIRST)).refresh();
         read.map_err(|error| {
@@ -100,22 +100,22 @@ pub(super) fn find(
     Ok(Arc::new(move || Route::Watched(client())))
 }
 
-/// What the Sentinels call the primary that is meant.
+/// Determines the name of the primary to check.
 fn name(mut sentinels: Sentinels, wanted: Option<&str>) -> Result<String, String> {
     let names = sentinels.names().map_err(|error| {
         let advice = match (error.is_authentication(), error.is(Code::UnknownCommand)) {
             (true, _) => "",
-            (_, true) => "\nSentinels have ports of their own, as a rule from 26379 on",
-            _ => "\nStart a group here with 'holdfast up --sentinel', or see docs/sentinel.md",
+            (_, true) => "\nSentinels listen on their own ports, by default 26379",
+            _ => "\nStart one with 'holdfast up --sentinel', or see docs/deploy/sentinel.md",
         };
-        format!("no Sentinel can be asked: {}{advice}", error.with_advice("--sentinel-pass"))
+        format!("cannot query any Sentinel: {}{advice}", error.with_advice("--sentinel-pass"))
     })?;
     let all = names.join(", ");
     match (wanted, &names[..]) {
-        (_, []) => Err("the Sentinels watch over nobody yet; 'sentinel monitor' tells them".into()),
+        (_, []) => Err("no primary is monitored; add one with 'sentinel monitor'".into()),
         (Some(name), _) if names.iter().any(|known| known == name) => Ok(name.to_string()),
-        (Some(name), _) => Err(format!("the Sentinels know no '{name}'; they watch over: {all}")),
+        (Some(name), _) => Err(format!("unknown primary '{name}'; the Sentinels monitor: {all}")),
         (None, [name]) => Ok(name.clone()),
-        (None, _) => Err(format!("choose one with --master; the Sentinels watch over: {all}")),
+        (None, _) => Err(format!("choose one with --master; the Sentinels monitor: {all}")),
     }
 }

@@ -1,4 +1,4 @@
-//! What a file is: its beginning tells.
+//! Detects from its first bytes whether a file is a manifest, an RDB file or RESP commands.
 
 use super::Failure;
 use super::words::{named, why};
@@ -8,21 +8,21 @@ use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
 use store::rdb::is_snapshot;
 
-/// So much of a file is looked at.
+/// Number of bytes examined.
 const HEAD: u64 = 64 << 10;
-/// No manifest is longer.
+/// Maximum size of a manifest.
 const LONGEST: u64 = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
-    /// It names other files.
+    /// A manifest of a multi-part AOF.
     Manifest,
     /// An RDB file; commands may follow.
     Snapshot,
     Commands,
 }
 
-/// What the file is.
+/// Detects the kind of the file at `path`.
 pub(super) fn of(path: &[u8]) -> Result<Kind, Failure> {
     Ok(guess(&beginning(path, HEAD)?))
 }
@@ -44,15 +44,15 @@ fn beginning(path: &[u8], longest: u64) -> Result<Vec<u8>, Failure> {
         Ok(_) => Ok(text),
         Err(error) => {
             if error.kind() == io::ErrorKind::IsADirectory {
-                eprintln!("It is a folder. Name the manifest in it, or one of its files.");
+                eprintln!("This is a directory. Specify the manifest in it, or one of its files.");
             }
             Err(named("Cannot read file: ", path, ""))
         }
     }
 }
 
-/// Redis takes for a manifest whatever has a line that begins with `file`, even within a value. The
-/// first line that commands may have, but no manifest, tells them apart.
+/// Redis treats any file with a line starting with `file` as a manifest, even inside a value. Here
+/// the first line that only commands can contain decides.
 fn guess(head: &[u8]) -> Kind {
     if head.len() >= 8 && is_snapshot(head) {
         return Kind::Snapshot;

@@ -1,7 +1,7 @@
-//! `redis-check-aof`: whether an append-only file is sound, told as Redis's program tells it.
+//! `redis-check-aof`: validates an append-only file, with the output of Redis's tool.
 //!
-//! Redis's words go to the standard output. What they leave unsaid about files that an editor has
-//! changed goes to the standard error.
+//! Redis's messages go to standard output. Additional hints about files damaged by an editor go to
+//! standard error.
 
 mod kind;
 mod part;
@@ -21,16 +21,16 @@ use words::{flaw, named};
 const USAGE: &str = "Usage: redis-check-aof [--fix|--truncate-to-timestamp $timestamp] \
                      <file.manifest|file.aof>";
 
-/// What is to be done with what is not sound, or not wanted.
+/// The requested repairs.
 #[derive(Clone, Copy, Default)]
 struct Task {
-    /// The end that is not sound is cut off, if whoever is asked agrees.
+    /// Truncate a corrupt tail, after confirmation.
     fix: bool,
-    /// What is later than this, in Unix seconds, is cut off.
+    /// Truncate commands after this Unix time, in seconds.
     until: Option<i64>,
 }
 
-/// The last words of a program that fails.
+/// The message printed before exiting with an error.
 type Failure = Vec<u8>;
 
 /// Checks the file that the arguments name.
@@ -63,7 +63,7 @@ fn run(args: &[Vec<u8>]) -> Result<(), Failure> {
             if !time.exact || !time.rest.is_empty() {
                 return Err(b"Invalid timestamp, aborting...".to_vec());
             }
-            // For Redis nought is no time.
+            // As in Redis, 0 means no timestamp.
             (Task { fix: false, until: Some(time.value).filter(|time| *time != 0) }, path)
         }
         _ => return Err(USAGE.into()),
@@ -124,7 +124,7 @@ fn conclude(what: &str, name: &[u8], verdict: Verdict) {
     });
 }
 
-/// Prints a line. Who reads it may leave: the result is told by the status, too.
+/// Prints a line, ignoring write errors: the exit status also reports the result.
 fn tell(line: &[u8]) {
     let _ = io::stdout().write_all(&[line, b"\n"].concat());
 }

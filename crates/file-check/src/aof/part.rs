@@ -1,4 +1,4 @@
-//! One file: read once from its beginning, in pieces, and shortened if that is wanted.
+//! Checks one file of an AOF in a single streaming pass, and truncates it on request.
 
 use super::words::{hint, named, reason, why};
 use super::{Failure, Task, tell};
@@ -13,10 +13,10 @@ use store::aof::check::{Checker, Reason, Stop};
 const CHUNK: usize = 64 * 1024;
 
 pub(super) struct Part<'a> {
-    /// What it is called.
+    /// The file name for messages.
     pub(super) name: &'a [u8],
     pub(super) path: &'a [u8],
-    /// No other part follows: only then may it be shortened.
+    /// Only the last file may be truncated.
     pub(super) is_last: bool,
     /// It begins with a snapshot.
     pub(super) has_preamble: bool,
@@ -25,14 +25,14 @@ pub(super) struct Part<'a> {
 pub(super) enum Verdict {
     Sound,
     Empty,
-    /// What was not sound has been cut off.
+    /// A corrupt tail was truncated.
     Shortened,
-    /// What was later has been cut off.
+    /// Commands after this timestamp were truncated.
     EndsAt(i64),
 }
 
 impl Part<'_> {
-    /// Checks it, and does what is wanted. `lines`: Redis counts them on from file to file.
+    /// Checks the file and performs `task`. `lines` accumulates across files, as in Redis.
     pub(super) fn check(&self, task: Task, lines: &mut u64) -> Result<Verdict, Failure> {
         let path = OsStr::from_bytes(self.path);
         // To be shortened, it must be writable; Redis demands it of every file.
@@ -78,7 +78,7 @@ impl Part<'_> {
         file.metadata().map(|data| data.len()).map_err(failed)
     }
 
-    /// Up to where it is sound, and why no further.
+    /// Returns the length of the valid prefix and the reason for stopping.
     fn read(
         &self,
         file: &File,
@@ -100,7 +100,7 @@ impl Part<'_> {
         Ok((checker.sound(), stop))
     }
 
-    /// Cuts off what is later than a time.
+    /// Truncates the file for `--truncate-to-timestamp`.
     fn end_at(&self, file: &File, sound: u64, time: i64) -> Result<Verdict, Failure> {
         let about = |before, after: &str| Err(named(before, self.path, after));
         if sound == 0 {
@@ -124,7 +124,7 @@ impl Part<'_> {
         }
     }
 
-    /// Cuts off what is not sound, if whoever is asked agrees.
+    /// Truncates the corrupt tail after asking for confirmation.
     fn shorten(&self, file: &File, size: u64, sound: u64) -> Result<Verdict, Failure> {
         let failed = "Failed to truncate AOF ";
         if !self.is_last {
@@ -140,14 +140,14 @@ impl Part<'_> {
             return Err(b"Aborting...".to_vec());
         }
         if self.size(file)? != size {
-            return Err(named("AOF ", self.name, " has changed meanwhile: a server writes to it"));
+            return Err(named("AOF ", self.name, " has changed: a server is writing to it"));
         }
         file.set_len(sound).map_err(|_| named(failed, self.name, ""))?;
         Ok(Verdict::Shortened)
     }
 }
 
-/// Has the whole file checked, or as much of it as is needed: why no more.
+/// Feeds the file to `checker` until it stops or the file ends.
 fn feed(checker: &mut Checker, file: &mut impl BufRead) -> io::Result<Option<Stop>> {
     loop {
         let bytes = match file.fill_buf() {

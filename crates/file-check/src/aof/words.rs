@@ -1,4 +1,4 @@
-//! Redis's words for what is wrong, and ours for what they leave unsaid.
+//! redis-check-aof's error messages, and Holdfast's additional hints.
 
 use super::Failure;
 use std::io;
@@ -10,12 +10,12 @@ pub(super) fn named(before: &str, name: &[u8], after: &str) -> Vec<u8> {
     [before.as_bytes(), name, after.as_bytes()].concat()
 }
 
-/// The system's words alone.
+/// The OS error text without its number.
 pub(super) fn why(error: &io::Error) -> String {
     error.to_string().split(" (os error").next().unwrap_or_default().to_string()
 }
 
-/// Why a manifest is none.
+/// The message for an invalid manifest.
 pub(super) fn flaw(flaw: Flaw) -> Failure {
     const TITLE: &str = "\n*** FATAL AOF MANIFEST FILE ERROR ***\n";
     let place = flaw.line.map(|(number, line)| {
@@ -25,17 +25,17 @@ pub(super) fn flaw(flaw: Flaw) -> Failure {
     format!("{TITLE}{}{}", place.unwrap_or_default(), flaw.why).into_bytes()
 }
 
-/// What Redis says of where the commands end, if it says anything.
+/// Redis's message for the point where the check stopped, if it has one.
 pub(super) fn reason(stop: Stop, name: &[u8], path: &[u8]) -> Option<Vec<u8>> {
     let text = match stop.why {
         Reason::Foreign(_) => return Some(named("AOF ", name, " format error")),
         Reason::Cut | Reason::BadTime | Reason::Late => return None,
         Reason::Unended(end) => {
-            // C extends the signs of these bytes.
+            // C sign-extends these bytes.
             let [first, second] = end.map(|byte| i32::from(byte.cast_signed()));
             format!("Expected \\r\\n, got: {first:02x}{second:02x}").into_bytes()
         }
-        // C's text ends there.
+        // A C string ends at the NUL.
         Reason::NoLength(0) => b"Expected prefix '$', got: '".to_vec(),
         Reason::NoLength(byte) => named("Expected prefix '$', got: '", &[byte], "'"),
         Reason::BadLength(len) => {
@@ -52,17 +52,17 @@ pub(super) fn reason(stop: Stop, name: &[u8], path: &[u8]) -> Option<Vec<u8>> {
     Some([format!("0x{:16x}: ", stop.at).as_bytes(), &text].concat())
 }
 
-/// How somebody may have damaged the file without knowing.
+/// A hint at how the file may have been damaged by accident.
 pub(super) fn hint(stop: Stop) -> Option<&'static str> {
     match stop {
         Stop { at: 0, why: Reason::Foreign(0xEF | 0xFE | 0xFF) } => Some(
-            "It begins with the mark of a text in Unicode: an editor has saved it. \
-             Take the original, or save it as plain text without such a mark.",
+            "The file begins with a byte order mark: an editor has saved it. \
+             Restore the original, or save it without the mark.",
         ),
-        // Of an argument it would be the end, and something would follow.
+        // After an argument, this byte would be followed by more data.
         Stop { why: Reason::Unended([b'\n', 0]), .. } => Some(
-            "A line ends in LF instead of CRLF: an editor, or a transfer as text, has changed the \
-             file. Take the original: --fix would cut off all from there on.",
+            "A line ends in LF instead of CRLF: an editor or a text-mode transfer has changed the \
+             file. Restore the original: --fix would discard everything from that line on.",
         ),
         _ => None,
     }

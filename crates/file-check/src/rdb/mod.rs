@@ -1,6 +1,6 @@
-//! `redis-check-rdb`: whether a saved file is sound, told as Redis's program tells it.
+//! `redis-check-rdb`: validates an RDB file, with the output of Redis's tool.
 //!
-//! The file is read once from its beginning, and nothing is kept of a value that was sound.
+//! The file is streamed once, and values are discarded after validation.
 
 mod words;
 
@@ -47,8 +47,8 @@ pub fn main(args: &[Vec<u8>]) -> ExitCode {
     }
 }
 
-/// Whether the file is sound; an error if it cannot be read. What follows the snapshot in it is not
-/// taken.
+/// Returns whether the snapshot is valid, or an error if it cannot be read. Bytes after it are not
+/// consumed.
 pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<bool> {
     let mut told = Told::default();
     told.line(0, &[b"Checking RDB file ", name].concat());
@@ -81,8 +81,7 @@ pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<b
     Ok(result.is_ok())
 }
 
-/// Tells of all that is in these bytes; whether the end was among it. What follows the end stays in
-/// them.
+/// Reports the items in `bytes`. Returns whether the end was reached; later bytes stay in `bytes`.
 fn take(reader: &mut Reader, bytes: &mut &[u8], told: &mut Told) -> Result<bool, Error> {
     while let Some(item) = reader.next(bytes)? {
         let offset = reader.offset();
@@ -114,9 +113,10 @@ fn take(reader: &mut Reader, bytes: &mut &[u8], told: &mut Told) -> Result<bool,
     Ok(false)
 }
 
-/// What has been seen, and printed. Who reads it may leave: the result is told by the status, too.
+/// Key counts and progress output. Write errors are ignored: the exit status also reports the
+/// result.
 struct Told {
-    /// Of the file's format.
+    /// The RDB version.
     version: u32,
     keys: u64,
     expires: u64,

@@ -1,4 +1,4 @@
-//! Redis's words for parts of a file and for what is wrong with them.
+//! redis-check-rdb's type names and error messages.
 
 use store::rdb::{Doing, ErrorKind, Fault, Stopped};
 
@@ -20,7 +20,7 @@ pub(super) fn doing(doing: Doing) -> &'static str {
     }
 }
 
-/// A type as it is written; from 19 on Redis 7.0 has no names, and these are those of later ones.
+/// The name of a type code. Codes from 19 on use the names of versions after Redis 7.0.
 pub(super) fn type_name(code: u8) -> &'static str {
     match code {
         0 => "string",
@@ -47,7 +47,7 @@ pub(super) fn type_name(code: u8) -> &'static str {
     }
 }
 
-/// What Redis prints of a string: what comes before its first byte of nought.
+/// The part of a string that Redis prints: up to the first NUL.
 pub(super) fn shown(text: &[u8]) -> &[u8] {
     text.split(|byte| *byte == 0).next().unwrap_or_default()
 }
@@ -72,13 +72,13 @@ pub(super) fn reason(kind: &ErrorKind, stopped: &Stopped<'_>) -> String {
             inside(&collection(*fault, stopped.code.unwrap_or_default()))
         }
         ErrorKind::UnsupportedType { type_name, .. } => {
-            format!("A {type_name} cannot be checked: Holdfast does not know how it is written")
+            format!("A {type_name} cannot be checked: Holdfast does not support its encoding")
         }
         ErrorKind::BadLength | ErrorKind::TrailingBytes => inside(&kind.to_string()),
     }
 }
 
-/// What Redis notices where it reads values; it adds lines of its source.
+/// Formats an error from value decoding. Redis also prints a source line number.
 fn inside(reason: &str) -> String {
     format!("Internal error in RDB reading -> {reason}")
 }

@@ -1,13 +1,12 @@
-//! What a data folder tells before anything is started: whose nodes still run in it, and which
-//! cluster it holds.
+//! Checks a data directory before startup: leftover nodes, and the deployment that it holds.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The settings file of a server that Sentinels watch over.
+/// The configuration file of a server in a Sentinel deployment.
 pub(super) const SERVER: &str = "server.conf";
 
-/// The nodes' folders, named by their ports, in order.
+/// The nodes' directories, sorted by the port that names them.
 fn node_folders(dir: &Path) -> Vec<(u16, PathBuf)> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
     let mut found: Vec<(u16, PathBuf)> = entries
@@ -18,8 +17,7 @@ fn node_folders(dir: &Path) -> Vec<(u16, PathBuf)> {
     found
 }
 
-/// Refuses a folder in which nodes of an ended `up` still run: an `up` that is killed cannot end
-/// them.
+/// Fails if nodes of a killed `up` are still running in the directory.
 pub(super) fn check_left_over(dir: &Path) -> Result<(), String> {
     let folders: Vec<PathBuf> = node_folders(dir)
         .into_iter()
@@ -32,8 +30,8 @@ pub(super) fn check_left_over(dir: &Path) -> Result<(), String> {
     pids.sort_unstable();
     let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
     Err(format!(
-        "nodes of an earlier 'holdfast up' still run in {}: pids {}. They serve on as they are; to \
-         start anew, stop them first: kill {}",
+        "nodes of an earlier 'holdfast up' still run in {}: pids {}. They are still serving; to \
+         restart, stop them first: kill {}",
         dir.display(),
         pids.join(", "),
         pids.join(" ")
@@ -45,17 +43,17 @@ fn processes() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// Whether a process is a server at home in one of the folders: servers change to their folder. It
-/// may end while we look.
+/// Whether a process is a server whose working directory is one of `folders`. It may exit during
+/// the check.
 fn works_in(pid: u32, folders: &[PathBuf]) -> bool {
     let Ok(home) = fs::read_link(format!("/proc/{pid}/cwd")) else { return false };
     let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    // As `up` starts all of them.
+    // `up` passes this argument to every node.
     let is_node = words.split(|byte| *byte == 0).any(|word| word == b"node.log");
     is_node && folders.contains(&home)
 }
 
-/// Refuses another shape or port than that of the cluster in the folder.
+/// Fails if the size or port differs from that of the cluster in the directory.
 pub(super) fn check_shape(dir: &Path, port: u16, primaries: u16, count: u16) -> Result<(), String> {
     let held: Vec<(u16, Shape)> = node_folders(dir)
         .into_iter()
@@ -80,8 +78,8 @@ pub(super) fn check_shape(dir: &Path, port: u16, primaries: u16, count: u16) -> 
     ))
 }
 
-/// Refuses another port than that of the group in the folder, and data that is not a group's: a
-/// replica would drop it.
+/// Fails if the port differs from that of the Sentinel deployment in the directory, or if it holds
+/// other data, which a replica would discard.
 pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), String> {
     let is_served = |folder: &Path| folder.join(SERVER).exists();
     let held = node_folders(dir).into_iter().find(|(_, folder)| is_served(folder));
@@ -98,7 +96,7 @@ pub(super) fn check_group(dir: &Path, port: u16, count: u16) -> Result<(), Strin
         .flat_map(|folder| ["dump.rdb", "appendonlydir"].map(|name| folder.join(name)));
     match data.into_iter().find(|path| path.exists()) {
         Some(path) => Err(format!(
-            "{} is there, but no {SERVER} beside it: the data would be dropped. Choose another \
+            "{} exists without a {SERVER}: its data would be discarded. Choose another \
              --dir",
             path.display()
         )),
@@ -130,7 +128,7 @@ struct Shape {
 }
 
 impl Shape {
-    /// From nodes.conf: primaries are those with slots. None: no cluster was made yet.
+    /// Parses nodes.conf, counting nodes with slots as primaries. `None` if no cluster exists yet.
     fn read(text: &str) -> Option<Shape> {
         let lines = || text.lines().map(|line| line.split(' ').collect::<Vec<_>>());
         let nodes = lines().filter(|words| words.len() >= 8).count();

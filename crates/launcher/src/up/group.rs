@@ -1,7 +1,7 @@
-//! `holdfast up --sentinel`: a primary with two replicas, and three Sentinels that watch over them.
+//! `holdfast up --sentinel`: a primary, two replicas and three Sentinels.
 //!
-//! Each process has a settings file, written once: from then on it is theirs. Who is the primary
-//! stands in those of the Sentinels.
+//! Each configuration file is written once and then maintained by its process. The Sentinels' files
+//! record the current primary.
 
 use super::process::{self, Process};
 use super::{HOST, Options, PASSWORD_DIRECTIVES, PASSWORD_HINT, START, TIMEOUT, folder};
@@ -18,24 +18,24 @@ use tool_client::reply::{field, info_field};
 use tool_client::{Connector, Sentinels, wait_until};
 use wire::value::Value;
 
-/// Servers, and as many Sentinels.
+/// Number of servers, and of Sentinels.
 const COUNT: u16 = 3;
-/// From a server's port to a Sentinel's.
+/// Offset from a server's port to a Sentinel's.
 const OFFSET: u16 = 20_000;
-/// What the Sentinels call the primary.
+/// The name of the monitored primary.
 const NAME: &str = "mymaster";
-/// The settings file of a Sentinel.
+/// The configuration file of a Sentinel.
 const SENTINEL: &str = "sentinel.conf";
-/// What a newcomer types to ask a Sentinel.
+/// The Sentinel command suggested in the startup message.
 const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME";
 /// Two Sentinels agree that the primary is dead.
 const QUORUM: u16 = 2;
-/// An election that nobody won is repeated after twice this time, in milliseconds.
+/// In milliseconds. A failed election is retried after twice this time.
 const FAILOVER_TIMEOUT: u64 = 10_000;
-/// Between two looks at everybody.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long a Sentinel stays dead at first, and how long a server does: a primary that is back at
-/// once remains the primary, and nobody sees another take over.
+/// First restart delay of a Sentinel and of a server. A primary that restarted at once would stay
+/// primary, and the user would see no failover.
 const PAUSE: Duration = Duration::from_secs(1);
 const SERVER_PAUSE: Duration = Duration::from_secs(3);
 
@@ -67,7 +67,7 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
         group.show();
         group.watch(!options.no_restart, &stop);
     });
-    // The Sentinels first: they must not see servers end.
+    // Stop the Sentinels first, so that they do not start a failover.
     process::stop(&mut group.watchers);
     process::stop(&mut group.servers);
     if result.is_ok() {
@@ -90,7 +90,7 @@ fn check_ports(first: u16) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes a settings file unless there is one: that knows better who is the primary.
+/// Writes a configuration file unless it exists; an existing one records the current primary.
 fn write_once(path: &Path, text: &str) -> Result<(), String> {
     if path.exists() {
         return Ok(());
@@ -102,14 +102,14 @@ fn write_once(path: &Path, text: &str) -> Result<(), String> {
 }
 
 impl Group {
-    /// All files are there, and nothing runs yet.
+    /// Creates the directories and configuration files without starting anything.
     fn prepare(options: &Options, connector: Connector) -> Result<Self, String> {
         let mut group = Group { servers: Vec::new(), watchers: Vec::new(), connector };
         let first = options.port;
         for port in first..first + COUNT {
             let more = [
                 ("--appendonly", "yes"),
-                // Nobody waits here for more replicas to join a sync.
+                // Start a full resync without waiting for more replicas.
                 ("--repl-diskless-sync-delay", "0"),
                 ("--enable-debug-command", "local"),
             ];
@@ -140,7 +140,7 @@ impl Group {
         Ok(group)
     }
 
-    /// From its next start on each server is the primary, or follows it.
+    /// Sets each server's role for its next start.
     fn assign(&mut self, primary: u16) {
         for node in &mut self.servers {
             let words = match node.port == primary {
@@ -155,7 +155,7 @@ impl Group {
     fn form(&mut self, stop: &AtomicBool) -> Result<(), String> {
         println!("Starting a primary and its replicas...");
         start(&mut self.servers)?;
-        self.wait(stop, "the replicas do not follow their primary", Group::is_linked)?;
+        self.wait(stop, "the replicas have not synchronized", Group::is_linked)?;
         println!("Starting the Sentinels...");
         start(&mut self.watchers)?;
         self.wait(stop, "the Sentinels do not agree", Group::is_watched)
@@ -176,13 +176,13 @@ impl Group {
         });
         match dead {
             Some(why) => Err(why),
-            None if stopped() => Err(String::from("stopped before all stood")),
+            None if stopped() => Err(String::from("stopped before startup completed")),
             None if there => Ok(()),
             None => Err(format!("{missing} after {} s; see the node.log of each", START.as_secs())),
         }
     }
 
-    /// Every server has its data, and every replica its primary's.
+    /// Whether every server has loaded its data and every replica has synchronized.
     fn is_linked(&self) -> bool {
         self.servers.iter().all(|node| {
             self.connector.query_text((HOST, node.port), &["INFO"]).is_ok_and(|info| {
@@ -210,7 +210,7 @@ impl Group {
                 wanted.iter().all(|(name, value)| field(&fields, name).as_deref() == Some(value))
             })
         });
-        // Of a key that nobody has, so that nothing is changed.
+        // Use a key that does not exist, so that nothing changes.
         agree && self.query(primary, &["DEL", "holdfast:up"]).is_ok() && self.is_linked()
     }
 
@@ -221,7 +221,7 @@ impl Group {
         primary.ok().map(|(_, port)| port)
     }
 
-    /// What each server is just now, if it answers.
+    /// The current role of each server that responds.
     fn roles(&self) -> Vec<(u16, Role)> {
         let role = |node: &Process| {
             Some((node.port, Role::read(&self.query(node.port, &["ROLE"]).ok()?)?))
@@ -253,17 +253,17 @@ impl Group {
         println!();
         println!("Clients ask the Sentinels for '{NAME}': {}", all.join(", "));
         println!();
-        println!("Who is the primary?     holdfast cli -p {} {ASK} {NAME}", ports[0]);
-        println!("Is anything ever lost?  holdfast check --sentinel {}", all.join(","));
+        println!("Find the primary:       holdfast cli -p {} {ASK} {NAME}", ports[0]);
+        println!("Check for lost writes:  holdfast check --sentinel {}", all.join(","));
         println!();
         if self.connector.credentials.is_some() {
             println!("{PASSWORD_HINT}");
         }
-        println!("Kill any process: it is started again. Ctrl-C stops all.");
+        println!("Killed processes are restarted. Ctrl-C stops all.");
         println!();
     }
 
-    /// Shows changes, and starts dead processes again.
+    /// Prints state changes and restarts processes that exit.
     fn watch(&mut self, restart: bool, stop: &AtomicBool) {
         let began = Instant::now();
         let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
@@ -292,7 +292,7 @@ impl Group {
     }
 }
 
-/// Which primary a Sentinel's file names, behind how new that is.
+/// The configuration epoch and the primary's port from a Sentinel's file.
 fn remembered(text: &str) -> Option<(u64, u16)> {
     let value = |name: &str| {
         let begin = format!("sentinel {name} {NAME} ");
@@ -302,7 +302,7 @@ fn remembered(text: &str) -> Option<(u64, u16)> {
     Some((value("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0), port))
 }
 
-/// One of the processes, in a folder named by its port; `file`: its settings there.
+/// Prepares a process in a directory named after its port. `file` is its configuration file.
 fn node<'a>(
     what: &'static str,
     (options, port): (&Options, u16),
@@ -334,7 +334,7 @@ fn sentinel_connector() -> Connector {
     Connector::new(None, TIMEOUT)
 }
 
-/// What a server takes itself for.
+/// The role that a server reports.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Primary,

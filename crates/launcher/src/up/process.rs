@@ -1,4 +1,4 @@
-//! A process that `up` has started: looked after, and started again when it has ended.
+//! Supervision of the processes that `up` starts.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -13,20 +13,20 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// A process that ran this long has recovered: its next restart waits the shortest pause again.
 const STEADY: Duration = Duration::from_secs(60);
 
-/// See the module's documentation.
+/// A server or Sentinel process that is restarted, with backoff, when it exits.
 pub(super) struct Process {
-    /// What it is called.
+    /// The kind of process, for messages.
     what: &'static str,
     pub(super) port: u16,
     pub(super) dir: PathBuf,
     args: Vec<String>,
-    /// More arguments, which may be others at the next start.
+    /// Extra arguments that may change between starts.
     pub(super) for_now: Vec<String>,
     /// Directives that it reads from standard input, which the process list does not show.
     secrets: Vec<u8>,
     child: Option<Child>,
     started: Instant,
-    /// How long it stays dead at first; each time after it is twice the one before.
+    /// The first restart delay; it doubles with each restart.
     first_pause: Duration,
     pause: Duration,
     /// When to start it again.
@@ -34,7 +34,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// One that is not running yet, in a folder that is made here.
+    /// Creates the process's directory without starting it.
     pub(super) fn new(
         what: &'static str,
         (port, dir): (u16, PathBuf),
@@ -42,7 +42,7 @@ impl Process {
         pause: Duration,
     ) -> Result<Self, String> {
         fs::create_dir_all(&dir)
-            .map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
+            .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         Ok(Process {
             what,
             port,
@@ -87,12 +87,12 @@ impl Process {
         Ok(())
     }
 
-    /// Whether it runs, or has ended since somebody looked.
+    /// Whether it was started and its exit has not been observed yet.
     pub(super) fn was_started(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Its number, or a dash.
+    /// Its pid, or a dash.
     pub(super) fn pid(&self) -> String {
         self.child.as_ref().map_or(String::from("-"), |child| child.id().to_string())
     }
@@ -110,7 +110,7 @@ impl Process {
         Some(format!("{} {} ended ({status}); see {}", self.what, self.port, log.display()))
     }
 
-    /// Looks after the process; what happened, if anything did.
+    /// Checks the process and restarts it when due. Returns a message if its state changed.
     pub(super) fn tend(&mut self, restart: bool) -> Option<String> {
         if self.child.is_some() {
             let why = self.death()?;
@@ -121,7 +121,7 @@ impl Process {
                 self.pause = self.first_pause;
             }
             self.due = Some(Instant::now() + self.pause);
-            let text = format!("{why}; starting it again in {} s", self.pause.as_secs());
+            let text = format!("{why}; restarting in {} s", self.pause.as_secs());
             self.pause = (self.pause * 2).min(LONGEST_PAUSE);
             return Some(text);
         }
@@ -138,7 +138,7 @@ impl Process {
     }
 }
 
-/// Ends processes in order, all at the same time.
+/// Shuts the processes down gracefully and concurrently.
 pub(super) fn stop(processes: &mut [Process]) {
     for child in processes.iter().filter_map(|process| process.child.as_ref()) {
         if let Some(pid) = rustix::process::Pid::from_raw(child.id() as i32) {
