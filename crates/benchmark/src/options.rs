@@ -186,7 +186,7 @@ pub(crate) fn parse(args: &[Vec<u8>]) -> Result<Options, Stop> {
             let value = args.next().ok_or_else(|| Stop::Invalid(arg.clone()))?;
             words.with_value(arg, value)?;
         } else if TLS.contains(&arg.as_slice()) {
-            return Err(Stop::Wrong(format!("{name} is not supported: TLS is not built")));
+            return Err(Stop::Wrong(format!("{name} is not supported: TLS is not implemented")));
         } else if arg.starts_with(b"-") {
             return Err(Stop::Invalid(arg.clone()));
         } else {
@@ -410,10 +410,10 @@ mod tests {
             assert_eq!(read(line).unwrap_err(), Stop::Invalid(word.into()), "{line}");
         }
         for (line, why) in [
-            ("--tls", "--tls is not supported: TLS is not built"),
-            ("--cacert", "--cacert is not supported: TLS is not built"),
+            ("--tls", "--tls is not supported: TLS is not implemented"),
+            ("--cacert", "--cacert is not supported: TLS is not implemented"),
             ("-u host", "Invalid URI scheme"),
-            ("-n 1e5", "-n wants a number, not '1e5'"),
+            ("-n 1e5", "-n requires a number, not '1e5'"),
             ("-p 65536", "Could not connect to Redis at 127.0.0.1:65536: no such port"),
         ] {
             assert_eq!(read(line).unwrap_err(), Stop::Wrong(why.into()), "{line}");

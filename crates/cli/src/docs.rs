@@ -77,7 +77,7 @@ Type a command, such as \"set greeting hello\", or:
       \"help <command>\"    show a command's summary and arguments
       \"help @<group>\"     list the commands of a group; Tab completes group names
       \"5 incr n\"          repeat a command five times
-      \"connect <host> <port>\"    connect to another server
+      \"connect <host> <port>\"  connect to another server
       \":set nohints\"      disable argument hints; \":set hints\" enables them
       \"clear\"             clear the screen
       \"quit\"              exit

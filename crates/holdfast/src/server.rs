@@ -126,7 +126,8 @@ impl Logs {
             None => RedisLog::stdout(self.role.clone(), least),
             Some(path) => RedisLog::file(path, self.role.clone(), least).map_err(|error| {
                 let (path, kind) = (path.display(), error.kind());
-                let advice = "'logfile' must be in an existing directory that this user can write to";
+                let advice =
+                    "'logfile' must be in an existing directory that this user can write to";
                 std::io::Error::new(
                     kind,
                     format!("can't open the log file '{path}': {error}; {advice}"),

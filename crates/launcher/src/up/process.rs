@@ -129,7 +129,7 @@ impl Process {
             return None;
         }
         Some(match self.spawn() {
-            Ok(()) => format!("{} {} started again", self.what, self.port),
+            Ok(()) => format!("{} {} restarted", self.what, self.port),
             Err(error) => {
                 self.due = Some(Instant::now() + self.pause);
                 format!("{} {} cannot be started: {error}", self.what, self.port)
