@@ -39,7 +39,7 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if first == "--list-directives" {
-        print!("{}", config::page());
+        print!("{}", config::reference_page());
         return ExitCode::SUCCESS;
     }
     if matches!(first, "-v" | "--version") {

@@ -187,7 +187,7 @@ fn who_answers_nonsense_is_left() {
     let answers: [(&[&[u8]], &str); 4] = [
         (&[b"-ERR no\r\n"], "Error reply to PING from master: -ERR no"),
         (&[b"+PONG\r\n", b"-WRONGPASS no\r\n"], "Unable to AUTH to MASTER: -WRONGPASS no"),
-        (&[&[b'+'; 1025]], "MASTER sent an endless line"),
+        (&[&[b'+'; 1025]], "MASTER sent an overlong handshake line"),
         (
             &[b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n", b"-NOMASTERLINK no\r\n"],
             "Master is currently unable to PSYNC: -NOMASTERLINK no",

@@ -269,7 +269,7 @@ fn parts_without_a_manifest_are_kept() {
     let server = start(dir, &[]);
     assert_eq!(server.client().integer("DBSIZE"), 0);
     let dir = server.stop(Signal::KILL).1;
-    assert!(dir.log().contains("is kept as"));
+    assert!(dir.log().contains("has data but is not listed in"));
     assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
 }
 

@@ -131,7 +131,7 @@ fn a_command_that_fails_during_replay_is_skipped() {
     assert_eq!(client.line("SET after 1"), "+OK");
     let server = restart(server, &AOF);
     assert_eq!(server.client().line("KEYS *"), "[after]");
-    assert!(server.dir.log().contains("Skipping 'LSET' in the AOF, which fails: ERR no such"));
+    assert!(server.dir.log().contains("Skipping failed AOF command 'LSET': ERR no such"));
 }
 
 #[test]

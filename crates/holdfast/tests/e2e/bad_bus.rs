@@ -89,7 +89,7 @@ fn what_is_no_packet_is_named_and_harms_nobody() {
     }
     says(&up, &packet(header, 1, 77, 0, HEADER), "Received unknown packet type: 77");
     let mut nameless = packet(header + 40, 1, FAIL, 0, HEADER + 40);
-    says(&up, &nameless, &format!("{PACKET}a name or address that is no text"));
+    says(&up, &nameless, &format!("{PACKET}invalid node ID or address"));
     nameless[HEADER..].copy_from_slice(&[b'f'; 40]);
     says(&up, &nameless, "Ignoring FAIL message from unknown node eeee");
 

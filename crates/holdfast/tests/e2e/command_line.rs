@@ -126,7 +126,7 @@ fn who_cannot_listen_is_not_ready() {
     assert_eq!(output.status.code(), Some(1));
     let (out, _) = texts(&output);
     assert!(
-        out.contains(&format!("The bus port {port} is taken; trying again in 100 ms")),
+        out.contains(&format!("Cluster bus port {port} is in use; retrying in 100 ms")),
         "{out}"
     );
     assert!(out.contains(&format!("Failed listening on port {port} (cluster): ")), "{out}");
@@ -215,7 +215,7 @@ fn the_client_keeps_its_bounds() {
         let output = run(&["cli", "-p", &port, "-n", number, "ping"]);
         assert_eq!(output.status.code(), Some(1), "{number}");
         let (_, err) = texts(&output);
-        assert!(err.contains(&format!("'{number}' is no number of a database")), "{err}");
+        assert!(err.contains(&format!("'{number}' is not a valid database number")), "{err}");
     }
     for number in ["70000", "-1"] {
         let output = run(&["cli", "-p", &port, "-n", number, "ping"]);

@@ -28,9 +28,12 @@ fn what_valkey_adds_is_taken() {
 #[test]
 fn a_refusal_names_the_directive_and_what_to_do() {
     for (arguments, what) in [
-        (&["--logfile", "none/x.log"][..], &["'none/x.log'", "'logfile' needs a folder"][..]),
-        (&["--unixsocket", "none/x"], &["none/x: No such file", "'unixsocket' needs a folder"]),
-        (&["--bind", "192.0.2.1"], &["192.0.2.1:", "'bind' names an address that this host has"]),
+        (
+            &["--logfile", "none/x.log"][..],
+            &["'none/x.log'", "'logfile' must be in an existing directory"][..],
+        ),
+        (&["--unixsocket", "none/x"], &["none/x: No such file", "'unixsocket' must be in an"]),
+        (&["--bind", "192.0.2.1"], &["192.0.2.1:", "'bind' names an address this host does not"]),
         (&["--sentinel"], &["Sentinel needs config file on disk"]),
     ] {
         let dir = TestDir::new();

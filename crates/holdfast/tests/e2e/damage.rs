@@ -162,7 +162,7 @@ fn refusal(dir: &TestDir, arguments: &[&str]) -> String {
 
 /// Does what a refusal ends with.
 fn obey(dir: &TestDir, said: &str) {
-    let advice = said.lines().find_map(|line| line.split_once("then: ")).expect("a command").1;
+    let advice = said.lines().find_map(|line| line.split_once("then run: ")).expect("a command").1;
     let advice = advice.replace("holdfast ", &format!("{} ", holdfast()));
     let mut shell = Command::new("sh");
     shell.args(["-c", &advice]).current_dir(dir.data());
@@ -184,7 +184,7 @@ fn a_damaged_base_needs_another_copy() {
     damaged[whole.len() - 3] ^= 1;
     fs::write(&base, damaged).expect("it is damaged");
     let said = refusal(&dir, &LOG);
-    assert!(said.contains("Put a whole copy of appendonlydir/appendonly.aof.1.base.rdb in"));
+    assert!(said.contains("Restore appendonlydir/appendonly.aof.1.base.rdb from a backup"));
     assert!(!said.contains("--fix"), "which mends no snapshot: {said}");
     fs::write(&base, whole).expect("it is whole");
     assert_eq!(keys(dir), "[1 1 (null) (null)]");
@@ -198,7 +198,7 @@ fn damage_before_other_files_is_mended_without_them() {
         let dir = log_of(&[text, requests(["SET c 1"])]);
         let said = refusal(&dir, &LOG);
         assert!(said.contains("appendonly.aof.1.incr.aof"), "{said}");
-        assert!(said.contains("offset 27") && said.contains("take the lines"), "{said}");
+        assert!(said.contains("offset 27") && said.contains("remove the lines"), "{said}");
         let manifest = fs::read_to_string(part(&dir, "manifest")).expect("a manifest");
         let shorter: Vec<&str> = manifest.lines().take(2).collect();
         fs::write(part(&dir, "manifest"), shorter.join("\n")).expect("a manifest");

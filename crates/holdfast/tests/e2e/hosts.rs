@@ -45,7 +45,10 @@ fn a_unix_socket_belongs_to_who_answers_there() {
     let output = command.output().expect("it runs");
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("another server answers there: choose another 'unixsocket'"), "{said}");
+    assert!(
+        said.contains("another server is listening there: choose another 'unixsocket'"),
+        "{said}"
+    );
     assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
     // What a killed server leaves behind is in nobody's use.
     first.stop(Signal::KILL);

@@ -146,6 +146,6 @@ fn example_and_others(folder: &Folder) {
     assert!(code == 1 && said.contains("cannot read the slot map"), "{said}");
     let bench = format!("bench -p {} -n 100 -r 1000 -t set", folder.port);
     let (code, said) = folder.run(&bench);
-    assert!(code == 1 && said.contains("--cluster goes to all of its nodes"), "{said}");
+    assert!(code == 1 && said.contains("use --cluster to benchmark the cluster"), "{said}");
     assert!(!folder.good(&format!("{bench} --cluster")).contains("--cluster"), "no hint is needed");
 }

@@ -187,7 +187,9 @@ fn settings_are_read_again_and_nobody_is_disconnected() {
     };
     write(&pool, "pool: nothing\n");
     pool.process.signal(Signal::HUP);
-    until("it complains", || pool.dir.log().contains("stay as they are").then_some(()));
+    until("it complains", || {
+        pool.dir.log().contains("Keeping the previous configuration").then_some(())
+    });
     assert_eq!(client.line("GET a"), "old");
     write(&pool, &settings_of(&old, new.port));
     pool.process.signal(Signal::HUP);

@@ -68,8 +68,8 @@ fn signals_of_nutcracker_leave_a_line_in_the_log() {
     for (signal, text) in [
         (Signal::USR1, "SIGUSR1"),
         (Signal::USR2, "SIGUSR2"),
-        (Signal::TTOU, "SIGTTOU: the level of the log is 4"),
-        (Signal::TTIN, "SIGTTIN: the level of the log is 5"),
+        (Signal::TTOU, "SIGTTOU: log level is now 4"),
+        (Signal::TTIN, "SIGTTIN: log level is now 5"),
         (Signal::HUP, "SIGHUP"),
         (Signal::SEGV, "crashed by signal: 11"),
     ] {

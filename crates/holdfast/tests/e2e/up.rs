@@ -67,7 +67,7 @@ fn a_taken_bus_port_is_tried_again() {
     assert!(said.contains(&format!("port {} cannot be used", port + 10_002)), "{said}");
     // Another takes the port for a moment only.
     let mut up = Up::spawn(TestDir::new(), port, &[]);
-    let line = up.process.wait_for_log("is taken; trying again").expect("a retry");
+    let line = up.process.wait_for_log("is in use; retrying").expect("a retry");
     assert!(line.contains(&(port + 10_002).to_string()), "{line}");
     drop(taken);
     let up = up.ready();

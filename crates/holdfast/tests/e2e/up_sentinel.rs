@@ -165,10 +165,10 @@ fn bad_input_is_explained(group: &Up, sentinel: &str) {
         assert_eq!(status.code(), Some(1), "{said}");
         parts.iter().for_each(|part| assert!(said.contains(part), "no '{part}' in: {said}"));
     };
-    refused(&nobody, &[], &["no Sentinel can be asked", &nobody, "up --sentinel"]);
-    refused(&server, &[], &["no Sentinel can be asked", &server, "from 26379 on"]);
+    refused(&nobody, &[], &["cannot query any Sentinel", &nobody, "up --sentinel"]);
+    refused(&server, &[], &["cannot query any Sentinel", &server, "by default 26379"]);
     refused("nowhere:port", &[], &["'nowhere:port'", "HOST:PORT"]);
-    refused(sentinel, &["--master", "other"], &["no 'other'", "mymaster"]);
+    refused(sentinel, &["--master", "other"], &["unknown primary 'other'", "mymaster"]);
     let mut client = Client::connect(group.sentinel(0));
     let monitor = format!("SENTINEL MONITOR other 127.0.0.1 {} 2", group.port);
     assert_eq!(client.line(&monitor), "+OK");

@@ -109,7 +109,7 @@ fn questions(nodes: &Nodes) {
     assert!(plan.contains(&b), "{plan}");
     for (line, why) in [
         (format!("reshard {seed} --slots 0 --to {a}"), "How many slots do you want to move"),
-        (format!("reshard {seed} --slots -1 --to {a}"), "--slots wants a whole number from 0 on"),
+        (format!("reshard {seed} --slots -1 --to {a}"), "--slots expects an integer >= 0"),
         (format!("reshard {seed} --slots 1 --to x"), "(x) is not known"),
         (format!("reshard {seed} --slots 1 --to {a} --from {a} --yes"), "No source nodes given"),
         (format!("reshard {seed} --slots 1 --to {a} --from x --yes"), "(x) is not known"),

@@ -194,7 +194,7 @@ fn what_goes_wrong_ends_with_the_same_words() {
     ours.args(["-q", "--cacert", "file"]);
     let told = tell(ours, b"");
     assert_eq!(told.status, Some(1));
-    assert_eq!(told.errors, ["--cacert is not supported: TLS is not built"]);
+    assert_eq!(told.errors, ["--cacert is not supported: TLS is not implemented"]);
 }
 
 #[test]

@@ -99,7 +99,7 @@ fn a_plain_client_has_all_of_a_cluster() {
     let mut client = proxy.client();
     assert_eq!(client.info("redis_mode"), "standalone");
     assert_eq!(client.line("SUNION a b"), "-CROSSSLOT Keys in request don't hash to the same slot");
-    assert!(client.line("MONITOR").contains("it is for one server"));
+    assert!(client.line("MONITOR").contains("it applies to one server"));
     // A walk over all keys finds each once, whatever server it is on.
     (0..300).for_each(|n| assert_eq!(client.line(&format!("SET key{n} {n}")), "+OK"));
     let (mut cursor, mut found) = (String::from("0"), Vec::new());

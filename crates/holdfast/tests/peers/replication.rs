@@ -331,7 +331,7 @@ fn a_snapshot_of_more_databases_is_refused_and_nothing_lost() {
     client.line("SET mine 1");
     client.line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     until("it is refused", || {
-        replica.dir.log().contains("it has keys of database 50").then_some(())
+        replica.dir.log().contains("it has keys in database 50").then_some(())
     });
     assert_eq!(client.line("GET mine"), "1");
     assert_eq!(client.line("REPLICAOF NO ONE"), "+OK");

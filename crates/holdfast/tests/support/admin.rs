@@ -127,7 +127,7 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     nodes.query(1, "DEL {foo}2");
     nodes.query(1, "INCR {foo}3");
     let search = format!("fix {seed} --search-multiple-owners");
-    let said = nodes.expect(1, &search, "1 key(s) that nobody is served differ");
+    let said = nodes.expect(1, &search, "1 key(s) on non-owner nodes differ");
     assert!(said.contains(&format!("    - {{foo}}3 at {seed}")), "{said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (1, 3), "the others were brought, or gone");
     nodes.expect(0, &format!("{search} --cluster-replace"), "Setting 12182 as STABLE in");

@@ -54,7 +54,7 @@ fn a_replica_that_takes_nothing_slows_writers_and_is_then_given_up() {
     assert_eq!(written(&writer), slowed, "nothing was taken, so nothing may be written");
 
     assert!(d.world.run_until(Span::secs(10), |_| written(&writer) == KEYS));
-    assert_eq!(d.logged(0, "more slowly than writes pile up"), 1);
+    assert_eq!(d.logged(0, "too slow for the write load"), 1);
     assert_eq!(d.info(0, "current_cow_size"), "0");
     d.world.resume(d.machines[1]);
     d.attach(1, 0);

@@ -3,7 +3,7 @@
 //! Hosts are network namespaces. Every process is killed, every host cut off and every way between
 //! two hosts closed, one after the other, for [`FAULT`] each, while a client on a host of its own
 //! writes to whoever the Sentinels name. A layout survives what the client can write under in the
-//! end. What it does not survive stands in [`LAYOUTS`], and in docs/sentinel.md.
+//! end. What it does not survive stands in [`LAYOUTS`], and in docs/guarantees.md.
 //!
 //! Last, the address that `holdfast-vip` moves is asked for in a loop, in [`address`].
 
@@ -140,7 +140,7 @@ pub(crate) fn survive(only: &str) -> Result<()> {
         }
     });
     let wrong = wrong.into_inner().unwrap_or(usize::MAX);
-    ensure!(wrong == 0, "{wrong} rows are not as docs/sentinel.md says");
+    ensure!(wrong == 0, "{wrong} rows are not as docs/guarantees.md says");
     Ok(())
 }
 

@@ -136,7 +136,7 @@ fn ejection(sandbox: &mut Sandbox, side: Program, client: &mut Client, key: &str
     sandbox.kill(SERVERS.start);
     stats_with("\"server_eof\":1,")?;
     let began = Instant::now();
-    // Only nutcracker counts the closed idle connection as a failure: see docs/proxy.md.
+    // Only nutcracker counts the closed idle connection as a failure.
     let counted = if side == Program::Holdfast { 0 } else { 1 };
     (counted..FAILURES).try_for_each(|_| says(client, &set, "-ERR Connection refused"))?;
     says(client, &set, "+OK")?;

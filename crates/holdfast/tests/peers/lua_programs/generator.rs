@@ -1,6 +1,6 @@
 //! A grammar of Lua 5.1 programs. In a rule, `$` and a letter stand for another rule.
 //!
-//! It leaves out what docs/scripts.md lists as a difference, and what Lua does not define: the
+//! It leaves out what the compatibility page lists, and what Lua does not define: the
 //! order of `pairs`, and the length of a table with holes.
 
 use machine::Chance;

@@ -168,7 +168,7 @@ fn what_is_empty_is_left_out_of_a_file_and_refused_in_a_payload() {
         assert_eq!((loader.keys_loaded(), loader.keys_empty(), loaded.len(0)), (1, 1, 1));
         let payload = crate::rdb::damage::sealed(&[&body[..1], &body[3..]].concat());
         let error = payload::decode(&payload, &settings()).expect_err("it is empty").to_string();
-        assert!(error.contains("there is no element"), "{error}");
+        assert!(error.contains("the collection is empty"), "{error}");
         let mut items = vec![];
         read(&file, &[usize::MAX], |item, _| items.push(item)).expect("a sound file");
         let empty = items.iter().find_map(|item| match item {

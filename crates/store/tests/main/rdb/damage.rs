@@ -151,7 +151,7 @@ fn versions() {
         assert_eq!(fault(bad), ErrorKind::BadMagic);
     }
     let text = outcome(b"VALKEY081").unwrap_err().to_string();
-    let wanted = "RDB version 81 cannot be read, only versions 1 to 12 and Valkey's 80 (at byte 9)";
+    let wanted = "unsupported RDB version 81; supported: 1 to 12 and Valkey's 80 (at byte 9)";
     assert_eq!(text, wanted);
 }
 
@@ -232,10 +232,10 @@ fn faults_say_what_they_are() {
     let want = ErrorKind::Checksum { expected: got, got: got ^ 1 << 63 };
     assert_eq!(fault(&wrong), want);
     let foreign = outcome(&file(10, &[7, 1, b'\n', 0])).unwrap_err().to_string();
-    assert_eq!(foreign, "key \"\\n\" is a module value, not supported (at byte 12)");
+    assert_eq!(foreign, "key \"\\n\" has an unsupported type: module value (at byte 12)");
     let hash = [4, 1, b'h', 2, 1, b'f', 1, b'v', 1, b'f', 1, b'w'];
     let hash = outcome(&file(10, &hash)).unwrap_err().to_string();
-    let want = "key \"h\" is a hash of which an element comes twice (at byte 21)";
+    let want = "cannot load hash at key \"h\": duplicate element (at byte 21)";
     assert_eq!(hash, want);
     let mut reader = Reader::new(Settings { limits: Limits { string: 3 }, ..settings() });
     let bytes = file(10, &[0, 1, b'k', 4, 1, 2, 3, 4]);

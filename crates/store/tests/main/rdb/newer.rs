@@ -28,10 +28,10 @@ fn version_12_is_read_but_for_fields_that_expire() {
     for (body, said) in [
         (
             expiring,
-            "key \"h\" is a hash (with expiring fields) of which a field expires, not supported",
+            "cannot load hash (with expiring fields) at key \"h\": field TTLs are not supported",
         ),
-        (vec![24, 1, b'h'], "key \"h\" is a hash (with expiring fields), not supported"),
-        (vec![7, 1, b'x'], "key \"x\" is a module value, not supported"),
+        (vec![24, 1, b'h'], "key \"h\" has an unsupported type: hash (with expiring fields)"),
+        (vec![7, 1, b'x'], "key \"x\" has an unsupported type: module value"),
     ] {
         let error =
             items(&file(12, &[&string[..], &body].concat()), &[3]).expect_err("no type of ours");

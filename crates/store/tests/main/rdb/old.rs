@@ -200,8 +200,5 @@ fn what_is_wrong_with_a_collection_is_said() {
     assert!(matches!(fault(2, &body), ErrorKind::BadCollection { fault: Fault::Twice, .. }));
     let file = file(10, &[&[4, 1, b'k'][..], &[2], &texts(&["a", "1", "a", "2"])].concat());
     let error = crate::support::rdb::items(&file, &[1]).expect_err("it is damaged");
-    assert_eq!(
-        error.to_string(),
-        "key \"k\" is a hash of which an element comes twice (at byte 21)"
-    );
+    assert_eq!(error.to_string(), "cannot load hash at key \"k\": duplicate element (at byte 21)");
 }

@@ -1,5 +1,5 @@
 //! A cluster of one make becomes one of another, node by node, while clients write: what
-//! `docs/migrate.md` tells operators to do, and how they go back.
+//! `docs/operate/migrate.md` tells operators to do, and how they go back.
 
 use super::super::servers::FullSync;
 use super::cluster::Cluster;
