@@ -241,7 +241,11 @@ impl Cluster {
             self.grants.warn_at = Some(now.mono + EAGER);
             self.tell(ToNode::Lease(lease), out);
             if missed {
-                out.log(Level::Notice, format_args!("Write lease expired: {}", self.shortfall()));
+                let cause = self.shortfall();
+                out.log(
+                    Level::Warning,
+                    format_args!("Write lease expired, stopping writes: {cause}"),
+                );
             }
         }
         if missed && now.mono.since(self.grants.since) < EAGER {

@@ -47,7 +47,7 @@ impl Cluster {
         if me.is_primary() && owns && self.my_replicas().next().is_some() {
             self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
-                Level::Notice,
+                Level::Warning,
                 format_args!("Rejecting reads and writes while checking replicas for newer data"),
             );
         }

@@ -281,6 +281,7 @@ impl Node {
         if self.config.repl.good_least > 0 {
             self.serving.count_good(&self.config.repl, now.mono);
         }
+        self.serving.log_shortage(!self.following.is_on(), &self.config.repl, out);
         if self.clustering.as_mut().is_some_and(Clustering::take_tell_soon) {
             self.tell_state(now, out);
         }

@@ -276,3 +276,12 @@ fn parts_that_a_manifest_does_not_name_are_kept() {
     assert_eq!(fs::read(part(&dir, "1.incr.aof.lost")).expect("it is kept"), increment);
     assert!(part(&dir, "1.base.rdb.lost").exists());
 }
+
+#[test]
+fn the_log_says_when_a_failed_save_stops_writes() {
+    let mut server = Server::with(&["--save", "3600 1"]);
+    fs::create_dir_all(server.dir.file("dump.rdb/in-the-way")).expect("a directory");
+    server.client().line("BGSAVE");
+    server.process.wait_for_log("# Rejecting writes with MISCONF").expect("a warning");
+    assert_eq!(server.client().line("SET a 1"), MISCONF);
+}

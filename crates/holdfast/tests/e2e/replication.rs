@@ -100,3 +100,14 @@ fn who_would_rather_end_than_differ_ends() {
         }
     }
 }
+
+#[test]
+fn the_log_says_when_too_few_replicas_stop_writes() {
+    let mut primary = Server::with(&["--min-replicas-to-write", "1"]);
+    assert!(primary.client().line("SET a 1").starts_with("-NOREPLICAS"));
+    primary.process.wait_for_log("# Rejecting writes with NOREPLICAS: 0").expect("a warning");
+    let _replica = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+    primary.process.wait_for_log("no longer rejects writes").expect("a notice");
+    assert_eq!(primary.client().line("SET a 1"), "+OK");
+    assert_eq!(primary.dir.log().matches("NOREPLICAS").count(), 1);
+}

@@ -178,6 +178,15 @@ impl Node {
         self.drop_snapshot();
         self.files.failed(self.ending.is_saving(), now.wall.secs());
         out.log(Level::Warning, format_args!("Background saving error: {why}"));
+        if self.files.is_misconfigured(&self.config) {
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Rejecting writes with MISCONF until a save succeeds: fix the cause and run \
+                     BGSAVE, or set stop-writes-on-bgsave-error to no"
+                ),
+            );
+        }
         self.serving.drop_promised(out);
         self.save_over(false, now, out);
     }

@@ -27,6 +27,8 @@ pub(crate) struct Serving {
     blank: Instant,
     /// The number of replicas within `min-replicas-max-lag`.
     good: usize,
+    /// Whether the log says that `min-replicas-to-write` is rejecting writes.
+    logged_shortage: bool,
     /// A replica has sent PSYNC since this was last taken.
     attached: bool,
 }
@@ -110,6 +112,26 @@ impl Serving {
     /// Recounts the replicas within `min-replicas-max-lag`.
     pub(crate) fn count_good(&mut self, repl: &Repl, now: Instant) {
         self.good = self.replicas.good(repl.good_lag, now);
+    }
+
+    /// Logs when `min-replicas-to-write` starts or stops rejecting writes.
+    pub(crate) fn log_shortage(&mut self, is_primary: bool, repl: &Repl, out: &mut Out) {
+        let is_short = is_primary && self.lacks_replicas(repl);
+        if std::mem::replace(&mut self.logged_shortage, is_short) == is_short {
+            return;
+        }
+        if is_short {
+            let (good, lag, needed) = (self.good, repl.good_lag, repl.good_least);
+            out.log(
+                Level::Warning,
+                format_args!(
+                    "Rejecting writes with NOREPLICAS: {good} replicas have acknowledged within \
+                     {lag} s, and min-replicas-to-write is {needed}. Check the replicas"
+                ),
+            );
+        } else {
+            out.log(Level::Notice, format_args!("min-replicas-to-write no longer rejects writes"));
+        }
     }
 
     /// Disconnects all replicas, which will reconnect.

@@ -19,6 +19,8 @@ pub(super) struct Move {
     /// The cluster's frontend, which has no listeners.
     to: u16,
     stage: Stage,
+    /// Whether a failed check of the marker keys has been logged during this pause.
+    warned: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -82,7 +84,7 @@ impl Relay {
                 let text = format_args!("{name}: pausing clients to check the migration state");
                 out.log(Level::Notice, text);
             }
-            self.moves.insert(front, Move { name: pool.name.clone(), to, stage });
+            self.moves.insert(front, Move { name: pool.name.clone(), to, stage, warned: false });
         }
         // The pool's limit and filter hold for its clients after the switch too.
         let max_clients = self.admission(front).max_clients;
@@ -136,6 +138,10 @@ impl Relay {
             }
             b"hold" => {
                 moving.stage = Stage::Held { by: place(), told: false, until: now + LONGEST_HOLD };
+                let name = &moving.name;
+                let text =
+                    format_args!("{name}: pausing reads and writes to switch to the cluster");
+                visit.out.log(Level::Warning, text);
                 let others = self.clients.iter_mut().flatten().filter(|other| other.front == front);
                 others.for_each(|other| other.paused = true);
                 visit.client.paused = true;
@@ -216,13 +222,26 @@ impl Relay {
     /// Handles the reply, or the error, to the check of a pool's marker keys.
     #[cold]
     pub(super) fn verdict(&mut self, front: u16, reply: &[u8], now: Instant, out: &mut Out) {
-        let Some(Move { stage: Stage::Asking(None), to, .. }) = self.moves.get(&front) else {
+        let Some(Move { stage: Stage::Asking(None), to, name, warned }) =
+            self.moves.get_mut(&front)
+        else {
             return;
         };
         match reply {
             b":0\r\n" => self.conclude(front, Stage::Before, out),
             b":1\r\n" => self.conclude(front, Stage::Moved(Some(now + RENEWAL)), out),
             _ => {
+                if !std::mem::replace(warned, true) {
+                    let cause = String::from_utf8_lossy(reply);
+                    out.log(
+                        Level::Warning,
+                        format_args!(
+                            "{name}: reads and writes stay paused until the cluster reports \
+                             whether the import has finished: {}",
+                            cause.trim_end()
+                        ),
+                    );
+                }
                 if let Behind::Cluster(cluster) = &mut self.behind[usize::from(*to)] {
                     cluster.doubt(now);
                 }
@@ -236,7 +255,7 @@ impl Relay {
     }
 
     fn conclude(&mut self, front: u16, stage: Stage, out: &mut Out) {
-        self.set_stage(front, stage);
+        self.moves.entry(front).and_modify(|moving| (moving.stage, moving.warned) = (stage, false));
         let backend = if stage == Stage::Before { "the pool's servers" } else { "the cluster" };
         out.log(Level::Notice, format_args!("{}: routing to {backend}", self.moves[&front].name));
         self.lead_clients(front, self.leads_to(front).0, out);
