@@ -16,7 +16,7 @@ pub struct Plan {
 }
 
 /// The cost of a replica on its primary's host. Two replicas on one host cost 1.
-const TOGETHER: usize = 10_000;
+const SAME_HOST_COST: usize = 10_000;
 
 impl Plan {
     /// Picks primaries from the hosts in round-robin order and gives each `replicas` replicas, on
@@ -49,13 +49,13 @@ impl Plan {
         let primaries = primaries.map(|(i, node)| (node, (share(i), end(i)))).collect();
         let mut plan = Plan { primaries, replicas: Vec::new(), extra: 0 };
         plan.extra = rest.len() - replicas * count;
-        plan.give_out(rest, replicas);
-        plan.spread();
+        plan.assign_replicas(rest, replicas);
+        plan.improve_anti_affinity();
         Ok(plan)
     }
 
     /// Assigns replicas, preferring other hosts. Extra nodes are distributed round-robin.
-    fn give_out(&mut self, mut rest: Vec<Address>, replicas: usize) {
+    fn assign_replicas(&mut self, mut rest: Vec<Address>, replicas: usize) {
         let count = self.primaries.len();
         let turns = (0..count).flat_map(|index| std::iter::repeat_n(index, replicas));
         for index in turns.chain((0..count).cycle().take(self.extra)) {
@@ -66,7 +66,7 @@ impl Plan {
     }
 
     /// Swaps the primaries of two replicas wherever that improves anti-affinity.
-    fn spread(&mut self) {
+    fn improve_anti_affinity(&mut self) {
         // Each round lowers the cost, so this ends; the bound limits the time in large clusters.
         for _ in 0..self.replicas.len() {
             let mut better = false;
@@ -99,14 +99,14 @@ impl Plan {
         }
         let beside = hosts.get(self.primaries[primary].0.0.as_str()).copied().unwrap_or(0);
         let siblings: usize = hosts.values().map(|n| n - 1).sum();
-        beside * TOGETHER + siblings
+        beside * SAME_HOST_COST + siblings
     }
 
     /// Warnings about the layout, to show before the operator confirms it.
     pub fn warnings(&self) -> Vec<String> {
         let mut out = Vec::new();
         let cost: usize = (0..self.primaries.len()).map(|i| self.cost(i)).sum();
-        if cost >= TOGETHER {
+        if cost >= SAME_HOST_COST {
             out.push(String::from(
                 "[WARNING] Some slaves are in the same host as their master\n\
                  Losing that host loses a primary and its replica at once. If there are more \
@@ -211,7 +211,7 @@ mod tests {
             replicas: vec![(node("a", 3), 0), (node("b", 4), 1)],
             extra: 0,
         };
-        plan.spread();
+        plan.improve_anti_affinity();
         assert_eq!(plan.cost(0) + plan.cost(1), 0, "{plan:?}");
     }
 }

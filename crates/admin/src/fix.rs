@@ -1,20 +1,24 @@
 //! Repair plans for `fix`: close open slots, give every slot exactly one owner, and move each key
 //! to the owner of its slot.
 
-use crate::{Node, Picture, Slots, Step, Twice, move_slot, take_over, text};
+use crate::{KeyConflict, Node, Slots, Step, Topology, claim_slots, move_slot, text};
 use std::collections::BTreeMap;
 
 /// The number of keys in one slot, by node ID. Nodes without keys may be omitted.
-pub type Keys = BTreeMap<String, u64>;
+pub type KeyCounts = BTreeMap<String, u64>;
 
-fn count(keys: &Keys, node: &Node) -> u64 {
+fn count(keys: &KeyCounts, node: &Node) -> u64 {
     keys.get(&node.id).copied().unwrap_or(0)
 }
 
 /// Returns a warning if unreachable primaries make a repair dangerous: they may own slots that look
 /// uncovered, or hold migrated keys that clients would recreate. A replaced primary owns and holds
 /// nothing, so it does not count.
-pub fn danger(picture: &Picture, what: &str, keys: &BTreeMap<u16, Keys>) -> Option<String> {
+pub fn unreachable_warning(
+    picture: &Topology,
+    what: &str,
+    keys: &BTreeMap<u16, KeyCounts>,
+) -> Option<String> {
     let brought = |owner: &Node, slot: &u16| {
         keys.get(slot).is_some_and(|keys| keys.iter().any(|(id, n)| *id != owner.id && *n > 0))
     };
@@ -24,7 +28,7 @@ pub fn danger(picture: &Picture, what: &str, keys: &BTreeMap<u16, Keys>) -> Opti
             open.any(|(slot, id)| *id == gone.id && !brought(node, slot))
         })
     };
-    let silent = picture.silent.iter().filter(|node| node.is_primary());
+    let silent = picture.unreachable_nodes.iter().filter(|node| node.is_primary());
     let silent = silent.filter(|node| !node.slots.is_empty() || receives(node)).count();
     (silent > 0).then(|| {
         format!(
@@ -40,15 +44,15 @@ pub fn danger(picture: &Picture, what: &str, keys: &BTreeMap<u16, Keys>) -> Opti
 /// Plans closing an open slot while clients write to it. A migration in progress is completed;
 /// otherwise keys move to the owner. Without a single owner, the node with the most keys becomes
 /// it.
-pub fn open_slot(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>, String> {
-    let mut steps = vec![Step::Tell(format!(">>> Fixing open slot {slot}"))];
+pub fn open_slot(picture: &Topology, slot: u16, keys: &KeyCounts) -> Result<Vec<Step>, String> {
+    let mut steps = vec![Step::Print(format!(">>> Fixing open slot {slot}"))];
     let primaries: Vec<&Node> = picture.primaries().collect();
     let owners: Vec<&Node> =
         primaries.iter().copied().filter(|node| node.slots.contains(slot)).collect();
     for node in &primaries {
         if !node.slots.contains(slot) && count(keys, node) > 0 {
             let at = text(&node.address());
-            steps.push(Step::Tell(format!(
+            steps.push(Step::Print(format!(
                 "*** Found keys about slot {slot} in non-owner node {at}!"
             )));
         }
@@ -62,13 +66,13 @@ pub fn open_slot(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>,
         ("importing", names(&|node| node.importing.contains_key(&slot))),
     ] {
         if !names.is_empty() {
-            steps.push(Step::Tell(format!("Set as {state} in: {names}")));
+            steps.push(Step::Print(format!("Set as {state} in: {names}")));
         }
     }
     match owners[..] {
         [owner] => steps.extend(one_owner(slot, owner, &primaries, keys)),
         _ => {
-            steps.push(Step::Tell(
+            steps.push(Step::Print(
                 ">>> No single clear owner for the slot, selecting an owner by # of keys...".into(),
             ));
             steps.extend(make_owner(slot, &primaries, keys)?);
@@ -78,12 +82,12 @@ pub fn open_slot(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>,
 }
 
 /// Closes a slot that has exactly one owner, completing its migration if there is one.
-fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<Step> {
+fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &KeyCounts) -> Vec<Step> {
     let mut steps = Vec::new();
-    let Some(to) = heir(slot, owner, primaries, keys) else {
+    let Some(to) = migration_target(slot, owner, primaries, keys) else {
         if owner.migrating.contains_key(&slot) {
             let at = text(&owner.address());
-            steps.push(Step::Tell(format!(">>> Case 4: Closing slot {slot} on {at}")));
+            steps.push(Step::Print(format!(">>> Case 4: Closing slot {slot} on {at}")));
         }
         if owner.migrating.contains_key(&slot) || owner.importing.contains_key(&slot) {
             steps.push(Step::stable(owner, slot));
@@ -91,7 +95,7 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<S
         let rest = gather(slot, owner, primaries, keys);
         if rest.iter().any(|step| matches!(step, Step::MoveKeys { .. })) {
             let at = text(&owner.address());
-            steps.push(Step::Tell(format!(
+            steps.push(Step::Print(format!(
                 ">>> Case 2: Moving all the {slot} slot keys to its owner {at}"
             )));
         }
@@ -106,7 +110,7 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<S
     };
     let third = |node: &&Node| node.id != owner.id && node.id != to.id;
     let closing = primaries.iter().copied().filter(third).any(|node| concerned(&node));
-    steps.push(Step::Tell(match closing {
+    steps.push(Step::Print(match closing {
         false => format!(">>> Case 1: Moving slot {slot} from {a} to {b}"),
         true => format!(
             ">>> Case 3: Moving slot {slot} from {a} to {b} and closing it on all the other \
@@ -121,7 +125,12 @@ fn one_owner(slot: u16, owner: &Node, primaries: &[&Node], keys: &Keys) -> Vec<S
 /// or the owner has forgotten the migration, the node with the migrated keys. Closing the slot
 /// before those keys were back would let clients recreate them on the owner, so the slot stays open
 /// at both ends until the migration is complete.
-fn heir<'n>(slot: u16, owner: &Node, nodes: &[&'n Node], keys: &Keys) -> Option<&'n Node> {
+fn migration_target<'n>(
+    slot: u16,
+    owner: &Node,
+    nodes: &[&'n Node],
+    keys: &KeyCounts,
+) -> Option<&'n Node> {
     let given = owner.migrating.get(&slot);
     let takes = |node: &Node| node.importing.contains_key(&slot);
     let others = || nodes.iter().copied().filter(|node| node.id != owner.id);
@@ -133,14 +142,14 @@ fn heir<'n>(slot: u16, owner: &Node, nodes: &[&'n Node], keys: &Keys) -> Option<
 }
 
 /// Completes a migration, and closes the slot on all other nodes.
-fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
+fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &KeyCounts) -> Vec<Step> {
     let mut steps = Vec::new();
     if from.importing.contains_key(&slot) {
         steps.push(Step::stable(from, slot));
     }
     let (at, there) = (text(&from.address()), text(&to.address()));
-    steps.push(Step::Tell(format!("Moving slot {slot} from {at} to {there}: ")));
-    steps.extend(move_slot(slot, from, to, Twice::Source, nodes.iter().copied()));
+    steps.push(Step::Print(format!("Moving slot {slot} from {at} to {there}: ")));
+    steps.extend(move_slot(slot, from, to, KeyConflict::Source, nodes.iter().copied()));
     let third = |node: &&Node| node.id != from.id && node.id != to.id;
     let others: Vec<&Node> = nodes.iter().copied().filter(third).collect();
     steps.extend(gather(slot, to, &others, keys));
@@ -149,8 +158,8 @@ fn complete(slot: u16, from: &Node, to: &Node, nodes: &[&Node], keys: &Keys) -> 
 
 /// Gives a slot with no owner, or several, to the node with the most keys. If another node also has
 /// keys, that node first owns the slot and then migrates it, so that clients find every key.
-fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, String> {
-    let mut to = with_most(nodes, slot, keys)
+fn make_owner(slot: u16, nodes: &[&Node], keys: &KeyCounts) -> Result<Vec<Step>, String> {
+    let mut to = with_most_keys(nodes, slot, keys)
         .ok_or("[ERR] Can't select a slot owner. Impossible to fix.")?;
     let others = nodes.iter().copied().filter(|node| node.id != to.id && count(keys, node) > 0);
     let mut from = others.max_by_key(|node| (node.slots.contains(slot), count(keys, node)));
@@ -161,14 +170,14 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
         (from, to) = (Some(to), other);
     }
     let at = text(&to.address());
-    let mut steps = vec![Step::Tell(format!("*** Configuring {at} as the slot owner"))];
+    let mut steps = vec![Step::Print(format!("*** Configuring {at} as the slot owner"))];
     let Some(from) = from else {
         if to.migrating.contains_key(&slot) || to.importing.contains_key(&slot) {
             steps.push(Step::stable(to, slot));
         }
         steps.push(match to.slots.contains(slot) {
             true => Step::attempt(to, "CLUSTER BUMPEPOCH"),
-            false => take_over(to, &[slot]),
+            false => claim_slots(to, &[slot]),
         });
         steps.extend(gather(slot, to, nodes, keys));
         return Ok(steps);
@@ -181,7 +190,7 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
     }
     if !from.slots.contains(slot) {
         steps.push(Step::set(to, slot, "IMPORTING", from));
-        steps.push(take_over(from, &[slot]));
+        steps.push(claim_slots(from, &[slot]));
     }
     steps.extend(complete(slot, from, to, nodes, keys));
     Ok(steps)
@@ -189,7 +198,7 @@ fn make_owner(slot: u16, nodes: &[&Node], keys: &Keys) -> Result<Vec<Step>, Stri
 
 /// Moves the remains of a slot to its owner: other nodes drop their claims, send their keys, and
 /// close the slot.
-fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
+fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &KeyCounts) -> Vec<Step> {
     let mut steps = Vec::new();
     for node in nodes.iter().filter(|node| node.id != owner.id) {
         let claims = node.slots.contains(slot);
@@ -204,11 +213,11 @@ fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
         if has {
             // Otherwise it would answer MIGRATE with a redirect to the owner.
             steps.push(Step::set(node, slot, "IMPORTING", owner));
-            steps.push(Step::keys(slot, node, owner, Twice::Target));
+            steps.push(Step::keys(slot, node, owner, KeyConflict::Target));
         }
         if claims || open || has {
             let at = text(&node.address());
-            steps.push(Step::Tell(format!(">>> Setting {slot} as STABLE in {at}")));
+            steps.push(Step::Print(format!(">>> Setting {slot} as STABLE in {at}")));
             steps.push(Step::stable(node, slot));
         }
     }
@@ -216,7 +225,7 @@ fn gather(slot: u16, owner: &Node, nodes: &[&Node], keys: &Keys) -> Vec<Step> {
 }
 
 /// The node with the most keys. Ties go to the claim with the highest epoch, then to an importer.
-fn with_most<'n>(nodes: &[&'n Node], slot: u16, keys: &Keys) -> Option<&'n Node> {
+fn with_most_keys<'n>(nodes: &[&'n Node], slot: u16, keys: &KeyCounts) -> Option<&'n Node> {
     let rank = |node: &Node| {
         let claim = if node.slots.contains(slot) { node.epoch + 1 } else { 0 };
         (count(keys, node), claim, node.importing.contains_key(&slot))
@@ -237,7 +246,7 @@ pub struct Uncovered {
 }
 
 /// Groups the slots without an owner. `keys` has the key counts of each slot.
-pub fn uncovered(picture: &Picture, keys: &BTreeMap<u16, Keys>) -> Uncovered {
+pub fn uncovered(picture: &Topology, keys: &BTreeMap<u16, KeyCounts>) -> Uncovered {
     let slots = Slots::all().without(&picture.covered());
     let holders = |slot: u16| {
         keys.get(&slot).map_or(0, |keys| keys.values().filter(|count| **count > 0).count())
@@ -252,9 +261,9 @@ pub fn uncovered(picture: &Picture, keys: &BTreeMap<u16, Keys>) -> Uncovered {
 /// Plans covering slots without an owner. Each goes to the node with the most keys in it; empty
 /// ones go in ranges to the nodes with the fewest slots. A node takes all its slots at once.
 pub fn cover(
-    picture: &Picture,
+    picture: &Topology,
     slots: &Slots,
-    keys: &BTreeMap<u16, Keys>,
+    keys: &BTreeMap<u16, KeyCounts>,
 ) -> Result<Vec<Step>, String> {
     let primaries: Vec<&Node> = picture.primaries().collect();
     if primaries.is_empty() {
@@ -262,12 +271,12 @@ pub fn cover(
     }
     let held = |slot: &u16| keys.get(slot).is_some_and(|keys| keys.values().any(|n| *n > 0));
     let empty = slots.iter().filter(|slot| !held(slot)).count();
-    let mut shares = level(&primaries, empty).into_iter().zip(&primaries);
+    let mut shares = even_shares(&primaries, empty).into_iter().zip(&primaries);
     let mut share = shares.next();
     let mut taken: BTreeMap<&str, (&Node, Vec<u16>)> = BTreeMap::new();
     let (mut steps, mut moved) = (Vec::new(), Vec::new());
     for slot in slots.iter() {
-        let none = Keys::new();
+        let none = KeyCounts::new();
         let keys = keys.get(&slot).unwrap_or(&none);
         let holders = keys.values().filter(|count| **count > 0).count();
         while holders == 0 && share.as_ref().is_some_and(|(left, _)| *left == 0) {
@@ -278,11 +287,11 @@ pub fn cover(
                 *left -= 1;
                 **node
             }
-            _ => with_most(&primaries, slot, keys).unwrap_or(primaries[0]),
+            _ => with_most_keys(&primaries, slot, keys).unwrap_or(primaries[0]),
         };
         let how = if holders > 1 { "moving keys to" } else { "with" };
         let at = text(&owner.address());
-        steps.push(Step::Tell(format!(">>> Covering slot {slot} {how} {at}")));
+        steps.push(Step::Print(format!(">>> Covering slot {slot} {how} {at}")));
         if holders > 1 {
             moved.extend(make_owner(slot, &primaries, keys)?);
         } else {
@@ -290,13 +299,13 @@ pub fn cover(
             moved.extend(gather(slot, owner, &primaries, keys));
         }
     }
-    steps.extend(taken.values().map(|(node, slots)| take_over(node, slots)));
+    steps.extend(taken.values().map(|(node, slots)| claim_slots(node, slots)));
     steps.extend(moved);
     Ok(steps)
 }
 
 /// How many of `slots` additional slots each node gets, to even out their totals.
-fn level(nodes: &[&Node], slots: usize) -> Vec<usize> {
+fn even_shares(nodes: &[&Node], slots: usize) -> Vec<usize> {
     let mut got = vec![0; nodes.len()];
     for _ in 0..slots {
         let least = (0..nodes.len()).min_by_key(|i| nodes[*i].slots.len() + got[*i]);
@@ -307,8 +316,8 @@ fn level(nodes: &[&Node], slots: usize) -> Vec<usize> {
 
 /// The slots that more than one node owns or has keys in.
 pub fn multiple_owners<'p>(
-    picture: &'p Picture,
-    keys: &BTreeMap<u16, Keys>,
+    picture: &'p Topology,
+    keys: &BTreeMap<u16, KeyCounts>,
 ) -> BTreeMap<u16, Vec<&'p Node>> {
     let primaries: Vec<&Node> = picture.primaries().collect();
     let mut out = BTreeMap::new();
@@ -327,14 +336,18 @@ pub fn multiple_owners<'p>(
 
 /// Plans reducing a slot to one owner: the only node that claims it, or else the one with the most
 /// keys.
-pub fn one_of_many(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step>, String> {
+pub fn reduce_to_one_owner(
+    picture: &Topology,
+    slot: u16,
+    keys: &KeyCounts,
+) -> Result<Vec<Step>, String> {
     let primaries: Vec<&Node> = picture.primaries().collect();
-    let mut steps = vec![Step::Tell(format!(">>> Fixing multiple owners for slot {slot}..."))];
+    let mut steps = vec![Step::Print(format!(">>> Fixing multiple owners for slot {slot}..."))];
     let mut claims = primaries.iter().copied().filter(|node| node.slots.contains(slot));
     match (claims.next(), claims.next()) {
         (Some(owner), None) => {
             let at = text(&owner.address());
-            steps.push(Step::Tell(format!(">>> Setting slot {slot} owner: {at}")));
+            steps.push(Step::Print(format!(">>> Setting slot {slot} owner: {at}")));
             steps.extend(gather(slot, owner, &primaries, keys));
         }
         _ => steps.extend(make_owner(slot, &primaries, keys)?),
@@ -345,19 +358,19 @@ pub fn one_of_many(picture: &Picture, slot: u16, keys: &Keys) -> Result<Vec<Step
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
     const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
-    fn id(picture: &Picture, i: usize) -> String {
+    fn id(picture: &Topology, i: usize) -> String {
         picture.members[i].node.id.clone()
     }
 
-    fn keys(picture: &Picture, counts: [u64; 3]) -> Keys {
+    fn keys(picture: &Topology, counts: [u64; 3]) -> KeyCounts {
         (0..3).map(|i| (id(picture, i), counts[i])).collect()
     }
 
-    fn opened(from: Option<usize>, to: Option<usize>) -> Picture {
+    fn opened(from: Option<usize>, to: Option<usize>) -> Topology {
         let mut picture = cluster(&SLOTS);
         let (a, b) = (id(&picture, from.unwrap_or(0)), id(&picture, to.unwrap_or(1)));
         if let Some(from) = from {
@@ -379,9 +392,12 @@ mod tests {
             format!("{port} {text}")
         };
         let one = |step: &Step| match step {
-            Step::Tell(_) => vec![],
-            Step::Say((_, port), words) | Step::Try((_, port), words) => vec![line(port, words)],
-            Step::Together((_, port), all) | Step::Many { node: (_, port), commands: all, .. } => {
+            Step::Print(_) => vec![],
+            Step::Command((_, port), words) | Step::Try((_, port), words) => {
+                vec![line(port, words)]
+            }
+            Step::Transaction((_, port), all)
+            | Step::Pipeline { node: (_, port), commands: all, .. } => {
                 all.iter().map(|words| line(port, words)).collect()
             }
             Step::MoveKeys { from, to, twice, .. } => {
@@ -392,7 +408,7 @@ mod tests {
     }
 
     fn told(steps: &[Step], text: &str) -> bool {
-        steps.iter().any(|step| matches!(step, Step::Tell(line) if line.contains(text)))
+        steps.iter().any(|step| matches!(step, Step::Print(line) if line.contains(text)))
     }
 
     #[test]
@@ -464,7 +480,7 @@ mod tests {
         assert_eq!(steps[..3], begin);
         assert!(steps.contains(&String::from("7000 keys to 7001, Source counts")), "{steps:?}");
         // Without keys, who claims it with the greater epoch.
-        let steps = open_slot(&picture, 7, &Keys::new()).unwrap();
+        let steps = open_slot(&picture, 7, &KeyCounts::new()).unwrap();
         assert!(told(&steps, "Configuring h:7001 as the slot owner"));
     }
 
@@ -486,7 +502,7 @@ mod tests {
     #[test]
     fn slots_of_nobody_go_to_who_has_their_keys() {
         let mut picture = cluster(&["0-5459", "5461-10922", "10923-16380"]);
-        let per_slot: BTreeMap<u16, Keys> = [
+        let per_slot: BTreeMap<u16, KeyCounts> = [
             (5460, keys(&picture, [0, 0, 2])),
             (16381, keys(&picture, [1, 2, 0])),
             (16382, keys(&picture, [0, 0, 0])),
@@ -511,17 +527,21 @@ mod tests {
         ];
         assert_eq!(steps[..7], brought, "it is served only where no key is missed");
         let gone = Node { id: "gone".into(), flags: vec!["master".into()], ..Node::default() };
-        picture.silent.push(gone);
-        assert_eq!(danger(&picture, "slots coverage", &per_slot), None, "it was replaced");
-        picture.silent[0].slots = [16381].into_iter().collect();
-        let why = danger(&picture, "slots coverage", &per_slot).unwrap();
+        picture.unreachable_nodes.push(gone);
+        assert_eq!(
+            unreachable_warning(&picture, "slots coverage", &per_slot),
+            None,
+            "it was replaced"
+        );
+        picture.unreachable_nodes[0].slots = [16381].into_iter().collect();
+        let why = unreachable_warning(&picture, "slots coverage", &per_slot).unwrap();
         assert!(why.contains("slots coverage with 1 unreachable masters is dangerous"));
         // What it has received is missing, unless its successor has it.
-        picture.silent[0].slots = Slots::default();
+        picture.unreachable_nodes[0].slots = Slots::default();
         picture.members[0].node.migrating.insert(5, "gone".into());
-        assert!(danger(&picture, "open slots", &per_slot).is_some());
+        assert!(unreachable_warning(&picture, "open slots", &per_slot).is_some());
         let per_slot = [(5, keys(&picture, [3, 0, 2]))].into();
-        assert_eq!(danger(&picture, "open slots", &per_slot), None);
+        assert_eq!(unreachable_warning(&picture, "open slots", &per_slot), None);
     }
 
     #[test]
@@ -532,7 +552,9 @@ mod tests {
         let taken: Vec<(u16, usize, &String)> = steps
             .iter()
             .filter_map(|step| match step {
-                Step::Together((_, port), all) => Some((*port, all.len(), &all[all.len() - 2][2])),
+                Step::Transaction((_, port), all) => {
+                    Some((*port, all.len(), &all[all.len() - 2][2]))
+                }
                 _ => None,
             })
             .collect();
@@ -540,17 +562,17 @@ mod tests {
         assert!(told(&steps, ">>> Covering slot 16383 with h:7002"));
         let mut load: Vec<&Node> = picture.primaries().collect();
         load.truncate(2);
-        assert_eq!(level(&load, 5), [3, 2]);
+        assert_eq!(even_shares(&load, 5), [3, 2]);
     }
 
     #[test]
     fn keys_with_somebody_else_make_a_second_owner() {
         let picture = cluster(&SLOTS);
-        let per_slot: BTreeMap<u16, Keys> = [(9, keys(&picture, [5, 0, 1]))].into();
+        let per_slot: BTreeMap<u16, KeyCounts> = [(9, keys(&picture, [5, 0, 1]))].into();
         let owners = multiple_owners(&picture, &per_slot);
         let ports: Vec<u16> = owners[&9].iter().map(|node| node.port).collect();
         assert_eq!((owners.len(), ports), (1, vec![7000, 7002]));
-        let steps = one_of_many(&picture, 9, &per_slot[&9]).unwrap();
+        let steps = reduce_to_one_owner(&picture, 9, &per_slot[&9]).unwrap();
         assert!(short(&steps).contains(&String::from("7002 keys to 7000, Target counts")));
     }
 }

@@ -1,11 +1,11 @@
 //! JSON output of the cluster topology.
 
-use crate::{Node, Picture, text};
+use crate::{Node, Topology, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The nodes.json of a backup, in redis-cli's layout: scripts read it line by line.
-pub fn backup(picture: &Picture, problems: usize) -> String {
+pub fn backup(picture: &Topology, problems: usize) -> String {
     let run = |(first, last): &(u16, u16)| match first == last {
         true => json!([first]),
         false => json!([first, last]),
@@ -56,8 +56,9 @@ pub fn node(node: &Node) -> Value {
 }
 
 /// The topology and its problems as JSON.
-pub fn picture(picture: &Picture, problems: &[String]) -> Value {
-    let silent: Vec<String> = picture.silent.iter().map(|node| text(&node.address())).collect();
+pub fn topology(picture: &Topology, problems: &[String]) -> Value {
+    let silent: Vec<String> =
+        picture.unreachable_nodes.iter().map(|node| text(&node.address())).collect();
     json!({
         "ok": problems.is_empty(),
         "agreed": picture.agrees(),
@@ -72,11 +73,11 @@ pub fn picture(picture: &Picture, problems: &[String]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
     #[test]
     fn a_picture_says_what_is_wrong() {
-        let shown = picture(&cluster(&["0-5", "7"]), &[String::from("bad")]).to_string();
+        let shown = topology(&cluster(&["0-5", "7"]), &[String::from("bad")]).to_string();
         assert!(shown.starts_with("{\"ok\":false,\"agreed\":true,\"covered\":7,"), "{shown}");
         assert!(shown.contains("\"slots\":[[0,5]],\"slots_count\":6"), "{shown}");
     }

@@ -1,6 +1,6 @@
 //! Plans for adding and removing nodes.
 
-use crate::{Node, Picture, Step, text};
+use crate::{Node, Step, Topology, text};
 
 /// The role of a new node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,7 +14,7 @@ pub enum Role {
 }
 
 /// The primary that a new node will replicate from, if any.
-pub fn to_follow<'p>(picture: &'p Picture, role: &Role) -> Result<Option<&'p Node>, String> {
+pub fn primary_for<'p>(picture: &'p Topology, role: &Role) -> Result<Option<&'p Node>, String> {
     match role {
         Role::Primary => Ok(None),
         Role::Replica => {
@@ -30,9 +30,9 @@ pub fn to_follow<'p>(picture: &'p Picture, role: &Role) -> Result<Option<&'p Nod
 
 /// Plans removing a node: its replicas move to other primaries, all nodes forget it, and it is
 /// reset.
-pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
+pub fn remove(picture: &Topology, id: &str) -> Result<Vec<Step>, String> {
     // An unreachable node can be forgotten too; it just cannot be reset.
-    let silent = || picture.silent.iter().find(|node| node.id.eq_ignore_ascii_case(id));
+    let silent = || picture.unreachable_nodes.iter().find(|node| node.id.eq_ignore_ascii_case(id));
     let node = picture.find(id).or_else(silent);
     let node = node.ok_or_else(|| format!("[ERR] No such node ID {id}"))?;
     if !node.slots.is_empty() {
@@ -45,7 +45,7 @@ pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
         return Err(String::from("[ERR] Cannot remove the only node that can be reached."));
     }
     let mut steps =
-        vec![Step::Tell(">>> Sending CLUSTER FORGET messages to the cluster...".into())];
+        vec![Step::Print(">>> Sending CLUSTER FORGET messages to the cluster...".into())];
     let others = || picture.nodes().filter(|other| other.id != node.id);
     // Track each reassignment, so that the replicas are spread over the primaries.
     let mut picture = picture.clone();
@@ -55,28 +55,29 @@ pub fn remove(picture: &Picture, id: &str) -> Result<Vec<Step>, String> {
         let next = picture.fewest_replicas(&node.id).cloned();
         let next = next.ok_or("[ERR] No other master is left to take its replicas.")?;
         let (from, to) = (text(&orphan.address()), text(&next.address()));
-        steps.push(Step::Tell(format!(">>> {from} as replica of {to}")));
-        steps.push(Step::say(&orphan, &format!("CLUSTER REPLICATE {}", next.id)));
+        steps.push(Step::Print(format!(">>> {from} as replica of {to}")));
+        steps.push(Step::command(&orphan, &format!("CLUSTER REPLICATE {}", next.id)));
         for member in picture.members.iter_mut().filter(|member| member.node.id == orphan.id) {
             member.node.primary = Some(next.id.clone());
         }
     }
-    steps.extend(others().map(|other| Step::say(other, &format!("CLUSTER FORGET {}", node.id))));
+    steps
+        .extend(others().map(|other| Step::command(other, &format!("CLUSTER FORGET {}", node.id))));
     if picture.find(id).is_none() {
-        steps.push(Step::Tell(
+        steps.push(Step::Print(
             "*** The node does not answer: if it comes back, send it CLUSTER RESET.".into(),
         ));
         return Ok(steps);
     }
-    steps.push(Step::Tell(">>> Sending CLUSTER RESET SOFT to the deleted node.".into()));
-    steps.push(Step::say(node, "CLUSTER RESET SOFT"));
+    steps.push(Step::Print(">>> Sending CLUSTER RESET SOFT to the deleted node.".into()));
+    steps.push(Step::command(node, "CLUSTER RESET SOFT"));
     Ok(steps)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
     #[test]
     fn a_node_with_slots_stays() {
@@ -88,10 +89,10 @@ mod tests {
         let steps = remove(&picture, &id(2)).unwrap();
         let forget = format!("CLUSTER FORGET {}", id(2));
         for at in [0, 1] {
-            assert!(steps.contains(&Step::say(&picture.members[at].node, &forget)));
+            assert!(steps.contains(&Step::command(&picture.members[at].node, &forget)));
         }
-        assert!(!steps.contains(&Step::say(&picture.members[2].node, &forget)));
-        let reset = Step::say(&picture.members[2].node, "CLUSTER RESET SOFT");
+        assert!(!steps.contains(&Step::command(&picture.members[2].node, &forget)));
+        let reset = Step::command(&picture.members[2].node, "CLUSTER RESET SOFT");
         assert_eq!(steps.last(), Some(&reset));
     }
 
@@ -105,7 +106,7 @@ mod tests {
         let told: Vec<&str> = steps
             .iter()
             .filter_map(|step| match step {
-                Step::Tell(text) => text.strip_prefix(">>> h:"),
+                Step::Print(text) => text.strip_prefix(">>> h:"),
                 _ => None,
             })
             .collect();
@@ -116,9 +117,9 @@ mod tests {
     fn a_node_that_does_not_answer_is_forgotten_all_the_same() {
         let mut picture = cluster(&["0-8000", "8001-16383", ""]);
         let gone = picture.members.pop().unwrap().node;
-        picture.silent.push(gone.clone());
+        picture.unreachable_nodes.push(gone.clone());
         let steps = remove(&picture, &gone.id).unwrap();
-        let told = |step: &&Step| matches!(step, Step::Say((_, port), _) if *port == gone.port);
+        let told = |step: &&Step| matches!(step, Step::Command((_, port), _) if *port == gone.port);
         assert!(steps.len() > 2 && steps.iter().find(told).is_none(), "{steps:?}");
     }
 
@@ -126,7 +127,7 @@ mod tests {
     fn whom_to_follow() {
         let mut picture = cluster(&["0-8000", "8001-16383", ""]);
         picture.members[2].node.primary = Some(picture.members[0].node.id.clone());
-        let port = |role| to_follow(&picture, &role).map(|node| node.map(|node| node.port));
+        let port = |role| primary_for(&picture, &role).map(|node| node.map(|node| node.port));
         assert_eq!(port(Role::Primary), Ok(None));
         assert_eq!(port(Role::Replica), Ok(Some(7001)));
         let id = picture.members[0].node.id.clone();

@@ -1,12 +1,12 @@
 //! The plan for `rebalance`: moves slots until each primary's share matches its weight.
 
-use crate::{Node, Picture, reshard};
+use crate::{Node, Topology, reshard};
 use std::collections::BTreeMap;
 use wire::slot::SLOTS;
 
 /// The options of a rebalance.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Wish {
+pub struct RebalanceOptions {
     /// Node ID prefixes and their weights. Other nodes have weight 1.
     pub weights: Vec<(String, f32)>,
     /// Primaries without slots take part.
@@ -38,7 +38,7 @@ pub struct Plan<'n> {
 }
 
 /// Plans transfers from primaries with a surplus to those with a deficit.
-pub fn plan<'p>(picture: &'p Picture, wish: &Wish) -> Result<Plan<'p>, String> {
+pub fn plan<'p>(picture: &'p Topology, wish: &RebalanceOptions) -> Result<Plan<'p>, String> {
     let mut weights: BTreeMap<&str, f32> = BTreeMap::new();
     for (begin, weight) in &wish.weights {
         // A replica's weight is accepted and ignored, as in redis-cli.
@@ -68,13 +68,13 @@ pub fn plan<'p>(picture: &'p Picture, wish: &Wish) -> Result<Plan<'p>, String> {
     if !involved.iter().any(|node| off(node)) {
         return Ok(Plan { transfers: Vec::new(), balances, total });
     }
-    settle(&mut balances);
+    distribute_remainder(&mut balances);
     let transfers = transfers(&balances);
     Ok(Plan { transfers, balances, total })
 }
 
 /// Gives the slots left over by rounding to the primaries without a surplus, one each.
-fn settle(balances: &mut [(&Node, i64)]) {
+fn distribute_remainder(balances: &mut [(&Node, i64)]) {
     let mut over: i64 = balances.iter().map(|(_, balance)| balance).sum();
     while over > 0 {
         let before = over;
@@ -124,14 +124,14 @@ fn transfers<'n>(balances: &[(&'n Node, i64)]) -> Vec<Transfer<'n>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
-    fn wish() -> Wish {
-        Wish { weights: Vec::new(), use_empty: false, threshold: 2.0 }
+    fn wish() -> RebalanceOptions {
+        RebalanceOptions { weights: Vec::new(), use_empty: false, threshold: 2.0 }
     }
 
     /// How many slots each has afterwards.
-    fn after(slots: &[&str], wish: &Wish) -> Vec<usize> {
+    fn after(slots: &[&str], wish: &RebalanceOptions) -> Vec<usize> {
         let picture = cluster(slots);
         let plan = plan(&picture, wish).unwrap();
         let mut counts: BTreeMap<u16, usize> =
@@ -161,7 +161,7 @@ mod tests {
     fn empty_primaries_take_part_when_told_to() {
         let slots = ["0-8191", "8192-16383", ""];
         assert_eq!(after(&slots, &wish()), [8192, 8192, 0]);
-        let wish = Wish { use_empty: true, ..wish() };
+        let wish = RebalanceOptions { use_empty: true, ..wish() };
         assert_eq!(after(&slots, &wish), [5461, 5461, 5462]);
     }
 
@@ -169,17 +169,20 @@ mod tests {
     fn weights_are_obeyed_and_zero_empties() {
         let slots = ["0-5460", "5461-10922", "10923-16383"];
         let weights = vec![(String::from("a"), 0.0), (String::from("b"), 3.0)];
-        assert_eq!(after(&slots, &Wish { weights, ..wish() }), [0, 12288, 4096]);
-        let unknown = Wish { weights: vec![(String::from("x"), 1.0)], ..wish() };
+        assert_eq!(after(&slots, &RebalanceOptions { weights, ..wish() }), [0, 12288, 4096]);
+        let unknown = RebalanceOptions { weights: vec![(String::from("x"), 1.0)], ..wish() };
         assert!(plan(&cluster(&slots), &unknown).unwrap_err().contains("No such master node x"));
         let weights = ["a", "b", "c"].map(|name| (name.to_string(), 0.0)).to_vec();
-        assert!(plan(&cluster(&slots), &Wish { weights, ..wish() }).is_err());
+        assert!(plan(&cluster(&slots), &RebalanceOptions { weights, ..wish() }).is_err());
     }
 
     #[test]
     fn within_the_threshold_nothing_moves() {
         let slots = ["0-5500", "5501-10922", "10923-16383"];
         assert_eq!(after(&slots, &wish()), [5501, 5422, 5461]);
-        assert_eq!(after(&slots, &Wish { threshold: 0.5, ..wish() }), [5461, 5462, 5461]);
+        assert_eq!(
+            after(&slots, &RebalanceOptions { threshold: 0.5, ..wish() }),
+            [5461, 5462, 5461]
+        );
     }
 }

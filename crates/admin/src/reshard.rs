@@ -1,6 +1,6 @@
 //! The plan for `reshard`: which slots each source gives to the target.
 
-use crate::{Node, Picture};
+use crate::{Node, Topology};
 
 /// A slot and its source.
 pub type Move<'n> = (u16, &'n Node);
@@ -33,14 +33,14 @@ pub fn plan<'n>(sources: &[&'n Node], count: usize) -> Vec<Move<'n>> {
 }
 
 /// Looks up the primary with this ID, as a source or target.
-pub fn primary<'p>(picture: &'p Picture, id: &str) -> Result<&'p Node, String> {
+pub fn primary<'p>(picture: &'p Topology, id: &str) -> Result<&'p Node, String> {
     picture.find(id).filter(|node| node.is_primary()).ok_or_else(|| {
         format!("*** The specified node ({id}) is not known or not a master, please retry.")
     })
 }
 
 /// A source: any primary but the target.
-pub fn source<'p>(picture: &'p Picture, id: &str, target: &Node) -> Result<&'p Node, String> {
+pub fn source<'p>(picture: &'p Topology, id: &str, target: &Node) -> Result<&'p Node, String> {
     let node = primary(picture, id)?;
     if node.id == target.id {
         let why = "*** It is not possible to use the target node as source node.";
@@ -52,7 +52,7 @@ pub fn source<'p>(picture: &'p Picture, id: &str, target: &Node) -> Result<&'p N
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
     fn shares(slots: &[&str], count: usize) -> Vec<(u16, usize)> {
         let picture = cluster(slots);

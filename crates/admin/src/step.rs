@@ -6,13 +6,13 @@ use crate::{Address, Node};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
     /// Print a line for the operator.
-    Tell(String),
+    Print(String),
     /// A command to a node, which must succeed.
-    Say(Address, Vec<String>),
+    Command(Address, Vec<String>),
     /// A command to a node that may have become unnecessary, so errors are ignored.
     Try(Address, Vec<String>),
     /// Pipelined commands to a node.
-    Many {
+    Pipeline {
         /// The node.
         node: Address,
         /// The commands.
@@ -21,7 +21,7 @@ pub enum Step {
         must: bool,
     },
     /// Commands to a node in one transaction. "Already unassigned" errors are ignored.
-    Together(Address, Vec<Vec<String>>),
+    Transaction(Address, Vec<Vec<String>>),
     /// Migrate all keys of a slot to a node that accepts them.
     MoveKeys {
         /// The slot.
@@ -31,13 +31,13 @@ pub enum Step {
         /// The target.
         to: Address,
         /// How to handle keys that exist on the target already.
-        twice: Twice,
+        twice: KeyConflict,
     },
 }
 
 /// How to resolve a key that exists on both source and target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Twice {
+pub enum KeyConflict {
     /// Replace the target's copy if the values are equal; otherwise the operator must decide.
     Compare,
     /// The source's copy wins. The owner of an open slot serves every key that it has, so the
@@ -50,8 +50,8 @@ pub enum Twice {
 
 impl Step {
     /// A command that must succeed, given as space-separated words.
-    pub fn say(node: &Node, line: &str) -> Step {
-        Step::Say(node.address(), words(line))
+    pub fn command(node: &Node, line: &str) -> Step {
+        Step::Command(node.address(), words(line))
     }
 
     /// A command whose errors are ignored.
@@ -61,16 +61,16 @@ impl Step {
 
     /// SETSLOT with a state and a node.
     pub(crate) fn set(at: &Node, slot: u16, state: &str, other: &Node) -> Step {
-        Step::say(at, &format!("CLUSTER SETSLOT {slot} {state} {}", other.id))
+        Step::command(at, &format!("CLUSTER SETSLOT {slot} {state} {}", other.id))
     }
 
     /// SETSLOT STABLE.
     pub(crate) fn stable(at: &Node, slot: u16) -> Step {
-        Step::say(at, &format!("CLUSTER SETSLOT {slot} STABLE"))
+        Step::command(at, &format!("CLUSTER SETSLOT {slot} STABLE"))
     }
 
     /// A step that migrates the keys of a slot.
-    pub(crate) fn keys(slot: u16, from: &Node, to: &Node, twice: Twice) -> Step {
+    pub(crate) fn keys(slot: u16, from: &Node, to: &Node, twice: KeyConflict) -> Step {
         Step::MoveKeys { slot, from: from.address(), to: to.address(), twice }
     }
 }
@@ -87,7 +87,7 @@ pub fn move_slot<'n>(
     slot: u16,
     from: &'n Node,
     to: &'n Node,
-    twice: Twice,
+    twice: KeyConflict,
     others: impl Iterator<Item = &'n Node>,
 ) -> Vec<Step> {
     let mut steps = vec![
@@ -105,24 +105,24 @@ pub fn move_slot<'n>(
 
 /// The maximum number of slots migrated in one batch. Holdfast servers take this many pipelined
 /// commands at once, and it bounds the slots that a killed tool leaves open.
-pub const ABREAST: usize = 16;
+pub const MAX_BATCH_SLOTS: usize = 16;
 
 /// Merges plans of the same shape step by step, pipelining their commands to each node. Keys are
 /// still migrated slot by slot.
-pub fn abreast(plans: &[Vec<Step>]) -> Vec<Step> {
+pub fn merge_plans(plans: &[Vec<Step>]) -> Vec<Step> {
     let Some(first) = plans.first() else { return Vec::new() };
     let mut steps = Vec::new();
     for (at, step) in first.iter().enumerate() {
         let all = plans.iter().filter_map(|plan| plan.get(at));
         let commands = all.clone().filter_map(|step| match step {
-            Step::Say(_, words) | Step::Try(_, words) => Some(words.clone()),
+            Step::Command(_, words) | Step::Try(_, words) => Some(words.clone()),
             _ => None,
         });
         match step {
-            Step::Say(node, _) | Step::Try(node, _) => steps.push(Step::Many {
+            Step::Command(node, _) | Step::Try(node, _) => steps.push(Step::Pipeline {
                 node: node.clone(),
                 commands: commands.collect(),
-                must: matches!(step, Step::Say(..)),
+                must: matches!(step, Step::Command(..)),
             }),
             _ => steps.extend(all.cloned()),
         }
@@ -130,11 +130,11 @@ pub fn abreast(plans: &[Vec<Step>]) -> Vec<Step> {
     steps
 }
 
-/// Whether two plans address the same nodes in the same order, so [`abreast`] can merge them.
-pub fn alike(one: &[Step], other: &[Step]) -> bool {
+/// Whether two plans address the same nodes in the same order, so [`merge_plans`] can merge them.
+pub fn same_shape(one: &[Step], other: &[Step]) -> bool {
     let same = |(one, other): (&Step, &Step)| match (one, other) {
-        (Step::Tell(_), Step::Tell(_)) => true,
-        (Step::Say(a, _), Step::Say(b, _)) | (Step::Try(a, _), Step::Try(b, _)) => a == b,
+        (Step::Print(_), Step::Print(_)) => true,
+        (Step::Command(a, _), Step::Command(b, _)) | (Step::Try(a, _), Step::Try(b, _)) => a == b,
         (Step::MoveKeys { from, to, .. }, Step::MoveKeys { from: a, to: b, .. }) => {
             (from, to) == (a, b)
         }
@@ -144,28 +144,30 @@ pub fn alike(one: &[Step], other: &[Step]) -> bool {
 }
 
 /// Makes a node claim unserved slots with a new epoch, so that it wins over any other claim.
-pub fn take_over(node: &Node, slots: &[u16]) -> Step {
+pub fn claim_slots(node: &Node, slots: &[u16]) -> Step {
     // The node may still list a lost node as the owner. For an unowned slot only DELSLOTS fails.
     let mut lines: Vec<String> =
         slots.iter().map(|slot| format!("CLUSTER DELSLOTS {slot}")).collect();
     let list: Vec<String> = slots.iter().map(u16::to_string).collect();
     lines.push(format!("CLUSTER ADDSLOTS {}", list.join(" ")));
     lines.push(String::from("CLUSTER BUMPEPOCH"));
-    Step::Together(node.address(), lines.iter().map(|line| words(line)).collect())
+    Step::Transaction(node.address(), lines.iter().map(|line| words(line)).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::picture::tests::cluster;
+    use crate::topology::tests::cluster;
 
     #[test]
     fn the_target_hears_first() {
         let picture = cluster(&["0-8000", "8001-16383", ""]);
         let nodes: Vec<&Node> = picture.nodes().collect();
-        let steps = move_slot(7, nodes[0], nodes[2], Twice::Compare, picture.nodes());
+        let steps = move_slot(7, nodes[0], nodes[2], KeyConflict::Compare, picture.nodes());
         let at = |step: &Step| match step {
-            Step::Say((_, port), words) | Step::Try((_, port), words) => (*port, words[3].clone()),
+            Step::Command((_, port), words) | Step::Try((_, port), words) => {
+                (*port, words[3].clone())
+            }
             Step::MoveKeys { from, .. } => (from.1, String::from("keys")),
             step => panic!("not a part of a move: {step:?}"),
         };
@@ -187,15 +189,15 @@ mod tests {
     fn several_slots_go_abreast() {
         let picture = cluster(&["0-8000", "8001-16383", ""]);
         let nodes: Vec<&Node> = picture.nodes().collect();
-        let plan = |slot, to| move_slot(slot, nodes[0], to, Twice::Compare, picture.nodes());
+        let plan = |slot, to| move_slot(slot, nodes[0], to, KeyConflict::Compare, picture.nodes());
         let (one, other) = (plan(7, nodes[2]), plan(9, nodes[2]));
-        assert!(alike(&one, &other) && !alike(&one, &plan(9, nodes[1])));
-        let steps = abreast(&[one.clone(), other]);
+        assert!(same_shape(&one, &other) && !same_shape(&one, &plan(9, nodes[1])));
+        let steps = merge_plans(&[one.clone(), other]);
         assert_eq!(steps.len(), one.len() + 1, "keys are brought slot by slot");
-        let Step::Many { node, commands, must } = &steps[4] else { panic!("{steps:?}") };
+        let Step::Pipeline { node, commands, must } = &steps[4] else { panic!("{steps:?}") };
         assert_eq!((node.1, *must), (7002, true), "the target hears first that it owns them");
         let slots: Vec<&str> = commands.iter().map(|words| &*words[2]).collect();
         assert_eq!((slots, &*commands[0][3]), (vec!["7", "9"], "NODE"));
-        assert!(abreast(&[]).is_empty());
+        assert!(merge_plans(&[]).is_empty());
     }
 }

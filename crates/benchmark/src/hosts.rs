@@ -2,7 +2,7 @@
 
 use super::error::Error;
 use super::options::Target;
-use super::spread::Spread;
+use super::targets::TargetNodes;
 use tool_client::{Code, Endpoint, reply};
 
 /// A server and its persistence settings, if it reports them.
@@ -22,7 +22,7 @@ pub(crate) struct Settings {
 /// Queries the server, or all primaries of its cluster. Connection and authentication errors
 /// surface here.
 pub(crate) fn ask(target: &Target) -> Result<Vec<Host>, Error> {
-    let nodes = Spread::new(target)?.nodes.into_iter();
+    let nodes = TargetNodes::new(target)?.nodes.into_iter();
     let host = |settings, name, endpoint| Host { name, endpoint, settings };
     nodes
         .map(|node| Ok(host(settings(target, &node.endpoint)?, node.name, node.endpoint)))

@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::options::{Options, Style};
 use super::reply::{self, Reply, next};
-use super::spread::without_waiting;
+use super::targets::into_nonblocking;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use std::fs::File;
@@ -18,7 +18,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Error> {
     let mut sockets = Vec::new();
     for index in 0..count {
         let socket =
-            without_waiting(options.target.connector.open(options.target.endpoint.clone())?)?;
+            into_nonblocking(options.target.connector.open(options.target.endpoint.clone())?)?;
         poll.registry().register(
             &mut SourceFd(&socket.as_raw_fd()),
             Token(index),

@@ -11,13 +11,13 @@ mod load;
 mod options;
 mod reply;
 mod report;
-mod spread;
+mod targets;
 mod workload;
 
 use error::Error;
 use load::{Outcome, Tally, Work};
 use options::{Load, Options, Stop, Style};
-use report::{Report, Row};
+use report::{Report, TestResult};
 use signal_hook::consts::{SIGHUP, SIGINT};
 use std::io::{Read, Write};
 use std::process::ExitCode;
@@ -89,7 +89,8 @@ fn run(mut options: Options) -> Result<(), Error> {
             if requests == 0 && stop.load(Relaxed) {
                 return Err(Error::Interrupted);
             }
-            let row = Row { title: job.title.clone(), payload: job.payload, requests, outcome };
+            let row =
+                TestResult { title: job.title.clone(), payload: job.payload, requests, outcome };
             report.row(&row);
             rows.push(row);
         }

@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::options::{Load, Target};
 use super::reply::{self, Reply, next};
-use super::spread::{Node, Spread, enter, without_waiting};
+use super::targets::{Node, TargetNodes, into_nonblocking, open_connection};
 use super::workload::Template;
 use hdrhistogram::Histogram;
 use mio::unix::SourceFd;
@@ -91,7 +91,7 @@ pub(crate) fn run(work: &Work<'_>) -> Result<Outcome, Error> {
 
 struct Generator<'a> {
     work: &'a Work<'a>,
-    spread: Spread,
+    spread: TargetNodes,
     poll: Poll,
     links: Vec<Option<Link>>,
     /// Requests not sent yet.
@@ -110,7 +110,7 @@ impl<'a> Generator<'a> {
         getrandom::fill(&mut seed).map_err(io::Error::other)?;
         Ok(Generator {
             work,
-            spread: Spread::new(work.target)?,
+            spread: TargetNodes::new(work.target)?,
             poll: Poll::new()?,
             links: Vec::new(),
             left: work.requests,
@@ -134,7 +134,7 @@ impl<'a> Generator<'a> {
         if !self.stale {
             self.begin_all()?;
         }
-        self.again()?;
+        self.recover()?;
         let mut events = Events::with_capacity(1024);
         while self.done < self.work.requests && !self.work.stop.load(Relaxed) {
             match self.poll.poll(&mut events, Some(Duration::from_millis(250))) {
@@ -145,7 +145,7 @@ impl<'a> Generator<'a> {
             for index in ready {
                 self.serve(index)?;
                 if self.stale {
-                    self.again()?;
+                    self.recover()?;
                     break;
                 }
             }
@@ -159,7 +159,10 @@ impl<'a> Generator<'a> {
 
     fn connect(&mut self, index: usize) -> Result<Link, Error> {
         let node = (self.work.before + index) % self.spread.nodes.len();
-        let stream = without_waiting(enter(self.work.target, &self.spread.nodes[node].endpoint)?)?;
+        let stream = into_nonblocking(open_connection(
+            self.work.target,
+            &self.spread.nodes[node].endpoint,
+        )?)?;
         let interest = Interest::READABLE | Interest::WRITABLE;
         let registry = self.poll.registry();
         registry.register(&mut SourceFd(&stream.as_raw_fd()), Token(index), interest)?;
@@ -254,7 +257,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Reloads the slot map, reconnects and retries the requests that were in flight.
-    fn again(&mut self) -> Result<(), Error> {
+    fn recover(&mut self) -> Result<(), Error> {
         while self.stale {
             let late = self.last_reply.elapsed() > FAILOVER || self.work.stop.load(Relaxed);
             self.stale = false;

@@ -147,13 +147,13 @@ const TLS: [&[u8]; 9] = [
     b"--tls-ciphersuites",
 ];
 const TIMEOUT: Duration = Duration::from_secs(5);
-const MOST_BYTES: i64 = 1 << 30;
-const MOST_THREADS: i64 = 500;
+const MAX_BYTES: i64 = 1 << 30;
+const MAX_THREADS: i64 = 500;
 const DEFAULT_DIGITS: u8 = 3;
-const MOST_DIGITS: i64 = 4;
+const MAX_DIGITS: i64 = 4;
 
 /// The state of the argument parser.
-struct Words {
+struct ArgParser {
     options: Options,
     connection: ConnectionOptions,
     host: String,
@@ -165,7 +165,7 @@ struct Words {
 
 /// Reads the arguments.
 pub(crate) fn parse(args: &[Vec<u8>]) -> Result<Options, Stop> {
-    let mut words = Words {
+    let mut words = ArgParser {
         options: defaults(),
         connection: ConnectionOptions::default(),
         host: String::from("127.0.0.1"),
@@ -243,7 +243,7 @@ fn number(arg: &[u8], value: &[u8]) -> Result<i64, Stop> {
     }
 }
 
-impl Words {
+impl ArgParser {
     /// Applies an option without a value. Returns whether `arg` is one.
     fn switch(&mut self, arg: &[u8]) -> Result<bool, Stop> {
         let options = &mut self.options;
@@ -280,7 +280,7 @@ impl Words {
             b"--dbnum" => target.database = number,
             b"-c" => load.clients = number.max(1) as usize,
             b"-n" => load.requests = number.max(0) as u64,
-            b"-d" => load.size = number.clamp(1, MOST_BYTES) as usize,
+            b"-d" => load.size = number.clamp(1, MAX_BYTES) as usize,
             b"-r" => {
                 load.range = Some(number.max(0) as u64);
             }
@@ -288,7 +288,7 @@ impl Words {
             b"-k" => load.keep_alive = number != 0,
             b"-t" => self.tests(value),
             b"--precision" if number < 0 => self.options.digits = DEFAULT_DIGITS,
-            b"--precision" => self.options.digits = number.clamp(1, MOST_DIGITS) as u8,
+            b"--precision" => self.options.digits = number.clamp(1, MAX_DIGITS) as u8,
             _ => self.threads(number),
         }
         Ok(())
@@ -319,11 +319,11 @@ impl Words {
     }
 
     fn threads(&mut self, number: i64) {
-        if number > MOST_THREADS {
-            let text = format!("WARNING: Too many threads, limiting threads to {MOST_THREADS}.");
+        if number > MAX_THREADS {
+            let text = format!("WARNING: Too many threads, limiting threads to {MAX_THREADS}.");
             self.options.warnings.push(text);
         }
-        self.options.load.threads = number.clamp(0, MOST_THREADS) as usize;
+        self.options.load.threads = number.clamp(0, MAX_THREADS) as usize;
     }
 
     fn finish(mut self) -> Result<Options, Stop> {

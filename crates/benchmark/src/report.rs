@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// One test's result.
-pub(crate) struct Row {
+pub(crate) struct TestResult {
     pub(crate) title: String,
     /// The value size in bytes, or the request size of a custom command.
     pub(crate) payload: usize,
@@ -32,7 +32,7 @@ pub(crate) fn rate(requests: u64, took: Duration) -> f64 {
     requests as f64 / took.as_secs_f64().max(1e-6)
 }
 
-impl Row {
+impl TestResult {
     fn rate(&self) -> f64 {
         rate(self.requests, self.outcome.took)
     }
@@ -62,7 +62,7 @@ impl Report<'_> {
     }
 
     /// One row, as soon as it is known.
-    pub(crate) fn row(&self, row: &Row) {
+    pub(crate) fn row(&self, row: &TestResult) {
         match self.style {
             Style::Quiet => {
                 let p50 = row.latencies()[2];
@@ -81,7 +81,7 @@ impl Report<'_> {
         }
     }
 
-    fn full(&self, row: &Row) {
+    fn full(&self, row: &TestResult) {
         let load = self.load;
         println!("====== {} ======", row.title);
         let seconds = row.outcome.took.as_secs_f64();
@@ -125,9 +125,9 @@ impl Report<'_> {
     }
 
     /// Prints what follows the last row.
-    pub(crate) fn tail(&self, rows: &[Row]) {
+    pub(crate) fn tail(&self, rows: &[TestResult]) {
         match self.style {
-            Style::Json => println!("{}", told(rows)),
+            Style::Json => println!("{}", to_json(rows)),
             Style::Full => println!(),
             Style::Quiet | Style::Csv => {}
         }
@@ -135,7 +135,7 @@ impl Report<'_> {
 }
 
 /// Prints the percentile and cumulative latency distributions.
-fn distribution(row: &Row) {
+fn distribution(row: &TestResult) {
     let h = &row.outcome.latencies;
     let line = |percent: f64, micros: u64, count: u64| {
         let ms = micros as f64 / 1e3;
@@ -167,12 +167,12 @@ fn distribution(row: &Row) {
     }
 }
 
-fn told(rows: &[Row]) -> Value {
+fn to_json(rows: &[TestResult]) -> Value {
     let rounded = |figure: f64, digits: i32| {
         let scale = 10f64.powi(digits);
         (figure * scale).round() / scale
     };
-    let one = |row: &Row| {
+    let one = |row: &TestResult| {
         let [avg, min, p50, p95, p99, max] = row.latencies().map(|ms| rounded(ms, 3));
         json!({
             "test": row.title,

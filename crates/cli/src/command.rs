@@ -1,15 +1,15 @@
 //! Sends a command, follows cluster redirects and prints the replies.
 
-mod manner;
-mod remember;
+mod reply_mode;
+mod session_state;
 
 use super::options::Options;
 use super::print::{Format, Style};
 use super::replica;
 use super::screen::Screen;
 use super::session::Session;
-use manner::Manner;
-use remember::remember;
+use reply_mode::ReplyMode;
+use session_state::update_session;
 use std::io::{self, IsTerminal, Write};
 use std::thread::sleep;
 use tool_client::{ErrorReply, Redirect, reason};
@@ -24,11 +24,11 @@ enum Outcome {
     Done,
     Error,
     /// The user interrupted the wait.
-    GivenUp,
+    Interrupted,
     /// A null reply; for EXEC, an aborted transaction.
     Nothing,
     /// A MOVED or ASK redirect.
-    Elsewhere(Redirect),
+    Redirected(Redirect),
 }
 
 /// Sends commands over a session.
@@ -52,10 +52,10 @@ impl Sender<'_> {
                 }
                 return Err(error);
             }
-            refuse_astray(self.session, &words)?;
+            refuse_wrong_database(self.session, &words)?;
             let outcome = self.interruptible(&words, asking);
             match outcome.map_err(|error| format!("Error: {}", reason(&error)))? {
-                Outcome::Elsewhere(redirect) => {
+                Outcome::Redirected(redirect) => {
                     redirections += 1;
                     if redirections > REDIRECTIONS {
                         return Err(format!(
@@ -66,9 +66,9 @@ impl Sender<'_> {
                     self.go(redirect);
                     continue;
                 }
-                Outcome::GivenUp => return Ok(true),
+                Outcome::Interrupted => return Ok(true),
                 Outcome::Error if self.is_strict() => return Ok(false),
-                outcome => remember(self.session, &words, &outcome),
+                outcome => update_session(self.session, &words, &outcome),
             }
             (asking, redirections) = (false, 0);
             repeat -= i64::from(repeat > 0);
@@ -94,7 +94,7 @@ impl Sender<'_> {
     /// Sends a command once. An interrupt by the user is not a failure.
     fn interruptible(&mut self, words: &[&[u8]], asking: bool) -> io::Result<Outcome> {
         let interrupt = self.session.interrupt.clone();
-        let streams = matches!(Manner::of(words), Manner::Monitor | Manner::Subscription);
+        let streams = matches!(ReplyMode::of(words), ReplyMode::Monitor | ReplyMode::Subscription);
         let waits = streams || io::stdin().is_terminal();
         interrupt.iter().for_each(|interrupt| interrupt.waits(waits));
         let outcome = self.once(words, asking);
@@ -102,12 +102,12 @@ impl Sender<'_> {
         // Ctrl-C closed the connection, even if the reply had arrived.
         let given_up = interrupt.is_some_and(|interrupt| interrupt.happened());
         if outcome.is_err() || given_up {
-            self.session.hang_up();
+            self.session.disconnect();
         }
         if given_up {
             say!();
             // Reconnect now, because the prompt shows the connection state.
-            return self.session.connect().map(|_| Outcome::GivenUp).map_err(io::Error::other);
+            return self.session.connect().map(|_| Outcome::Interrupted).map_err(io::Error::other);
         }
         outcome
     }
@@ -116,23 +116,23 @@ impl Sender<'_> {
         if asking {
             self.session.call(&[b"ASKING"])?;
         }
-        let manner = Manner::of(words);
-        if manner != Manner::Sync {
+        let manner = ReplyMode::of(words);
+        if manner != ReplyMode::Sync {
             self.session.connection()?.send(words)?;
         }
         match manner {
-            Manner::Plain | Manner::Text => self.reply(manner == Manner::Text),
-            Manner::Monitor => self.stream(false),
-            Manner::Subscription => {
+            ReplyMode::Plain | ReplyMode::Text => self.reply(manner == ReplyMode::Text),
+            ReplyMode::Monitor => self.stream(false),
+            ReplyMode::Subscription => {
                 if self.options.format.style != Style::Raw {
                     say!("Reading messages... (press Ctrl-C to quit)");
                 }
                 self.stream(true)
             }
             // `replica::follow` sends SYNC itself.
-            Manner::Sync => replica::follow(self.session, true).map(|()| Outcome::Done),
-            Manner::Shutdown => self.reply(false).or_else(|_| {
-                self.session.hang_up();
+            ReplyMode::Sync => replica::print_stream(self.session, true).map(|()| Outcome::Done),
+            ReplyMode::Shutdown => self.reply(false).or_else(|_| {
+                self.session.disconnect();
                 Ok(Outcome::Done)
             }),
         }
@@ -213,12 +213,12 @@ impl Sender<'_> {
 
     fn redirection(&self, value: &Value) -> Option<Outcome> {
         let error = ErrorReply::of(value).filter(|_| self.options.follow)?;
-        error.redirect(&self.session.target.host).map(Outcome::Elsewhere)
+        error.redirect(&self.session.target.host).map(Outcome::Redirected)
     }
 }
 
 /// Refuses a command that would run in the wrong database because SELECT failed.
-fn refuse_astray(session: &Session, words: &[&[u8]]) -> Result<(), String> {
+fn refuse_wrong_database(session: &Session, words: &[&[u8]]) -> Result<(), String> {
     let harmless = lookup(words[0]).is_some_and(|command| {
         let of = |category| command.categories.has(category);
         command.keys.is_empty()
@@ -226,7 +226,7 @@ fn refuse_astray(session: &Session, words: &[&[u8]]) -> Result<(), String> {
             && !of(category::IN_KEYSPACE)
             && !of(category::IN_SCRIPTING)
     });
-    if !session.astray || harmless {
+    if !session.wrong_database || harmless {
         return Ok(());
     }
     let wanted = session.target.database;

@@ -159,7 +159,7 @@ fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
             "group" => entry.group = text,
             "arguments" => {
                 let all: Vec<String> =
-                    items(value).iter().map(|argument| told(argument).text()).collect();
+                    items(value).iter().map(|argument| parse_argument(argument).text()).collect();
                 entry.arguments = all.join(" ");
             }
             "subcommands" => {
@@ -175,16 +175,16 @@ fn entry(name: &str, about: &Value, entries: &mut Vec<Entry>) {
 
 /// The parts of an argument that determine its syntax.
 #[derive(Default)]
-struct Shape {
+struct ArgumentSyntax {
     name: String,
     kind: String,
     token: Option<String>,
     flags: Vec<String>,
-    parts: Vec<Shape>,
+    parts: Vec<ArgumentSyntax>,
 }
 
-fn shape(argument: &Argument) -> Shape {
-    Shape {
+fn shape(argument: &Argument) -> ArgumentSyntax {
+    ArgumentSyntax {
         name: argument.name.to_string(),
         kind: argument.kind.to_string(),
         token: argument.token.map(String::from),
@@ -194,8 +194,8 @@ fn shape(argument: &Argument) -> Shape {
 }
 
 /// Parses an argument from a COMMAND DOCS reply.
-fn told(value: &Value) -> Shape {
-    let mut shape = Shape::default();
+fn parse_argument(value: &Value) -> ArgumentSyntax {
+    let mut shape = ArgumentSyntax::default();
     for (field, value) in pairs(value) {
         let text = |value: &Value| {
             String::from_utf8_lossy(value.as_bytes().unwrap_or_default()).into_owned()
@@ -205,19 +205,20 @@ fn told(value: &Value) -> Shape {
             "type" => shape.kind = text(value),
             "token" => shape.token = Some(text(value)),
             "flags" => shape.flags = items(value).iter().map(text).collect(),
-            "arguments" => shape.parts = items(value).iter().map(told).collect(),
+            "arguments" => shape.parts = items(value).iter().map(parse_argument).collect(),
             _ => {}
         }
     }
     shape
 }
 
-impl Shape {
+impl ArgumentSyntax {
     /// As in `[EX seconds]` or `key [key ...]`.
     fn text(&self) -> String {
         let or_empty = |text: &str| if text.is_empty() { "\"\"".into() } else { text.to_string() };
-        let parts =
-            |between: &str| self.parts.iter().map(Shape::text).collect::<Vec<_>>().join(between);
+        let parts = |between: &str| {
+            self.parts.iter().map(ArgumentSyntax::text).collect::<Vec<_>>().join(between)
+        };
         let repeated = match &*self.kind {
             "oneof" => parts("|"),
             "block" => parts(" "),

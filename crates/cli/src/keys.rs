@@ -1,7 +1,7 @@
 //! `--bigkeys`, `--memkeys` and `--hotkeys`: find the largest and most accessed keys.
 
 use super::options::Options;
-use super::scan::Walk;
+use super::scan::KeyScan;
 use super::session::Session;
 use std::collections::VecDeque;
 use std::io;
@@ -18,7 +18,7 @@ pub(super) enum Measure {
 }
 
 /// Statistics for one value type.
-struct Kind {
+struct TypeStats {
     name: String,
     /// The command that returns the length; empty for module types.
     command: &'static str,
@@ -30,10 +30,10 @@ struct Kind {
     key: Option<String>,
 }
 
-impl Kind {
+impl TypeStats {
     fn new(name: &str, command: &'static str, unit: &'static str) -> Self {
         let name = name.to_string();
-        Kind { name, command, unit, count: 0, total: 0, biggest: 0, key: None }
+        TypeStats { name, command, unit, count: 0, total: 0, biggest: 0, key: None }
     }
 }
 
@@ -73,7 +73,7 @@ impl Progress {
         }
     }
 
-    fn summary(&self, walk: &Walk<'_>) {
+    fn summary(&self, walk: &KeyScan<'_>) {
         println!("\n-------- summary -------\n");
         if walk.is_stopped() {
             print!("[{:05.2}%] ", self.percent);
@@ -107,16 +107,16 @@ pub(super) fn biggest(
     measure: Measure,
 ) -> Result<(), String> {
     let mut kinds = vec![
-        Kind::new("list", "LLEN", "items"),
-        Kind::new("hash", "HLEN", "fields"),
-        Kind::new("string", "STRLEN", "bytes"),
-        Kind::new("stream", "XLEN", "entries"),
-        Kind::new("set", "SCARD", "members"),
-        Kind::new("zset", "ZCARD", "members"),
+        TypeStats::new("list", "LLEN", "items"),
+        TypeStats::new("hash", "HLEN", "fields"),
+        TypeStats::new("string", "STRLEN", "bytes"),
+        TypeStats::new("stream", "XLEN", "entries"),
+        TypeStats::new("set", "SCARD", "members"),
+        TypeStats::new("zset", "ZCARD", "members"),
     ];
     let mut progress = Progress::begin(session, "biggest")?;
     let mut length = 0;
-    let mut walk = Walk::new(options);
+    let mut walk = KeyScan::new(options);
     while let Some(keys) = walk.next(session)? {
         progress.step();
         let types = types(session, &keys, &mut kinds)?;
@@ -138,7 +138,7 @@ pub(super) fn biggest(
 }
 
 /// Adds a key to the statistics and prints it if it is the largest so far.
-fn note(kind: &mut Kind, key: &[u8], size: u64, measure: Measure, percent: f64) {
+fn note(kind: &mut TypeStats, key: &[u8], size: u64, measure: Measure, percent: f64) {
     kind.total += size;
     kind.count += 1;
     if size > kind.biggest {
@@ -148,7 +148,7 @@ fn note(kind: &mut Kind, key: &[u8], size: u64, measure: Measure, percent: f64) 
     }
 }
 
-fn report(kinds: &[Kind], progress: &Progress, measure: Measure) {
+fn report(kinds: &[TypeStats], progress: &Progress, measure: Measure) {
     for kind in kinds {
         if let Some(key) = &kind.key {
             let (name, size, unit) = (&kind.name, kind.biggest, measure.unit(kind));
@@ -170,7 +170,7 @@ fn report(kinds: &[Kind], progress: &Progress, measure: Measure) {
 }
 
 impl Measure {
-    fn unit(self, kind: &Kind) -> &'static str {
+    fn unit(self, kind: &TypeStats) -> &'static str {
         match self {
             Measure::Length => kind.unit,
             Measure::Memory { .. } => "bytes",
@@ -193,7 +193,7 @@ fn ask<'k>(
 fn types(
     session: &mut Session,
     keys: &[Vec<u8>],
-    kinds: &mut Vec<Kind>,
+    kinds: &mut Vec<TypeStats>,
 ) -> Result<Vec<Option<usize>>, String> {
     let replies = ask(session, keys.iter().map(|key| vec![&b"TYPE"[..], key]))?;
     let mut types = Vec::with_capacity(keys.len());
@@ -209,7 +209,7 @@ fn types(
         let known = kinds.iter().position(|kind| kind.name == name);
         types.push(known.or_else(|| {
             (name != "none").then(|| {
-                kinds.push(Kind::new(&name, "", "?"));
+                kinds.push(TypeStats::new(&name, "", "?"));
                 kinds.len() - 1
             })
         }));
@@ -221,7 +221,7 @@ fn sizes(
     session: &mut Session,
     keys: &[Vec<u8>],
     types: &[Option<usize>],
-    kinds: &[Kind],
+    kinds: &[TypeStats],
     measure: Measure,
 ) -> Result<Vec<u64>, String> {
     let samples = match measure {
@@ -263,7 +263,7 @@ pub(super) fn hottest(session: &mut Session, options: &Options) -> Result<(), St
     let mut progress = Progress::begin(session, "hot")?;
     // The hottest last.
     let mut hot: VecDeque<(u64, String)> = VecDeque::new();
-    let mut walk = Walk::new(options);
+    let mut walk = KeyScan::new(options);
     while let Some(keys) = walk.next(session)? {
         progress.step();
         let requests = keys.iter().map(|key| vec![&b"OBJECT"[..], b"FREQ", key]);

@@ -12,7 +12,7 @@ use wire::value::Value;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Sends a command, reconnecting until the server responds.
-pub(super) fn ask_patiently(session: &mut Session, words: &[&[u8]]) -> Value {
+pub(super) fn call_with_reconnect(session: &mut Session, words: &[&[u8]]) -> Value {
     let mut tries = 0;
     loop {
         if let Ok(reply) = session.call(words) {
@@ -38,14 +38,14 @@ pub(super) fn flush() {
 }
 
 #[derive(Default)]
-struct Figures {
+struct LatencyStats {
     least: u128,
     most: u128,
     total: u128,
     count: u128,
 }
 
-impl Figures {
+impl LatencyStats {
     fn add(&mut self, wait: Duration) {
         let wait = wait.as_millis();
         self.least = if self.count == 0 { wait } else { self.least.min(wait) };
@@ -55,7 +55,7 @@ impl Figures {
     }
 
     fn print(&self, style: Style) {
-        let Figures { least, most, total, count } = self;
+        let LatencyStats { least, most, total, count } = self;
         let mean = *total as f64 / *count as f64;
         match style {
             Style::Typed => {
@@ -78,10 +78,10 @@ pub(super) fn watch(session: &mut Session, options: &Options, history: bool) -> 
     let once = options.interval.unwrap_or(Duration::from_secs(1));
     let range = options.interval.unwrap_or(Duration::from_secs(15));
     let mut began = Instant::now();
-    let mut figures = Figures::default();
+    let mut figures = LatencyStats::default();
     loop {
         let asked = Instant::now();
-        ask_patiently(session, &[b"PING"]);
+        call_with_reconnect(session, &[b"PING"]);
         figures.add(asked.elapsed());
         let passed = began.elapsed();
         if style == Style::Typed {
@@ -95,7 +95,7 @@ pub(super) fn watch(session: &mut Session, options: &Options, history: bool) -> 
         }
         if history && passed > range {
             println!(" -- {:.2} seconds range", passed.as_secs_f64());
-            (began, figures) = (Instant::now(), Figures::default());
+            (began, figures) = (Instant::now(), LatencyStats::default());
         }
         sleep(PAUSE);
     }
@@ -151,7 +151,7 @@ pub(super) fn spectrum(session: &mut Session, options: &Options) -> Result<(), S
         let mut counts = [0u32; SPECTRUM.len() + 1];
         while began.elapsed() <= range {
             let asked = Instant::now();
-            ask_patiently(session, &[b"PING"]);
+            call_with_reconnect(session, &[b"PING"]);
             let wait = asked.elapsed().as_micros();
             counts[SPECTRUM.partition_point(|(most, _)| *most < wait)] += 1;
             sleep(PAUSE);

@@ -20,14 +20,16 @@ macro_rules! say {
     }};
 }
 
-mod cache;
+mod atomic_file;
 mod command;
 mod docs;
 mod interrupt;
 mod intrinsic;
 mod keys;
 mod latency;
+mod lru_test;
 mod options;
+mod pipe;
 mod print;
 mod prompt;
 mod replica;
@@ -36,8 +38,6 @@ mod screen;
 mod script;
 mod session;
 mod stat;
-mod transfer;
-mod whole_file;
 
 use command::Sender;
 use docs::Docs;
@@ -157,12 +157,12 @@ fn task(session: &mut Session, options: &Options) -> Result<bool, String> {
         Task::LatencyHistory => latency::watch(session, options, true)?,
         Task::LatencySpectrum => latency::spectrum(session, options)?,
         Task::Replica => {
-            replica::follow(session, false)
+            replica::print_stream(session, false)
                 .map_err(|error| format!("Error: {}", reason(&error)))?;
         }
-        Task::Snapshot(path) => replica::keep(session, path, false)?,
-        Task::Functions(path) => replica::keep(session, path, true)?,
-        Task::Pipe => return transfer::run(session, options.pipe_patience),
+        Task::Snapshot(path) => replica::download_rdb(session, path, false)?,
+        Task::Functions(path) => replica::download_rdb(session, path, true)?,
+        Task::Pipe => return pipe::run(session, options.pipe_timeout),
         Task::BigKeys => keys::biggest(session, options, Measure::Length)?,
         Task::BigMemory { samples } => {
             keys::biggest(session, options, Measure::Memory { samples: *samples })?;
@@ -170,7 +170,7 @@ fn task(session: &mut Session, options: &Options) -> Result<bool, String> {
         Task::HotKeys => keys::hottest(session, options)?,
         Task::Stat => stat::watch(session, options)?,
         Task::Scan => scan::list(session, options)?,
-        Task::Cache { keys } => cache::load(session, *keys, options)?,
+        Task::Cache { keys } => lru_test::load(session, *keys, options)?,
         Task::Help | Task::Version | Task::Intrinsic { .. } | Task::Script(_) | Task::Command => {}
     }
     Ok(true)

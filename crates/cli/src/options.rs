@@ -30,7 +30,7 @@ pub(super) struct Options {
     pub(super) pushes: bool,
     /// The key pattern for `--scan` and the other scanning modes.
     pub(super) pattern: Option<Vec<u8>>,
-    pub(super) pipe_patience: Duration,
+    pub(super) pipe_timeout: Duration,
     pub(super) monochrome: bool,
 }
 
@@ -144,7 +144,7 @@ const CLUSTER_WITH_VALUE: [&str; 11] = [
 ];
 
 /// redis-cli options that are not implemented, with the missing feature.
-const UNBUILT: [(&str, &str); 9] = [
+const UNIMPLEMENTED: [(&str, &str); 9] = [
     ("--tls", "TLS"),
     ("--sni", "TLS"),
     ("--cacert", "TLS"),
@@ -189,7 +189,7 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
                  the server's log"
             ));
         }
-        if let Some((_, part)) = UNBUILT.iter().find(|(known, _)| *known == name) {
+        if let Some((_, part)) = UNIMPLEMENTED.iter().find(|(known, _)| *known == name) {
             return Err(format!(
                 "{name} is not implemented: Holdfast's client does not support {part}"
             ));
@@ -247,7 +247,7 @@ impl Options {
             format: Format::new(if terminal { Style::Typed } else { Style::Raw }),
             pushes: terminal,
             pattern: None,
-            pipe_patience: Duration::from_secs(30),
+            pipe_timeout: Duration::from_secs(30),
             monochrome: false,
         }
     }
@@ -326,7 +326,7 @@ impl Options {
                 let wrong = "Invalid quoted string specified for --quoted-pattern.";
                 self.pattern = Some(unquoted(value).ok_or(wrong)?);
             }
-            "--pipe-timeout" => self.pipe_patience = Duration::from_secs(number(name, value)?),
+            "--pipe-timeout" => self.pipe_timeout = Duration::from_secs(number(name, value)?),
             "--show-pushes" => match value.first().map(u8::to_ascii_lowercase) {
                 Some(b'y') => self.pushes = true,
                 Some(b'n') => self.pushes = false,

@@ -31,7 +31,7 @@ pub(super) fn run(session: &mut Session, options: &Options) -> Result<(), String
         let preferences = Preferences::load();
         let docs = Docs::load(prompt.session);
         let mut terminal = Terminal::open(docs, preferences)?;
-        while let Some(line) = terminal.read(&place(prompt.session))? {
+        while let Some(line) = terminal.read(&prompt_text(prompt.session))? {
             if prompt.line(line.as_bytes(), Some(&mut terminal)).is_break() {
                 return Ok(());
             }
@@ -51,7 +51,7 @@ pub(super) fn run(session: &mut Session, options: &Options) -> Result<(), String
 }
 
 /// Where the next command goes: host, port, database, and whether it will be queued.
-fn place(session: &Session) -> String {
+fn prompt_text(session: &Session) -> String {
     if !session.is_connected() {
         return String::from("not connected> ");
     }
@@ -95,12 +95,12 @@ impl Prompt<'_> {
         if first.eq_ignore_ascii_case(b"quit") || first.eq_ignore_ascii_case(b"exit") {
             return Break(());
         }
-        self.obey(&words, command, repeat, terminal);
+        self.dispatch(&words, command, repeat, terminal);
         Continue(())
     }
 
     /// Runs built-in commands and sends all others to the server.
-    fn obey(
+    fn dispatch(
         &mut self,
         words: &[Vec<u8>],
         command: &[Vec<u8>],

@@ -1,9 +1,9 @@
 //! Acts as a replica: `--replica` prints the replication stream and `--rdb` saves the snapshot.
 
+use super::atomic_file::AtomicFile;
 use super::print::{Format, Style};
 use super::screen::Screen;
 use super::session::Session;
-use super::whole_file::WholeFile;
 use std::io::{self, Write};
 use std::path::Path;
 use tool_client::reason;
@@ -11,13 +11,13 @@ use tool_client::snapshot::{self, Size};
 use wire::value::Value;
 
 /// Prints the replication stream until the server closes it or the user interrupts.
-pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
+pub(super) fn print_stream(session: &mut Session, at_prompt: bool) -> io::Result<()> {
     if at_prompt {
         println!("Entering replica output mode...  (press Ctrl-C to quit)");
     } else {
-        tell(session, b"capa", b"eof")?;
+        replconf(session, b"capa", b"eof")?;
         // Without its keys the snapshot is short. Older servers have no such option.
-        tell(session, b"rdb-filter-only", b"")?;
+        replconf(session, b"rdb-filter-only", b"")?;
     }
     let connection = session.connection()?;
     let size = snapshot::request(connection)?;
@@ -48,7 +48,7 @@ pub(super) fn follow(session: &mut Session, at_prompt: bool) -> io::Result<()> {
 }
 
 /// Sends a REPLCONF option. Returns whether the server accepted it.
-fn tell(session: &mut Session, name: &[u8], value: &[u8]) -> io::Result<bool> {
+fn replconf(session: &mut Session, name: &[u8], value: &[u8]) -> io::Result<bool> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     warn!("sending REPLCONF {} {}", text(name), text(value));
     match session.call(&[b"REPLCONF", name, value])? {
@@ -62,11 +62,15 @@ fn tell(session: &mut Session, name: &[u8], value: &[u8]) -> io::Result<bool> {
 
 /// Fetches a snapshot into a file, or to standard output if that is `-`. `functions`: only the
 /// function libraries.
-pub(super) fn keep(session: &mut Session, path: &Path, functions: bool) -> Result<(), String> {
+pub(super) fn download_rdb(
+    session: &mut Session,
+    path: &Path,
+    functions: bool,
+) -> Result<(), String> {
     let at = |error: io::Error| format!("Error: {}", reason(&error));
-    tell(session, b"capa", b"eof").map_err(at)?;
-    tell(session, b"rdb-only", b"1").map_err(at)?;
-    if functions && !tell(session, b"rdb-filter-only", b"functions").map_err(at)? {
+    replconf(session, b"capa", b"eof").map_err(at)?;
+    replconf(session, b"rdb-only", b"1").map_err(at)?;
+    if functions && !replconf(session, b"rdb-filter-only", b"functions").map_err(at)? {
         return Err("Failed requesting functions only RDB from server, aborting".into());
     }
     let connection = session.connection().map_err(at)?;
@@ -84,9 +88,9 @@ pub(super) fn keep(session: &mut Session, path: &Path, functions: bool) -> Resul
         let mut out = Screen::new(None);
         snapshot::receive(connection, &size, &mut out).map_err(at)?
     } else {
-        let mut file = WholeFile::create(path).map_err(opening)?;
+        let mut file = AtomicFile::create(path).map_err(opening)?;
         let length = snapshot::receive(connection, &size, &mut file).map_err(at)?;
-        file.keep().map_err(|error| format!("Fail to fsync '{name}': {}", reason(&error)))?;
+        file.commit().map_err(|error| format!("Fail to fsync '{name}': {}", reason(&error)))?;
         length
     };
     match size {

@@ -16,7 +16,7 @@ use wire::value::Value;
 const COUNT: &[u8] = b"100";
 
 /// A SCAN iteration.
-pub(super) struct Walk<'o> {
+pub(super) struct KeyScan<'o> {
     options: &'o Options,
     cursor: Vec<u8>,
     /// Number of SCAN calls so far.
@@ -24,13 +24,13 @@ pub(super) struct Walk<'o> {
     stop: Arc<AtomicBool>,
 }
 
-impl<'o> Walk<'o> {
+impl<'o> KeyScan<'o> {
     /// Starts an iteration that Ctrl-C can stop early.
     pub(super) fn new(options: &'o Options) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         // Without it Ctrl-C ends the process at once, which is no harm.
         let _ = signal_hook::flag::register(SIGINT, Arc::clone(&stop));
-        Walk { options, cursor: b"0".to_vec(), steps: 0, stop }
+        KeyScan { options, cursor: b"0".to_vec(), steps: 0, stop }
     }
 
     /// The next keys; none at the end.
@@ -80,7 +80,7 @@ impl<'o> Walk<'o> {
 
 /// Prints all keys.
 pub(super) fn list(session: &mut Session, options: &Options) -> Result<(), String> {
-    let mut walk = Walk::new(options);
+    let mut walk = KeyScan::new(options);
     let mut out = Screen::new(None);
     let mut line = Vec::new();
     while let Some(keys) = walk.next(session)? {

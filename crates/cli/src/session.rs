@@ -23,7 +23,7 @@ pub(super) struct Session {
     /// The database that the connection is in.
     pub(super) selected: i32,
     /// Authentication succeeded, but selecting the requested database failed.
-    pub(super) astray: bool,
+    pub(super) wrong_database: bool,
     /// The database that was selected before MULTI.
     pub(super) before_multi: Option<i32>,
     pub(super) interrupt: Option<Interrupt>,
@@ -39,7 +39,7 @@ impl Session {
             home,
             connection: None,
             selected: 0,
-            astray: false,
+            wrong_database: false,
             before_multi: None,
             interrupt: None,
         }
@@ -52,7 +52,7 @@ impl Session {
     /// Reconnects, authenticates and restores the session. Returns whether every step succeeded. As
     /// in redis-cli, failures go to standard error and the connection stays open.
     pub(super) fn connect(&mut self) -> Result<bool, String> {
-        self.hang_up();
+        self.disconnect();
         let opened = self.connector.open(self.target.endpoint());
         let mut connection = opened.map_err(|error| error.to_string())?;
         connection.clear_timeout().map_err(|error| connection.broken(error).to_string())?;
@@ -95,12 +95,12 @@ impl Session {
         }
         let number = wanted.to_string();
         let reply = self.call(&[b"SELECT", number.as_bytes()])?;
-        self.astray = false;
+        self.wrong_database = false;
         match ErrorReply::of(&reply) {
             // Already reported, or reported in the reply to the command.
             Some(error) if error.code() == Code::NoAuth => return Ok(false),
             Some(error) => {
-                self.astray = true;
+                self.wrong_database = true;
                 warn!("SELECT {number} failed: {error}");
                 return Ok(false);
             }
@@ -125,10 +125,10 @@ impl Session {
     }
 
     /// Drops the connection and its state.
-    pub(super) fn hang_up(&mut self) {
+    pub(super) fn disconnect(&mut self) {
         self.connection = None;
         self.selected = 0;
-        self.astray = false;
+        self.wrong_database = false;
         self.before_multi = None;
     }
 
@@ -146,7 +146,7 @@ impl Session {
     pub(super) fn go(&mut self, host: String, port: u16) {
         (self.target.host, self.target.port) = (host, port);
         self.target.socket = None;
-        self.hang_up();
+        self.disconnect();
     }
 
     /// Switches back to the server that the user named.

@@ -1,6 +1,6 @@
 //! `--stat`: prints server statistics continuously.
 
-use super::latency::{ask_patiently, flush};
+use super::latency::{call_with_reconnect, flush};
 use super::options::Options;
 use super::session::Session;
 use std::thread::sleep;
@@ -12,7 +12,7 @@ pub(super) fn watch(session: &mut Session, options: &Options) -> Result<(), Stri
     let pause = options.interval.unwrap_or(Duration::from_secs(1));
     let mut requests = None;
     for number in 0u64.. {
-        let info = match ask_patiently(session, &[b"INFO"]) {
+        let info = match call_with_reconnect(session, &[b"INFO"]) {
             Value::Error(text) => return Err(format!("ERROR: {}", String::from_utf8_lossy(&text))),
             reply => String::from_utf8_lossy(reply.as_bytes().unwrap_or_default()).into_owned(),
         };

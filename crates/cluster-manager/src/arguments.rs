@@ -1,7 +1,7 @@
 //! The command line of `holdfast cluster`, `redis-cli --cluster` and `redis-trib.rb`: a subcommand,
 //! its arguments, and options in any position, as `--name` or `--cluster-name`.
 
-use super::numbers::{count, decimal, whole};
+use super::numbers::{count, decimal, integer};
 use crate::error::{Error, Result};
 use admin::Address;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use tool_client::{ConnectionOptions, Credentials, password};
 
 /// A parsed command line.
 #[derive(Debug)]
-pub(crate) struct Order {
-    pub(super) verb: String,
+pub(crate) struct CommandLine {
+    pub(super) subcommand: String,
     /// The positional arguments after the subcommand.
     pub(super) words: Vec<String>,
     pub(super) options: Options,
@@ -25,12 +25,12 @@ pub(crate) struct Options {
     pub(super) slave: bool,
     pub(super) master_id: Option<String>,
     pub(super) search_owners: bool,
-    pub(super) despite_silent: bool,
+    pub(super) fix_with_unreachable: bool,
     pub(super) only: Option<Only>,
     pub(super) transfer: Transfer,
     pub(super) balance: Balance,
     pub(super) access: Access,
-    pub(super) manner: Manner,
+    pub(super) output: OutputOptions,
     /// `-x`: read the last argument from standard input.
     from_input: bool,
 }
@@ -126,7 +126,7 @@ impl Access {
 
 /// The options for prompts and output.
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Manner {
+pub(super) struct OutputOptions {
     /// Answer yes to all prompts.
     pub(super) yes: bool,
     /// Print the plan without executing it.
@@ -137,18 +137,19 @@ pub(super) struct Manner {
 }
 
 /// The maximum number of keys per MIGRATE: a node rejects more than a million arguments.
-const MOST_KEYS: usize = 1_000_000;
+const MAX_PIPELINE_KEYS: usize = 1_000_000;
 
 const WRONG_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
                              120.0.0.1:7000) or space separated IP and port (ie. 120.0.0.1 7000)";
 pub(super) const WRONG_COUNT: &str =
     "[ERR] Wrong number of arguments for specified --cluster sub command";
 
-impl Order {
+impl CommandLine {
     /// Parses the arguments. The first that is not an option is the subcommand.
-    pub(crate) fn read(args: &[String]) -> Result<Order> {
-        let mut order = Order { verb: String::new(), words: vec![], options: Options::default() };
-        order.options.manner.yes = env::var_os("REDISCLI_CLUSTER_YES").is_some_and(|v| v == "1");
+    pub(crate) fn read(args: &[String]) -> Result<CommandLine> {
+        let mut order =
+            CommandLine { subcommand: String::new(), words: vec![], options: Options::default() };
+        order.options.output.yes = env::var_os("REDISCLI_CLUSTER_YES").is_some_and(|v| v == "1");
         let mut rest = args.iter().peekable();
         while let Some(word) = rest.next() {
             if word.starts_with('-') && word.len() > 1 {
@@ -161,12 +162,12 @@ impl Order {
                     continue;
                 }
                 // The command that `call` forwards may have arguments that start with a dash.
-                if order.verb != "call" || order.words.len() < 2 {
+                if order.subcommand != "call" || order.words.len() < 2 {
                     return Err(unknown(word).into());
                 }
             }
-            match order.verb.is_empty() {
-                true => order.verb = word.clone(),
+            match order.subcommand.is_empty() {
+                true => order.subcommand = word.clone(),
                 false => order.words.push(word.clone()),
             }
         }
@@ -228,13 +229,13 @@ fn option(
     }
     let Some(name) = unprefixed.strip_prefix("--") else { return short(options, word, value) };
     let (transfer, balance) = (&mut options.transfer, &mut options.balance);
-    let (access, manner) = (&mut options.access, &mut options.manner);
+    let (access, manner) = (&mut options.access, &mut options.output);
     match name {
         "replicas" => options.replicas = count(word, &value()?)?,
         "slave" | "replica" => options.slave = true,
         "master-id" | "primary-id" => options.master_id = Some(value()?),
         "search-multiple-owners" => options.search_owners = true,
-        "fix-with-unreachable-masters" => options.despite_silent = true,
+        "fix-with-unreachable-masters" => options.fix_with_unreachable = true,
         "only-masters" | "only-primaries" => options.only = Some(Only::Primaries),
         "only-replicas" => options.only = Some(Only::Replicas),
         "from" => transfer.from = Some(value()?),
@@ -242,8 +243,8 @@ fn option(
         // Zero means to prompt for the number.
         "slots" => transfer.slots = Some(count(word, &value()?)?).filter(|slots| *slots > 0),
         // For a timeout of zero or less, MIGRATE uses its default.
-        "timeout" => transfer.timeout_ms = whole(word, &value()?, i64::MIN)?.max(0) as u64,
-        "pipeline" => transfer.pipeline = count(word, &value()?)?.clamp(1, MOST_KEYS),
+        "timeout" => transfer.timeout_ms = integer(word, &value()?, i64::MIN)?.max(0) as u64,
+        "pipeline" => transfer.pipeline = count(word, &value()?)?.clamp(1, MAX_PIPELINE_KEYS),
         "proxy" => transfer.proxies.extend(value()?.split(',').map(|at| at.trim().to_string())),
         "copy" => transfer.copy = true,
         "replace" => transfer.replace = true,
@@ -290,9 +291,9 @@ fn short(
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Result<Order, String> {
+    fn read(line: &str) -> Result<CommandLine, String> {
         let words: Vec<String> = line.split(' ').map(String::from).collect();
-        Order::read(&words).map_err(|error| error.to_string())
+        CommandLine::read(&words).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -303,9 +304,13 @@ mod tests {
             "-a secret --cluster-yes create --cluster-replicas 1 a:1 b:2",
         ] {
             let order = read(line).unwrap();
-            assert_eq!((order.verb.as_str(), order.options.replicas), ("create", 1), "{line}");
+            assert_eq!(
+                (order.subcommand.as_str(), order.options.replicas),
+                ("create", 1),
+                "{line}"
+            );
             assert_eq!(order.words, ["a:1", "b:2"], "{line}");
-            assert!(order.options.manner.yes, "{line}");
+            assert!(order.options.output.yes, "{line}");
         }
         let order = read("add-node --slave --master-id ab 127.0.0.1:7007 127.0.0.1:7000").unwrap();
         assert!(order.options.slave && order.options.master_id.as_deref() == Some("ab"));

@@ -1,7 +1,7 @@
 //! `backup`: saves an RDB snapshot of every primary, and the slot ownership, in a directory.
 
 use super::arguments::address;
-use super::{Desk, SETTLE, look};
+use super::{Context, SETTLE_TIMEOUT, inspect};
 use crate::error::{Error, Result};
 use admin::json;
 use admin::{Node, text};
@@ -13,39 +13,39 @@ use tool_client::reason;
 use tool_client::snapshot;
 
 /// How long a node may be silent while it makes its snapshot.
-const PATIENCE: Duration = Duration::from_secs(600);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Backs the cluster up into a directory.
-pub(super) fn run(desk: &mut Desk<'_>, [seed, folder]: [&str; 2]) -> Result<bool> {
-    let picture = desk.session.settled(&address(seed)?, SETTLE / 4)?;
-    look::show_silent(desk, &picture);
-    let problems = look::examine(desk, &picture, false);
+pub(super) fn run(desk: &mut Context<'_>, [seed, folder]: [&str; 2]) -> Result<bool> {
+    let picture = desk.session.settled_topology(&address(seed)?, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(desk, &picture);
+    let problems = inspect::examine(desk, &picture, false);
     let folder = Path::new(folder);
     fs::create_dir_all(folder).map_err(|error| named(folder, &error))?;
     for node in picture.primaries() {
-        desk.talk.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
-        if desk.options.manner.dry_run {
+        desk.console.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
+        if desk.options.output.dry_run {
             continue;
         }
         let name = format!("redis-node-{}-{}-{}.rdb", node.host, node.port, node.id);
         let bytes = save(desk, node, &folder.join(&name))?;
-        desk.talk.line(format!("    {bytes} bytes in {name}"));
+        desk.console.line(format!("    {bytes} bytes in {name}"));
     }
-    if desk.options.manner.dry_run {
+    if desk.options.output.dry_run {
         return Ok(true);
     }
     let path = folder.join("nodes.json");
-    desk.talk.line(format!("Saving cluster configuration to: {}", path.display()));
+    desk.console.line(format!("Saving cluster configuration to: {}", path.display()));
     let nodes = json::backup(&picture, problems.len());
     fs::write(&path, nodes).map_err(|error| named(&path, &error))?;
     if !problems.is_empty() {
-        desk.talk.line(
+        desk.console.line(
             "*** Cluster seems to have some problems, please be aware of it if you're going to \
              restore this backup.",
         );
     }
-    desk.talk.line(format!("[OK] Backup created into: {}", folder.display()));
-    desk.result(|| json::picture(&picture, &problems));
+    desk.console.line(format!("[OK] Backup created into: {}", folder.display()));
+    desk.result(|| json::topology(&picture, &problems));
     Ok(true)
 }
 
@@ -54,14 +54,14 @@ fn named(path: &Path, error: &io::Error) -> Error {
 }
 
 /// Downloads a snapshot as a replica would. Returns its size in bytes.
-fn save(desk: &Desk<'_>, node: &Node, path: &Path) -> Result<u64> {
+fn save(desk: &Context<'_>, node: &Node, path: &Path) -> Result<u64> {
     let mut link = desk.session.connect(&node.address())?;
     // Spares the primary from buffering a replication stream. Older servers lack this option.
     let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
     let at = |error: io::Error| {
         Error::Finding(format!("[ERR] {}: {}", text(&node.address()), reason(&error)))
     };
-    link.set_timeout(PATIENCE).map_err(at)?;
+    link.set_timeout(SNAPSHOT_TIMEOUT).map_err(at)?;
     let fresh = path.with_extension("rdb.part");
     let mut file = File::create(&fresh).map_err(|error| named(&fresh, &error))?;
     let size = snapshot::request(&mut link).map_err(at)?;

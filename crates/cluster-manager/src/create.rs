@@ -2,21 +2,21 @@
 
 use super::arguments::{WRONG_COUNT, address};
 use super::session::{Session, resolved};
-use super::{Desk, look};
+use super::{Context, inspect};
 use crate::error::{Error, Result};
 use admin::create::Plan;
-use admin::{Address, Member, Picture, Slots, text};
+use admin::{Address, Member, Slots, Topology, text};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tool_client::wait_until;
 
 /// How long the nodes may take to discover each other.
-pub(super) const JOIN: Duration = Duration::from_secs(20);
+pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long they may take to agree on slot ownership.
-const AGREE: Duration = Duration::from_secs(30);
+const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates a cluster from the given addresses. Returns whether it passes the final check.
-pub(super) fn run(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
+pub(super) fn run(desk: &mut Context<'_>, words: &[String]) -> Result<bool> {
     if words.len() < 2 {
         return Err(WRONG_COUNT.into());
     }
@@ -24,33 +24,33 @@ pub(super) fn run(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
     let nodes = words.iter().map(|word| address(word).map_err(|_| wrong(word)));
     let nodes: Vec<Address> = nodes.collect::<Result<_>>()?;
     let plan = Plan::new(&nodes, desk.options.replicas).map_err(Error::Finding)?;
-    let mut picture = Picture::default();
+    let mut picture = Topology::default();
     for node in &nodes {
-        let mut member = desk.session.first(node)?;
+        let mut member = desk.session.seed_member(node)?;
         must_be_empty(&mut desk.session, node, &member)?;
         // Keep the address that the operator gave.
         (member.node.host, member.node.port) = node.clone();
         picture.members.push(member);
     }
     show(desk, &plan, picture);
-    if desk.options.manner.dry_run {
+    if desk.options.output.dry_run {
         desk.result(|| plan_json(&plan));
         return Ok(true);
     }
-    if !desk.talk.accept("Can I set the above configuration?")? {
+    if !desk.console.accept("Can I set the above configuration?")? {
         return Err(Error::from("Nothing was changed."));
     }
-    let talk = &desk.talk;
+    let talk = &desk.console;
     form(&mut desk.session, &plan, |line| talk.line(line))?;
-    let picture = desk.session.settled(&plan.primaries[0].0, AGREE)?;
-    let problems = look::examine(desk, &picture, false);
-    desk.result(|| admin::json::picture(&picture, &problems));
+    let picture = desk.session.settled_topology(&plan.primaries[0].0, AGREE_TIMEOUT)?;
+    let problems = inspect::examine(desk, &picture, false);
+    desk.result(|| admin::json::topology(&picture, &problems));
     Ok(problems.is_empty())
 }
 
 /// Shows the plan; `picture` has the nodes as they are now.
-fn show(desk: &Desk<'_>, plan: &Plan, mut picture: Picture) {
-    let talk = &desk.talk;
+fn show(desk: &Context<'_>, plan: &Plan, mut picture: Topology) {
+    let talk = &desk.console;
     let count = picture.members.len();
     talk.line(format!(">>> Performing hash slots allocation on {count} nodes..."));
     for (i, (_, (first, last))) in plan.primaries.iter().enumerate() {
@@ -80,7 +80,7 @@ fn show(desk: &Desk<'_>, plan: &Plan, mut picture: Picture) {
             talk.line(format!("   replicates {}", id.unwrap_or_default()));
             continue;
         }
-        talk.line(look::shown(&Picture::default(), &member.node, ""));
+        talk.line(inspect::format_node(&Topology::default(), &member.node, ""));
     }
 }
 
@@ -102,7 +102,7 @@ fn plan_json(plan: &Plan) -> Value {
 
 /// Refuses a node that holds data or knows others.
 pub(super) fn must_be_empty(session: &mut Session, node: &Address, member: &Member) -> Result<()> {
-    let keys = session.say(node, &["DBSIZE"])?;
+    let keys = session.query_text(node, &["DBSIZE"])?;
     if member.others.is_empty() && member.node.slots.is_empty() && keys == "0" {
         return Ok(());
     }
@@ -119,7 +119,7 @@ pub(super) fn form(session: &mut Session, plan: &Plan, mut tell: impl FnMut(&str
     if result.is_err() {
         for node in plan.addresses() {
             // A node that is unreachable now was not changed either.
-            let _ = session.say(node, &["CLUSTER", "RESET", "SOFT"]);
+            let _ = session.query_text(node, &["CLUSTER", "RESET", "SOFT"]);
         }
         tell("*** The nodes are empty again.");
     }
@@ -132,7 +132,7 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
     tell(">>> Assign a different config epoch to each node");
     for (i, node) in all.iter().enumerate() {
         // It has one already if it was in a cluster before.
-        let _ = session.say(node, &["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()]);
+        let _ = session.query_text(node, &["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()]);
     }
     tell(">>> Sending CLUSTER MEET messages to join the cluster");
     let first = session.member(&all[0])?.node;
@@ -143,22 +143,22 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
         words.push(&bus);
     }
     for node in &all[1..] {
-        session.say(node, &words)?;
+        session.query_text(node, &words)?;
     }
     tell("Waiting for the cluster to join");
-    wait_joined(session, &all, &[], JOIN)?;
+    wait_joined(session, &all, &[], JOIN_TIMEOUT)?;
     for (node, (first, last)) in &plan.primaries {
         let slots: Vec<String> = (*first..=*last).map(|slot| slot.to_string()).collect();
         let words = ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str));
-        session.say(node, &words.collect::<Vec<_>>())?;
+        session.query_text(node, &words.collect::<Vec<_>>())?;
     }
     for (node, index) in &plan.replicas {
-        let id = session.say(&plan.primaries[*index].0, &["CLUSTER", "MYID"])?;
-        session.say(node, &["CLUSTER", "REPLICATE", &id])?;
+        let id = session.query_text(&plan.primaries[*index].0, &["CLUSTER", "MYID"])?;
+        session.query_text(node, &["CLUSTER", "REPLICATE", &id])?;
     }
     tell(">>> Nodes configuration updated");
     let mut last = String::new();
-    let agreed = wait_until(AGREE, || {
+    let agreed = wait_until(AGREE_TIMEOUT, || {
         let serving = serving(session, &all);
         last = serving.as_ref().err().map(Error::to_string).unwrap_or_default();
         matches!(serving, Ok(true))
@@ -173,7 +173,7 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
 
 /// Whether all nodes agree on slot ownership and report `cluster_state:ok`.
 fn serving(session: &mut Session, nodes: &[Address]) -> Result<bool> {
-    let picture = session.picture(&nodes[0])?;
+    let picture = session.topology(&nodes[0])?;
     let whole = picture.members.len() == nodes.len() && picture.covered() == Slots::all();
     if !whole || !picture.agrees() {
         return Ok(false);
@@ -193,13 +193,13 @@ pub(super) fn wait_joined(
     down: &[admin::Node],
     timeout: Duration,
 ) -> Result<()> {
-    let mut seen: Result<Picture> = Err(Error::from("no node was asked"));
+    let mut seen: Result<Topology> = Err(Error::from("no node was asked"));
     let done = wait_until(timeout, || {
         seen = nodes
             .iter()
             .map(|node| session.member(node).map(|member| member.without(down)))
             .collect::<Result<_>>()
-            .map(|members: Vec<Member>| Picture { members, silent: Vec::new() });
+            .map(|members: Vec<Member>| Topology { members, unreachable_nodes: Vec::new() });
         matches!(&seen, Ok(picture) if picture.joined())
     });
     if done {

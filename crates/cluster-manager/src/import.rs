@@ -2,9 +2,9 @@
 
 use super::arguments::{Options, address};
 use super::session::Session;
-use super::{Desk, SETTLE, look, session};
+use super::{Context, SETTLE_TIMEOUT, inspect, session};
 use crate::error::{Error, Result};
-use admin::{Address, Picture};
+use admin::{Address, Topology};
 use serde_json::json;
 use std::time::Duration;
 use tool_client::Connection;
@@ -13,10 +13,10 @@ use wire::slot::slot;
 use wire::value::Value;
 
 /// Added to MIGRATE's own timeout, which only limits idle time.
-const LONG: Duration = Duration::from_secs(600);
+const MIGRATE_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Moves or copies all keys of database 0.
-pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
+pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     let from = from(desk.options)?;
     if from.contains(',') || std::path::Path::new(from).is_file() {
         return Err(Error::from(
@@ -28,8 +28,8 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
         "[ERR] Invalid --cluster-from host. You need to pass a valid address (ie. 120.0.0.1:7000)."
     })?;
     let (from_text, seed_text) = (admin::text(&from), admin::text(seed));
-    desk.talk.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
-    let picture = sound_picture(desk, seed)?;
+    desk.console.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
+    let picture = checked_topology(desk, seed)?;
     let source = session::connector(desk.options.access.source.clone()).connect(&from);
     let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
     let mut say = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
@@ -37,8 +37,8 @@ pub(super) fn run(desk: &mut Desk<'_>, seed: &Address) -> Result<bool> {
         return Err(Error::finding("[ERR] The source node should not be a cluster node."));
     }
     let size = say(&["DBSIZE"])?;
-    desk.talk.line(format!("*** Importing {size} keys from DB 0"));
-    if desk.options.manner.dry_run {
+    desk.console.line(format!("*** Importing {size} keys from DB 0"));
+    if desk.options.output.dry_run {
         return Ok(true);
     }
     let owners = owners(&desk.session, &picture);
@@ -56,17 +56,17 @@ pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
 }
 
 /// Loads the topology, and fails if the cluster check finds a problem.
-pub(super) fn sound_picture(desk: &mut Desk<'_>, seed: &Address) -> Result<Picture> {
-    let picture = desk.session.settled(seed, SETTLE / 4)?;
-    look::show_silent(desk, &picture);
-    if !look::examine(desk, &picture, false).is_empty() {
+pub(super) fn checked_topology(desk: &mut Context<'_>, seed: &Address) -> Result<Topology> {
+    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(desk, &picture);
+    if !inspect::examine(desk, &picture, false).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before importing"));
     }
     Ok(picture)
 }
 
 struct Import<'i, 'd, 'o> {
-    desk: &'i Desk<'d>,
+    desk: &'i Context<'d>,
     /// The owner of each slot.
     owners: &'o [Option<Address>],
     source: Connection,
@@ -102,7 +102,7 @@ impl Import<'_, '_, '_> {
 
     fn one(&mut self, key: &[u8], to: &Address) -> Result<()> {
         let name = String::from_utf8_lossy(key);
-        self.desk.talk.part(&format!("Migrating {name} to {}: ", admin::text(to)));
+        self.desk.console.part(&format!("Migrating {name} to {}: ", admin::text(to)));
         let options = self.desk.options;
         let (port, timeout) = (to.1.to_string(), options.transfer.timeout_ms.to_string());
         let mut words: Vec<&[u8]> =
@@ -115,10 +115,10 @@ impl Import<'_, '_, '_> {
         }
         words.extend(options.access.for_migrate());
         self.source
-            .set_timeout(Duration::from_millis(options.transfer.timeout_ms) + LONG)
+            .set_timeout(Duration::from_millis(options.transfer.timeout_ms) + MIGRATE_EXTRA_TIMEOUT)
             .map_err(|error| error.to_string())?;
         let result = self.call(&words);
-        self.desk.talk.line(if result.is_ok() { "OK" } else { "" });
+        self.desk.console.line(if result.is_ok() { "OK" } else { "" });
         result?;
         self.moved += 1;
         Ok(())
@@ -134,7 +134,7 @@ fn failed(source: &str, error: &tool_client::Error) -> Error {
 }
 
 /// The announced address of each slot's owner.
-fn owners(session: &Session, picture: &Picture) -> Vec<Option<Address>> {
+fn owners(session: &Session, picture: &Topology) -> Vec<Option<Address>> {
     let mut out = vec![None; wire::slot::SLOTS];
     for node in picture.primaries() {
         for slot in node.slots.iter() {

@@ -6,37 +6,37 @@
 
 mod arguments;
 mod backup;
-mod carry;
+mod console;
 mod create;
 mod error;
+mod executor;
 mod fix;
 mod import;
-mod look;
+mod inspect;
+mod live_import;
 mod members;
-mod move_in;
 mod nodes;
 mod numbers;
 mod rebalance;
 mod reshard;
 mod session;
-mod slots;
-mod talk;
+mod slot_mover;
 
 use admin::Address;
 use admin::create::Plan;
-use arguments::{Options, Order};
-use carry::Carrier;
+use arguments::{CommandLine, Options};
+use console::Console;
 use error::Result;
+use executor::Executor;
 use session::Session;
 use std::process::ExitCode;
 use std::time::Duration;
-use talk::Talk;
 use tool_client::Credentials;
 
 pub use error::Error;
 
 /// How long nodes may take to agree after a change.
-const SETTLE: Duration = Duration::from_secs(10);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const USAGE: &str = "\
 Cluster Manager Commands:
@@ -111,7 +111,7 @@ pub fn main(args: &[String]) -> ExitCode {
         print!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    match Order::read(args).and_then(|order| run(&order)) {
+    match CommandLine::read(args).and_then(|order| run(&order)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -124,18 +124,18 @@ pub fn main(args: &[String]) -> ExitCode {
     }
 }
 
-fn run(order: &Order) -> Result<bool> {
+fn run(order: &CommandLine) -> Result<bool> {
     let options = &order.options;
-    let mut desk = Desk {
+    let mut desk = Context {
         options,
-        talk: Talk::new(options.manner),
+        console: Console::new(options.output),
         session: Session::new(options.access.nodes.clone()),
         left: Vec::new(),
     };
-    match order.verb.as_str() {
+    match order.subcommand.as_str() {
         "create" => create::run(&mut desk, &order.words),
-        "check" => look::check(&mut desk, &order.node()?),
-        "info" => look::info(&mut desk, &order.node()?),
+        "check" => inspect::check(&mut desk, &order.node()?),
+        "info" => inspect::info(&mut desk, &order.node()?),
         "fix" => fix::run(&mut desk, &order.node()?),
         "reshard" => reshard::run(&mut desk, &order.node()?),
         "rebalance" => rebalance::run(&mut desk, &order.node()?),
@@ -143,7 +143,9 @@ fn run(order: &Order) -> Result<bool> {
         "del-node" | "del_node" => members::remove(&mut desk, order.words()?),
         "call" => nodes::call(&mut desk, &order.words),
         "set-timeout" => nodes::set_timeout(&mut desk, order.words()?),
-        "import" if !options.transfer.proxies.is_empty() => move_in::run(&mut desk, &order.node()?),
+        "import" if !options.transfer.proxies.is_empty() => {
+            live_import::run(&mut desk, &order.node()?)
+        }
         "import" => import::run(&mut desk, &order.node()?),
         "backup" => backup::run(&mut desk, order.words()?),
         "" => Err(format!("A subcommand is missing.\n{USAGE}").into()),
@@ -155,7 +157,7 @@ fn run(order: &Order) -> Result<bool> {
 pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> {
     let mut session = Session::new(credentials);
     for node in plan.addresses() {
-        let member = session.first(node)?;
+        let member = session.seed_member(node)?;
         create::must_be_empty(&mut session, node, &member)?;
     }
     Ok(())
@@ -167,20 +169,20 @@ pub fn form(plan: &Plan, credentials: Option<Credentials>, tell: impl FnMut(&str
 }
 
 /// The options, console and connections that every subcommand uses.
-struct Desk<'o> {
+struct Context<'o> {
     options: &'o Options,
-    talk: Talk,
+    console: Console,
     session: Session,
     /// Conflicting keys that a repair has left on nodes that do not serve them.
     left: Vec<String>,
 }
 
-impl Desk<'_> {
+impl Context<'_> {
     /// Creates an executor for a plan's steps.
-    fn carrier(&mut self) -> Carrier<'_> {
-        Carrier {
+    fn executor(&mut self) -> Executor<'_> {
+        Executor {
             session: &mut self.session,
-            talk: &self.talk,
+            talk: &self.console,
             options: self.options,
             keys: 0,
             dots: false,
@@ -190,7 +192,7 @@ impl Desk<'_> {
 
     /// Prints the result as JSON, if `--cluster-json` was given.
     fn result(&self, json: impl FnOnce() -> serde_json::Value) {
-        if self.options.manner.json {
+        if self.options.output.json {
             println!("{}", json());
         }
     }
@@ -198,6 +200,6 @@ impl Desk<'_> {
     /// Waits until gossip has made all nodes agree after a change.
     fn settle(&mut self, seed: &Address) {
         // The next command reports any unreachable node.
-        let _ = self.session.settled(seed, SETTLE);
+        let _ = self.session.settled_topology(seed, SETTLE_TIMEOUT);
     }
 }

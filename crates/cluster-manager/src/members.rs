@@ -1,30 +1,30 @@
 //! `add-node` and `del-node`.
 
 use super::arguments::address;
-use super::create::{JOIN, wait_joined};
+use super::create::{JOIN_TIMEOUT, wait_joined};
 use super::session::resolved;
-use super::{Desk, SETTLE, fix, look};
+use super::{Context, SETTLE_TIMEOUT, fix, inspect};
 use crate::error::{Error, Result};
 use admin::members::{self, Role};
-use admin::{Address, Node, Picture, text};
+use admin::{Address, Node, Topology, text};
 use serde_json::json;
 use std::time::Duration;
 use tool_client::wait_until;
 use wire::value::Value;
 
 /// How long gossip should take to spread a new node, unless nodes are ignoring it.
-const SOON: Duration = Duration::from_secs(4);
+const GOSSIP_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a new node may take to know that the cluster serves.
-const SERVES: Duration = Duration::from_secs(10);
+const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Adds an empty node, as a primary without slots or as a replica.
-pub(super) fn add(desk: &mut Desk<'_>, [new, existing]: [&str; 2]) -> Result<bool> {
+pub(super) fn add(desk: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bool> {
     let (new, seed) = (address(new)?, address(existing)?);
     let (new_text, seed_text) = (text(&new), text(&seed));
-    desk.talk.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
-    let picture = desk.session.settled(&seed, SETTLE / 4)?;
-    look::show_silent(desk, &picture);
-    if !look::examine(desk, &picture, false).is_empty() {
+    desk.console.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
+    let picture = desk.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(desk, &picture);
+    if !inspect::examine(desk, &picture, false).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before adding nodes"));
     }
     let role = match (&desk.options.master_id, desk.options.slave) {
@@ -32,11 +32,11 @@ pub(super) fn add(desk: &mut Desk<'_>, [new, existing]: [&str; 2]) -> Result<boo
         (None, true) => Role::Replica,
         (None, false) => Role::Primary,
     };
-    let primary = members::to_follow(&picture, &role).map_err(Error::Finding)?;
+    let primary = members::primary_for(&picture, &role).map_err(Error::Finding)?;
     if let (Some(node), Role::Replica) = (primary, &role) {
-        desk.talk.line(format!("Automatically selected master {}", text(&node.address())));
+        desk.console.line(format!("Automatically selected master {}", text(&node.address())));
     }
-    let member = desk.session.first(&new).map_err(|error| match error {
+    let member = desk.session.seed_member(&new).map_err(|error| match error {
         Error::Request(tool_client::Error::Connect(..)) => {
             eprintln!("{error}");
             Error::Finding(format!("[ERR] Sorry, can't connect to node {new_text}"))
@@ -44,23 +44,23 @@ pub(super) fn add(desk: &mut Desk<'_>, [new, existing]: [&str; 2]) -> Result<boo
         _ => error,
     })?;
     super::create::must_be_empty(&mut desk.session, &new, &member)?;
-    if desk.options.manner.dry_run {
+    if desk.options.output.dry_run {
         desk.result(|| added(&member.node, primary));
         return Ok(true);
     }
     if primary.is_none() {
         functions(desk, &seed, &new)?;
     }
-    desk.talk
+    desk.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
     let result = join(desk, &picture, &new, primary);
     if let Err(error) = result {
-        withdraw(desk, &picture, &new, &member.node.id);
+        undo_join(desk, &picture, &new, &member.node.id);
         return Err(error);
     }
     // Until then it would refuse keys.
-    wait_until(SERVES, || desk.session.is_serving(&new).unwrap_or(false));
-    desk.talk.line("[OK] New node added correctly.");
+    wait_until(SERVING_TIMEOUT, || desk.session.is_serving(&new).unwrap_or(false));
+    desk.console.line("[OK] New node added correctly.");
     desk.result(|| added(&member.node, primary));
     Ok(true)
 }
@@ -70,8 +70,8 @@ fn added(node: &Node, primary: Option<&Node>) -> serde_json::Value {
 }
 
 /// Copies the cluster's function libraries to a new primary; slot migration does not.
-fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
-    desk.talk.line(">>> Getting functions from cluster");
+fn functions(desk: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> {
+    desk.console.line(">>> Getting functions from cluster");
     let dump = match desk.session.call(seed, &[b"FUNCTION", b"DUMP"], None)? {
         Value::Bulk(dump) => dump,
         other => {
@@ -79,7 +79,7 @@ fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
                 Value::Error(text) => String::from_utf8_lossy(&text).into_owned(),
                 other => format!("{other:?}"),
             };
-            desk.talk.line(format!(
+            desk.console.line(format!(
                 ">>> Failed retrieving Functions from the cluster, skip this step as Redis version \
                  do not support function command (error = '{why}')"
             ));
@@ -87,13 +87,14 @@ fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
         }
     };
     let at = text(new);
-    desk.talk.line(format!(">>> Send FUNCTION LIST to {at} to verify there is no functions in it"));
+    desk.console
+        .line(format!(">>> Send FUNCTION LIST to {at} to verify there is no functions in it"));
     match desk.session.call(new, &[b"FUNCTION", b"LIST"], None)? {
         Value::Array(list) if list.is_empty() => {}
         Value::Error(error) => {
             // The node does not support functions, which matters only if the cluster has any.
             let error = String::from_utf8_lossy(&error).into_owned();
-            desk.talk.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
+            desk.console.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
             return Ok(());
         }
         _ => {
@@ -103,7 +104,7 @@ fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
             ));
         }
     }
-    desk.talk.line(format!(">>> Send FUNCTION RESTORE to {at}"));
+    desk.console.line(format!(">>> Send FUNCTION RESTORE to {at}"));
     match desk.session.call(new, &[b"FUNCTION", b"RESTORE", &dump], None)? {
         Value::Error(error) => Err(Error::Finding(format!(
             ">>> Failed loading functions to the new node (error = '{}')",
@@ -114,8 +115,8 @@ fn functions(desk: &mut Desk<'_>, seed: &Address, new: &Address) -> Result<()> {
 }
 
 fn join(
-    desk: &mut Desk<'_>,
-    picture: &Picture,
+    desk: &mut Context<'_>,
+    picture: &Topology,
     new: &Address,
     primary: Option<&Node>,
 ) -> Result<()> {
@@ -127,25 +128,25 @@ fn join(
     if ![0, at.1.wrapping_add(10_000)].contains(&first.bus_port) {
         words.push(&bus);
     }
-    desk.session.say(new, &words)?;
+    desk.session.query_text(new, &words)?;
     let mut nodes: Vec<Address> = picture.nodes().map(Node::address).collect();
     nodes.push(new.clone());
-    desk.talk.line("Waiting for the cluster to join");
-    if wait_joined(&mut desk.session, &nodes, &picture.silent, SOON).is_err() {
+    desk.console.line("Waiting for the cluster to join");
+    if wait_joined(&mut desk.session, &nodes, &picture.unreachable_nodes, GOSSIP_TIMEOUT).is_err() {
         introduce(desk, picture, new)?;
-        wait_joined(&mut desk.session, &nodes, &picture.silent, JOIN)?;
+        wait_joined(&mut desk.session, &nodes, &picture.unreachable_nodes, JOIN_TIMEOUT)?;
     }
     if let Some(primary) = primary {
         let at = text(&primary.address());
-        desk.talk.line(format!(">>> Configure node as replica of {at}."));
-        desk.session.say(new, &["CLUSTER", "REPLICATE", &primary.id])?;
+        desk.console.line(format!(">>> Configure node as replica of {at}."));
+        desk.session.query_text(new, &["CLUSTER", "REPLICATE", &primary.id])?;
     }
     Ok(())
 }
 
 /// Sends CLUSTER MEET to the nodes that do not know the new one: after CLUSTER FORGET they ignore
 /// gossip about it for a minute.
-fn introduce(desk: &mut Desk<'_>, picture: &Picture, new: &Address) -> Result<()> {
+fn introduce(desk: &mut Context<'_>, picture: &Topology, new: &Address) -> Result<()> {
     let node = desk.session.member(new)?.node;
     let (host, port, bus) = (resolved(new)?, new.1.to_string(), node.bus_port.to_string());
     for old in picture.nodes() {
@@ -153,32 +154,32 @@ fn introduce(desk: &mut Desk<'_>, picture: &Picture, new: &Address) -> Result<()
         if !knows {
             let words = ["CLUSTER", "MEET", &host, &port, &bus];
             let count = if node.bus_port == 0 { 4 } else { 5 };
-            desk.session.say(&old.address(), &words[..count])?;
+            desk.session.query_text(&old.address(), &words[..count])?;
         }
     }
     Ok(())
 }
 
 /// Rolls back a failed join.
-fn withdraw(desk: &mut Desk<'_>, picture: &Picture, new: &Address, id: &str) {
+fn undo_join(desk: &mut Context<'_>, picture: &Topology, new: &Address, id: &str) {
     for node in picture.nodes() {
         // Most of them never heard of it.
-        let _ = desk.session.say(&node.address(), &["CLUSTER", "FORGET", id]);
+        let _ = desk.session.query_text(&node.address(), &["CLUSTER", "FORGET", id]);
     }
-    let _ = desk.session.say(new, &["CLUSTER", "RESET", "SOFT"]);
+    let _ = desk.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);
 }
 
 /// Removes a node from the cluster.
-pub(super) fn remove(desk: &mut Desk<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
+pub(super) fn remove(desk: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
-    desk.talk.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
-    let picture = desk.session.settled(&seed, SETTLE / 4)?;
-    look::show_silent(desk, &picture);
+    desk.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
+    let picture = desk.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(desk, &picture);
     let steps = members::remove(&picture, id).map_err(Error::Finding)?;
-    if desk.options.manner.dry_run {
-        steps.iter().for_each(|step| desk.talk.line(fix::described(step)));
+    if desk.options.output.dry_run {
+        steps.iter().for_each(|step| desk.console.line(fix::described(step)));
     } else {
-        desk.carrier().run(&steps)?;
+        desk.executor().run(&steps)?;
     }
     desk.result(|| json!({ "removed": id.to_ascii_lowercase() }));
     Ok(true)

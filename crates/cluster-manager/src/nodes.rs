@@ -1,7 +1,7 @@
 //! `call` and `set-timeout`: send one command to every node.
 
 use super::arguments::{Only, WRONG_COUNT, address};
-use super::{Desk, look};
+use super::{Context, inspect};
 use crate::error::{Error, Result};
 use admin::text;
 use serde_json::{Value, json};
@@ -13,14 +13,14 @@ use wire::number::leading;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Sends a command to all nodes, to all primaries or to all replicas.
-pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
+pub(super) fn call(desk: &mut Context<'_>, words: &[String]) -> Result<bool> {
     let [seed, command @ ..] = words else { return Err(WRONG_COUNT.into()) };
     if command.is_empty() {
         return Err(WRONG_COUNT.into());
     }
-    let picture = desk.session.picture(&address(seed)?)?;
-    look::show_silent(desk, &picture);
-    desk.talk.line(format!(">>> Calling {}", command.join(" ")));
+    let picture = desk.session.topology(&address(seed)?)?;
+    inspect::show_unreachable(desk, &picture);
+    desk.console.line(format!(">>> Calling {}", command.join(" ")));
     let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
     let mut replies = Vec::new();
     for node in picture.nodes() {
@@ -38,7 +38,7 @@ pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }
         let at = text(&node.address());
-        desk.talk.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
+        desk.console.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
         replies.push(json!({ "node": at, "reply": String::from_utf8_lossy(&reply) }));
     }
     desk.result(|| Value::Array(replies));
@@ -46,30 +46,30 @@ pub(super) fn call(desk: &mut Desk<'_>, words: &[String]) -> Result<bool> {
 }
 
 /// Sets `cluster-node-timeout` on all nodes and rewrites their configuration files.
-pub(super) fn set_timeout(desk: &mut Desk<'_>, [seed, timeout]: [&str; 2]) -> Result<bool> {
+pub(super) fn set_timeout(desk: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> Result<bool> {
     let number = leading(timeout.as_bytes()).value;
     if number < 100 {
         return Err(Error::from(
             "Setting a node timeout of less than 100 milliseconds is a bad idea.",
         ));
     }
-    let picture = desk.session.picture(&address(seed)?)?;
-    look::show_silent(desk, &picture);
-    desk.talk.line(">>> Reconfiguring node timeout in every cluster node...");
+    let picture = desk.session.topology(&address(seed)?)?;
+    inspect::show_unreachable(desk, &picture);
+    desk.console.line(">>> Reconfiguring node timeout in every cluster node...");
     let (mut done, mut failed) = (0, 0);
     for node in picture.nodes() {
         let at = text(&node.address());
-        if desk.options.manner.dry_run {
-            desk.talk.line(format!("    {at}: CONFIG SET cluster-node-timeout {number}"));
+        if desk.options.output.dry_run {
+            desk.console.line(format!("    {at}: CONFIG SET cluster-node-timeout {number}"));
             continue;
         }
         let set = ["CONFIG", "SET", "cluster-node-timeout", &number.to_string()];
         let session = &mut desk.session;
-        let result = session.say(&node.address(), &set);
-        match result.and_then(|_| session.say(&node.address(), &["CONFIG", "REWRITE"])) {
+        let result = session.query_text(&node.address(), &set);
+        match result.and_then(|_| session.query_text(&node.address(), &["CONFIG", "REWRITE"])) {
             Ok(_) => {
                 done += 1;
-                desk.talk.line(format!("*** New timeout set for {at}"));
+                desk.console.line(format!("*** New timeout set for {at}"));
             }
             Err(error) => {
                 failed += 1;
@@ -77,11 +77,11 @@ pub(super) fn set_timeout(desk: &mut Desk<'_>, [seed, timeout]: [&str; 2]) -> Re
                     Error::Request(error) => error.cause(),
                     other => other.to_string(),
                 };
-                desk.talk.line(format!("ERR setting node-timeout for {at}: {error}"));
+                desk.console.line(format!("ERR setting node-timeout for {at}: {error}"));
             }
         }
     }
-    desk.talk.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
+    desk.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
     desk.result(|| json!({ "set": done, "failed": failed }));
     Ok(true)
 }

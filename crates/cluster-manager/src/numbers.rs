@@ -4,7 +4,7 @@
 use wire::number::leading;
 
 /// Parses an integer of at least `least`. An empty word, as from an unset shell variable, is zero.
-pub(super) fn whole(option: &str, word: &str, least: i64) -> Result<i64, String> {
+pub(super) fn integer(option: &str, word: &str, least: i64) -> Result<i64, String> {
     let digits = word.trim_start().trim_start_matches(['+', '-']);
     let number = leading(word.as_bytes()).value;
     if (word.is_empty() || digits.starts_with(|c: char| c.is_ascii_digit())) && number >= least {
@@ -16,7 +16,7 @@ pub(super) fn whole(option: &str, word: &str, least: i64) -> Result<i64, String>
 
 /// Parses a non-negative integer.
 pub(super) fn count(option: &str, word: &str) -> Result<usize, String> {
-    whole(option, word, 0).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
+    integer(option, word, 0).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
 }
 
 /// Parses a decimal number.
@@ -33,11 +33,11 @@ mod tests {
     #[test]
     fn what_a_word_begins_with_counts() {
         for (word, number) in [("7", 7), ("60000ms", 60_000), (" +5", 5), ("", 0), ("1e5", 1)] {
-            assert_eq!(whole("--x", word, 0), Ok(number), "{word:?}");
+            assert_eq!(integer("--x", word, 0), Ok(number), "{word:?}");
         }
-        assert_eq!(whole("--x", "-5", i64::MIN), Ok(-5));
-        assert_eq!(whole("--x", "-5", 0).unwrap_err(), "--x expects an integer >= 0, not '-5'");
-        assert_eq!(whole("--x", "y1", i64::MIN).unwrap_err(), "--x expects an integer, not 'y1'");
+        assert_eq!(integer("--x", "-5", i64::MIN), Ok(-5));
+        assert_eq!(integer("--x", "-5", 0).unwrap_err(), "--x expects an integer >= 0, not '-5'");
+        assert_eq!(integer("--x", "y1", i64::MIN).unwrap_err(), "--x expects an integer, not 'y1'");
         assert_eq!(count("--x", "99999999999999999999"), Ok(i64::MAX as usize));
         for (word, number) in [("2.5%", 2.5), ("1e1x", 10.0), ("-3", -3.0), (" .5 ", 0.5)] {
             assert_eq!(decimal(word), Some(number), "{word:?}");

@@ -1,7 +1,7 @@
 //! Connections to the cluster's nodes, and loading of the topology.
 
 use crate::error::{Error, Result};
-use admin::{Address, Member, Picture};
+use admin::{Address, Member, Topology};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::ToSocketAddrs;
@@ -14,9 +14,9 @@ use wire::value::Value;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for commands that wait for disks or replicas.
-const LONG: Duration = Duration::from_secs(600);
+const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pipeline depth, which bounds the replies that a node has to buffer.
-const AT_ONCE: usize = 500;
+const PIPELINE_DEPTH: usize = 500;
 
 /// One cached connection per node.
 pub(super) struct Session {
@@ -68,17 +68,17 @@ impl Session {
     }
 
     /// Sends a command and returns its reply as text. Fails on an error reply, but retries LOADING.
-    pub(super) fn say(&mut self, node: &Address, words: &[&str]) -> Result<String> {
+    pub(super) fn query_text(&mut self, node: &Address, words: &[&str]) -> Result<String> {
         let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         // The reply to SETSLOT waits for the node's replicas, for up to cluster-node-timeout.
-        let timeout = words.starts_with(&["CLUSTER", "SETSLOT"]).then_some(LONG);
+        let timeout = words.starts_with(&["CLUSTER", "SETSLOT"]).then_some(LONG_TIMEOUT);
         let attempt = || text_of(node, &self.call(node, &bytes, timeout)?);
         retry(TIMEOUT, attempt, |error| error.is(Code::Loading))
     }
 
     /// Whether a node reports `cluster_state:ok`.
     pub(super) fn is_serving(&mut self, node: &Address) -> Result<bool> {
-        Ok(info_field(&self.say(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
+        Ok(info_field(&self.query_text(node, &["CLUSTER", "INFO"])?, "cluster_state") == Some("ok"))
     }
 
     /// Pipelines commands. `timeout` applies to each reply.
@@ -90,7 +90,7 @@ impl Session {
     ) -> Result<Vec<Value>> {
         self.exchange(node, timeout, |link| {
             let mut replies = Vec::with_capacity(commands.len());
-            for some in commands.chunks(AT_ONCE) {
+            for some in commands.chunks(PIPELINE_DEPTH) {
                 for words in some {
                     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
                     link.send(&words)?;
@@ -112,16 +112,16 @@ impl Session {
 
     /// Pipelines commands that must all succeed. All are sent even if one fails.
     pub(super) fn all(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
-        let replies = self.pipelined(node, commands, LONG)?;
+        let replies = self.pipelined(node, commands, LONG_TIMEOUT)?;
         replies.iter().try_for_each(|reply| text_of(node, reply).map(drop))
     }
 
     /// Runs commands in one transaction. "Already unassigned" errors are ignored.
-    pub(super) fn together(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
-        self.say(node, &["MULTI"])?;
+    pub(super) fn transaction(&mut self, node: &Address, commands: &[Vec<String>]) -> Result<()> {
+        self.query_text(node, &["MULTI"])?;
         let all = [commands, &[vec![String::from("EXEC")]]].concat();
         // A command rejected while queueing makes EXEC fail.
-        let replies = match self.pipelined(node, &all, LONG)?.pop() {
+        let replies = match self.pipelined(node, &all, LONG_TIMEOUT)?.pop() {
             Some(Value::Array(replies)) => replies,
             Some(other) => return Err(refused(node, &other)),
             None => Vec::new(),
@@ -132,13 +132,13 @@ impl Session {
 
     /// Reads a node's view of the cluster from CLUSTER NODES.
     pub(super) fn member(&mut self, node: &Address) -> Result<Member> {
-        let lines = self.say(node, &["CLUSTER", "NODES"])?;
+        let lines = self.query_text(node, &["CLUSTER", "NODES"])?;
         Member::read(&lines, &node.0).map_err(|why| format!("{}: {why}", admin::text(node)).into())
     }
 
     /// Like `member`, for a node named by the operator: reports clearly if it is not a cluster
     /// node.
-    pub(super) fn first(&mut self, node: &Address) -> Result<Member> {
+    pub(super) fn seed_member(&mut self, node: &Address) -> Result<Member> {
         // A starting node listens briefly before it has loaded its cluster configuration.
         let answer = retry(TIMEOUT, || self.member(node), |error| error.is(Code::ClusterDown));
         let at = admin::text(node);
@@ -160,11 +160,11 @@ impl Session {
 
     /// Loads the topology, starting at `seed`, which keeps the address that the operator gave.
     /// Nodes that do not answer are listed separately.
-    pub(super) fn picture(&mut self, seed: &Address) -> Result<Picture> {
-        let mut first = self.first(seed)?;
+    pub(super) fn topology(&mut self, seed: &Address) -> Result<Topology> {
+        let mut first = self.seed_member(seed)?;
         self.announced.insert(seed.clone(), first.node.address());
         (first.node.host, first.node.port) = seed.clone();
-        let mut picture = Picture::default();
+        let mut picture = Topology::default();
         let mut known = vec![first.node.id.clone()];
         let others = first.others.clone();
         picture.members.push(first);
@@ -175,18 +175,22 @@ impl Session {
             known.push(other.id.clone());
             match self.member(&other.address()) {
                 Ok(member) if !other.is("noaddr") => picture.members.push(member),
-                _ => picture.silent.push(other),
+                _ => picture.unreachable_nodes.push(other),
             }
         }
         Ok(picture)
     }
 
     /// As [`Session::picture`], once the nodes agree or `timeout` is over.
-    pub(super) fn settled(&mut self, seed: &Address, timeout: Duration) -> Result<Picture> {
-        let mut picture = self.picture(seed);
+    pub(super) fn settled_topology(
+        &mut self,
+        seed: &Address,
+        timeout: Duration,
+    ) -> Result<Topology> {
+        let mut picture = self.topology(seed);
         wait_until(timeout, || match &picture {
             Ok(found) if !found.agrees() => {
-                picture = self.picture(seed);
+                picture = self.topology(seed);
                 false
             }
             _ => true,

@@ -2,21 +2,21 @@
 //! each event-loop iteration.
 
 use crate::NodeId;
+use crate::announce::{Announcer, Deferred};
+use crate::cluster_view::ClusterView;
 use crate::config::{Config, Setup};
+use crate::config_store::ConfigStore;
 use crate::election::Election;
 use crate::health::Health;
-use crate::lease::Grants;
+use crate::lease::LeaseGrants;
 use crate::link::Links;
-use crate::mail::{ToCluster, ToNode};
-use crate::manual::Manual;
-use crate::members::{Label, Member, Members, Place};
-use crate::notes::Command;
-use crate::picture::Picture;
+use crate::manual_failover::ManualFailover;
+use crate::members::{Member, Members, NodeAddress, NodeLabels};
+use crate::message::{ToCluster, ToNode};
+use crate::setslot_replication::Command;
 use crate::slots::Slots;
-use crate::store::Store;
-use crate::voice::{Then, Voice};
 use alloc::boxed::Box;
-use machine::Chance;
+use machine::Rng;
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
 use wire::bus::flag;
 
@@ -28,25 +28,25 @@ pub(crate) const CRON: Span = Span::millis(100);
 pub struct Cluster {
     pub(crate) config: Config,
     pub(crate) node: Address,
-    pub(crate) chance: Chance,
+    pub(crate) rng: Rng,
     pub(crate) members: Members,
     pub(crate) slots: Slots,
     pub(crate) links: Links,
-    pub(crate) store: Store,
-    pub(crate) voice: Voice,
-    pub(crate) picture: Picture,
+    pub(crate) config_store: ConfigStore,
+    pub(crate) announcer: Announcer,
+    pub(crate) cluster_view: ClusterView,
     pub(crate) election: Election,
-    pub(crate) manual: Manual,
-    pub(crate) grants: Grants,
+    pub(crate) manual: ManualFailover,
+    pub(crate) grants: LeaseGrants,
     pub(crate) health: Health,
-    pub(crate) clock: Clock,
+    pub(crate) clock: Timers,
     /// The replication state that the data plane last reported.
-    pub(crate) data: Data,
+    pub(crate) data: ReplicationState,
 }
 
 /// Timers for periodic work.
 #[derive(Debug, Default)]
-pub(crate) struct Clock {
+pub(crate) struct Timers {
     /// When the cron is due; none before the configuration is read.
     pub(crate) next: Option<Instant>,
     /// A one-shot wake-up in addition to the cron.
@@ -58,7 +58,7 @@ pub(crate) struct Clock {
     pub(crate) forgotten: alloc::collections::BTreeMap<NodeId, Instant>,
 }
 
-impl Clock {
+impl Timers {
     /// Schedules a wake-up no later than `at`.
     pub(crate) fn arm(&mut self, at: Instant) {
         self.soon = Some(self.soon.map_or(at, |soon| soon.min(at)));
@@ -67,76 +67,76 @@ impl Clock {
 
 /// The replication state reported by the data plane.
 #[derive(Debug, Default)]
-pub(crate) struct Data {
+pub(crate) struct ReplicationState {
     pub(crate) offset: u64,
-    /// Milliseconds since the last traffic from the primary, as of `told`.
+    /// Milliseconds since the last traffic from the primary, as of `age_reported_at`.
     pub(crate) age: Option<u64>,
-    pub(crate) told: Instant,
+    pub(crate) age_reported_at: Instant,
     /// When the data plane last reported anything.
-    pub(crate) said: Instant,
+    pub(crate) last_report: Instant,
     /// Whether the replication link is up.
     pub(crate) linked: bool,
     /// Whether this replica is still loading and cannot serve.
     pub(crate) loading: bool,
 }
 
-impl Data {
+impl ReplicationState {
     fn tell(&mut self, now: Now, offset: u64, age: Option<u64>) {
         self.offset = offset;
         self.age = age;
-        self.told = now.mono;
-        self.said = now.mono;
+        self.age_reported_at = now.mono;
+        self.last_report = now.mono;
     }
 }
 
 impl Cluster {
     /// A control plane that will read its configuration when it is started.
     pub fn new(setup: Setup) -> Self {
-        let mut chance = Chance::new(setup.seed);
-        let id = NodeId::random(|| chance.draw());
+        let mut chance = Rng::new(setup.seed);
+        let id = NodeId::random(|| chance.next_u64());
         let mut me = Member::new(id, flag::MYSELF | flag::PRIMARY, Instant(0));
         me.set(flag::NO_FAILOVER, setup.config.replica_no_failover);
-        me.set_place(setup.config.place());
-        me.set_label(Label::of(&setup.config.announce));
-        me.set_shard(Some(NodeId::random(|| chance.draw())));
-        let boot = chance.draw() | 1;
+        me.set_address(setup.config.announced_address());
+        me.set_label(NodeLabels::of(&setup.config.announce));
+        me.set_shard(Some(NodeId::random(|| chance.next_u64())));
+        let boot = chance.next_u64() | 1;
         me.boot = Some(boot);
         Cluster {
             config: setup.config,
             node: setup.node,
-            chance,
+            rng: chance,
             members: Members::new(me),
             slots: Slots::new(),
             links: Links::default(),
-            store: Store::default(),
-            voice: Voice::new(boot),
-            picture: Picture::default(),
+            config_store: ConfigStore::default(),
+            announcer: Announcer::new(boot),
+            cluster_view: ClusterView::default(),
             election: Election::default(),
-            manual: Manual::default(),
-            grants: Grants::default(),
+            manual: ManualFailover::default(),
+            grants: LeaseGrants::default(),
             health: Health::default(),
-            clock: Clock::default(),
-            data: Data::default(),
+            clock: Timers::default(),
+            data: ReplicationState::default(),
         }
     }
 
     /// Sends a message to the data plane.
     pub(crate) fn tell(&mut self, letter: ToNode, out: &mut Out) {
-        out.mail(self.node, Box::new(letter));
+        out.send_message(self.node, Box::new(letter));
     }
 
     /// Starts the bus listener and the cron once nodes.conf is loaded.
     pub(crate) fn begin(&mut self, now: Now, out: &mut Out) {
         self.clock.next = Some(now.mono + CRON);
         self.health.first = now.mono;
-        self.data.said = now.mono;
+        self.data.last_report = now.mono;
         self.grants.since = now.mono;
         self.warn_of_timeout(out);
         self.listen(out);
         self.begin_recovery(out);
-        self.voice.begin(&self.members, &self.slots);
-        self.publish(now, out);
-        self.send_follow(out);
+        self.announcer.begin(&self.members, &self.slots);
+        self.publish_topology(now, out);
+        self.send_replication_target(out);
         self.settle(now, out);
     }
 
@@ -149,22 +149,22 @@ impl Cluster {
         if core::mem::take(&mut self.election.due) {
             self.elect(now, out);
         }
-        self.take_over(now, out);
+        self.finish_promotion(now, out);
         self.confirm_takeover(now, out);
         self.advance_recovery(now, out);
         self.finish_stepdowns(now);
-        if self.picture_is_old() {
-            self.turn_to_successors();
+        if self.view_is_stale() {
+            self.retarget_open_slots();
         }
         self.resume_waiting(now, out);
         self.confirm_claim(now);
-        if self.state_is_old() {
+        if self.state_is_stale() {
             self.update_state(now, out);
         }
-        if self.picture_is_old() {
-            self.publish(now, out);
+        if self.view_is_stale() {
+            self.publish_topology(now, out);
         }
-        self.speak_later();
+        self.queue_announcement();
         self.save(out);
         self.run_pending(now, out);
         self.announce_released(now, out);
@@ -172,10 +172,10 @@ impl Cluster {
         self.report_forwarded(now.mono, out);
     }
 
-    fn mail(&mut self, now: Now, letter: ToCluster, out: &mut Out) {
+    fn handle_message(&mut self, now: Now, letter: ToCluster, out: &mut Out) {
         match letter {
             ToCluster::Applied { generation } => {
-                self.picture.applied = self.picture.applied.max(generation);
+                self.cluster_view.applied = self.cluster_view.applied.max(generation);
             }
             ToCluster::Frozen { epoch, offset, data_age_ms } => {
                 self.data.tell(now, offset, data_age_ms);
@@ -184,32 +184,32 @@ impl Cluster {
             ToCluster::State { offset, data_age_ms, linked, loading } => {
                 self.data.tell(now, offset, data_age_ms);
                 self.data.linked = linked;
-                self.loads(now, loading, out);
+                self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;
                 self.advance_manual(now, out);
             }
             ToCluster::Recovery(report) => self.recovery_reported(now, report),
             ToCluster::PausedAt { offset } => self.paused_at(now, offset, out),
             ToCluster::Loading => {
-                self.data.said = now.mono;
+                self.data.last_report = now.mono;
                 self.data.linked = false;
-                self.loads(now, true, out);
+                self.set_loading(now, true, out);
             }
             ToCluster::Leaving => self.leave(now, out),
-            ToCluster::Settings(config) => self.obey(*config, out),
+            ToCluster::Settings(config) => self.apply_config(*config, out),
             ToCluster::Command { number, words, held } => {
-                self.command_in(now, Command { number, words, held }, out);
+                self.handle_command(now, Command { number, words, held }, out);
             }
             ToCluster::Noted { number, committed, kept } => {
                 self.noted(now, number, committed, kept, out);
             }
-            ToCluster::Note { text } => self.heed(&text),
-            ToCluster::Messages(messages) => self.spread(messages, out),
+            ToCluster::Note { text } => self.apply_note(&text),
+            ToCluster::Messages(messages) => self.forward_published(messages, out),
             ToCluster::Delivered { bytes } => self.delivered(bytes),
-            ToCluster::Unlink { id, to, from } => self.cut(now, id, (to, from), out),
+            ToCluster::Unlink { id, to, from } => self.close_links(now, id, (to, from), out),
             ToCluster::Filter(filter) => self.links.filter = filter,
             ToCluster::Fence { number } => {
-                self.after_apply_only(Then::Reply(number, b"+OK\r\n".into()));
+                self.after_apply_only(Deferred::Reply(number, b"+OK\r\n".into()));
             }
             ToCluster::Transaction { number, commands } => {
                 self.transaction(now, number, &commands, out);
@@ -219,15 +219,15 @@ impl Cluster {
 
     /// Records whether this replica is loading. A change is broadcast at once, because peers send
     /// no clients to a loading replica.
-    fn loads(&mut self, now: Now, loading: bool, out: &mut Out) {
+    fn set_loading(&mut self, now: Now, loading: bool, out: &mut Out) {
         if core::mem::replace(&mut self.data.loading, loading) != loading {
-            self.picture.dirty = true;
+            self.cluster_view.dirty = true;
             self.broadcast_pong(now, out);
         }
     }
 
     /// Applies changed directives. The bind address, ports and config file stay as they are.
-    fn obey(&mut self, config: Config, out: &mut Out) {
+    fn apply_config(&mut self, config: Config, out: &mut Out) {
         let old = core::mem::take(&mut self.config);
         self.config = Config {
             bind: old.bind,
@@ -239,22 +239,23 @@ impl Cluster {
         if self.config.node_timeout != old.node_timeout {
             self.warn_of_timeout(out);
         }
-        let (place, label) = (self.config.place(), Label::of(&self.config.announce));
+        let (place, label) =
+            (self.config.announced_address(), NodeLabels::of(&self.config.announce));
         let no_failover = self.config.replica_no_failover;
         let me = self.members.me_mut();
-        let ip = if place.ip.is_empty() { me.place().ip.clone() } else { place.ip.clone() };
-        me.set_place(Place { ip, ..place });
-        me.set_label(Label { shard: me.label().shard, ..label });
+        let ip = if place.ip.is_empty() { me.address().ip.clone() } else { place.ip.clone() };
+        me.set_address(NodeAddress { ip, ..place });
+        me.set_label(NodeLabels { shard: me.label().shard, ..label });
         me.set(flag::NO_FAILOVER, no_failover);
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
         if self.clock.soon.is_some_and(|at| at <= now.mono) {
             self.clock.soon = None;
-            self.search(now, out);
-            self.ask_missing(now, out);
+            self.run_probes(now, out);
+            self.request_missing_grants(now, out);
             self.tick_manual(now, out);
-            self.ask_position(out);
+            self.poll_offset(out);
             self.election.due = true;
         }
         if self.clock.next.is_some_and(|at| at <= now.mono) {
@@ -281,9 +282,9 @@ impl Machine for Cluster {
             Event::Received { conn, bytes } => self.received(now, conn, bytes, out),
             Event::Closed { conn, why } => self.closed(now, conn, why, out),
             Event::FileDone { ticket, result } => self.file_done(now, ticket, result, out),
-            Event::Mail { letter, .. } => {
+            Event::Message { letter, .. } => {
                 if let Ok(letter) = letter.downcast::<ToCluster>() {
-                    self.mail(now, *letter, out);
+                    self.handle_message(now, *letter, out);
                 }
             }
             Event::Wake => self.wake(now, out),

@@ -1,11 +1,11 @@
 //! The CLUSTER subcommands that the control plane executes.
 
 use crate::NodeId;
+use crate::announce::Deferred;
 use crate::cluster::Cluster;
-use crate::mail::Held;
-use crate::members::Key;
-use crate::notes::Command;
-use crate::voice::Then;
+use crate::members::MemberKey;
+use crate::message::DataPlaneState;
+use crate::setslot_replication::Command;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -19,9 +19,9 @@ use wire::slot::SLOTS;
 pub(crate) const FORGET_SECONDS: u64 = 60;
 
 /// A RESP reply without its final CRLF, or an error text.
-pub(crate) type Answer = Result<String, String>;
+pub(crate) type CommandResult = Result<String, String>;
 
-pub(crate) fn ok() -> Answer {
+pub(crate) fn ok() -> CommandResult {
     Ok("+OK".into())
 }
 
@@ -46,13 +46,13 @@ impl Cluster {
     /// is saved. `kept`: a replica has the change, so it does not depend on the file.
     pub(crate) fn command(&mut self, now: Now, command: &Command, kept: bool, out: &mut Out) {
         let Command { number, words, held } = command;
-        let durable = match self.fate_of(command) {
+        let durable = match self.setslot_action(command) {
             Some((slot, fate)) => self.must_be_saved(slot, fate, kept),
             None => command.slot().is_none() && !only_begins(words),
         };
-        let then = Then::Reply(*number, self.reply(now, words, *held, out).into_bytes());
+        let then = Deferred::Reply(*number, self.reply(now, words, *held, out).into_bytes());
         if durable {
-            self.after_apply(then);
+            self.after_apply_and_save(then);
         } else {
             self.after_apply_only(then);
         }
@@ -63,7 +63,7 @@ impl Cluster {
         &mut self,
         now: Now,
         number: u64,
-        commands: &[(Vec<Vec<u8>>, Held)],
+        commands: &[(Vec<Vec<u8>>, DataPlaneState)],
         out: &mut Out,
     ) {
         let mut text = format!("*{}\r\n", commands.len());
@@ -71,10 +71,16 @@ impl Cluster {
             text += &self.reply(now, words, *held, out);
         }
         self.note_done(commands, out);
-        self.after_apply(Then::Reply(number, text.into_bytes()));
+        self.after_apply_and_save(Deferred::Reply(number, text.into_bytes()));
     }
 
-    fn reply(&mut self, now: Now, words: &[Vec<u8>], held: Held, out: &mut Out) -> String {
+    fn reply(
+        &mut self,
+        now: Now,
+        words: &[Vec<u8>],
+        held: DataPlaneState,
+        out: &mut Out,
+    ) -> String {
         let answer = if self.clock.next.is_none() {
             Err("The cluster configuration is being loaded".into())
         } else {
@@ -86,8 +92,14 @@ impl Cluster {
         }
     }
 
-    fn answer(&mut self, now: Now, words: &[Vec<u8>], held: Held, out: &mut Out) -> Answer {
-        let empty = held.nothing;
+    fn answer(
+        &mut self,
+        now: Now,
+        words: &[Vec<u8>],
+        held: DataPlaneState,
+        out: &mut Out,
+    ) -> CommandResult {
+        let empty = held.no_keys;
         let name = words.first().map(|word| word.to_ascii_lowercase()).unwrap_or_default();
         let arguments = words.get(1..).unwrap_or_default();
         match (name.as_slice(), arguments) {
@@ -105,7 +117,7 @@ impl Cluster {
                 self.slots.clear(me, &mut self.members);
                 ok()
             }
-            (b"setslot", [_, _, ..]) => self.set_slot(now, arguments, held.in_slot, out),
+            (b"setslot", [_, _, ..]) => self.set_slot(now, arguments, held.keys_in_slot, out),
             (b"replicate", [id]) => self.replicate(now, id, empty, out),
             (b"forget", [id]) => self.forget(now, id, out),
             (b"set-config-epoch", [epoch]) => self.set_config_epoch(epoch, out),
@@ -116,7 +128,7 @@ impl Cluster {
             }
             (b"bumpepoch", []) => Ok(self.bump_epoch(out)),
             (b"saveconfig", []) => {
-                self.store.dirty = true;
+                self.config_store.dirty = true;
                 ok()
             }
             (b"count-failure-reports", [id]) => {
@@ -135,12 +147,18 @@ impl Cluster {
         }
     }
 
-    fn named(&self, id: &[u8]) -> Result<Key, String> {
+    fn named(&self, id: &[u8]) -> Result<MemberKey, String> {
         let key = NodeId::parse(id).and_then(|id| self.members.key(id));
         key.ok_or_else(|| format!("Unknown node {}", lossy(id)))
     }
 
-    fn meet(&mut self, now: Now, ip: &[u8], port: &[u8], bus_port: Option<&Vec<u8>>) -> Answer {
+    fn meet(
+        &mut self,
+        now: Now,
+        ip: &[u8],
+        port: &[u8],
+        bus_port: Option<&Vec<u8>>,
+    ) -> CommandResult {
         let bad_port =
             |kind: &str, word: &[u8]| format!("Invalid TCP {kind} port specified: {}", lossy(word));
         let base = parse_i64(port).ok_or_else(|| bad_port("base", port))?;
@@ -154,11 +172,11 @@ impl Cluster {
             let (ip, port) = (lossy(ip), lossy(port));
             return Err(format!("Invalid node address specified: {ip}:{port}"));
         };
-        self.greet(now, address, base, bus);
+        self.start_handshake(now, address, base, bus);
         ok()
     }
 
-    fn change_slots(&mut self, words: &[Vec<u8>], ranges: bool, free: bool) -> Answer {
+    fn change_slots(&mut self, words: &[Vec<u8>], ranges: bool, free: bool) -> CommandResult {
         let slot = |word: &Vec<u8>| slot_number(word);
         let mut spans: Vec<(u16, u16)> = Vec::new();
         if ranges && !words.len().is_multiple_of(2) {
@@ -188,14 +206,14 @@ impl Cluster {
         }
         let owner = (!free).then_some(self.members.my_key());
         for slot in wanted {
-            self.slots.open.from.remove(slot);
-            self.slots.open.taken.remove(slot);
+            self.slots.open.importing.remove(slot);
+            self.slots.open.imported.remove(slot);
             self.slots.set(slot, owner, &mut self.members);
         }
         ok()
     }
 
-    fn replicate(&mut self, now: Now, id: &[u8], empty: bool, out: &mut Out) -> Answer {
+    fn replicate(&mut self, now: Now, id: &[u8], empty: bool, out: &mut Out) -> CommandResult {
         let key = self.named(id)?;
         if key == self.members.my_key() {
             return Err("Can't replicate myself".into());
@@ -209,11 +227,11 @@ impl Cluster {
         if me.is_primary() && (me.slots() != 0 || !empty) {
             return Err("To set a master the node must be empty and without assigned slots.".into());
         }
-        self.follow(now, id, out);
+        self.become_replica_of(now, id, out);
         ok()
     }
 
-    fn forget(&mut self, now: Now, id: &[u8], out: &mut Out) -> Answer {
+    fn forget(&mut self, now: Now, id: &[u8], out: &mut Out) -> CommandResult {
         let until = NodeId::parse(id).and_then(|id| self.clock.forgotten.get(&id));
         if until.is_some_and(|until| now.mono < *until) && self.named(id).is_err() {
             // CLUSTER FORGET on another node has already propagated here.
@@ -233,7 +251,7 @@ impl Cluster {
         ok()
     }
 
-    fn set_config_epoch(&mut self, word: &[u8], out: &mut Out) -> Answer {
+    fn set_config_epoch(&mut self, word: &[u8], out: &mut Out) -> CommandResult {
         let Some(epoch) = parse_i64(word) else {
             return Err("value is not an integer or out of range".into());
         };
@@ -249,7 +267,7 @@ impl Cluster {
             return Err("Node config epoch is already non-zero".into());
         }
         self.members.me_mut().set_config_epoch(unsigned);
-        self.store.epochs.current = self.store.epochs.current.max(unsigned);
+        self.config_store.epochs.current = self.config_store.epochs.current.max(unsigned);
         out.log(
             Level::Warning,
             format_args!("configEpoch set to {unsigned} via CLUSTER SET-CONFIG-EPOCH"),
@@ -258,12 +276,18 @@ impl Cluster {
     }
 
     fn bump_epoch(&mut self, out: &mut Out) -> String {
-        let raised = self.raise_epoch(out);
+        let raised = self.bump_config_epoch(out);
         let epoch = self.members.me().config_epoch();
         if raised { format!("+BUMPED {epoch}") } else { format!("+STILL {epoch}") }
     }
 
-    fn reset(&mut self, now: Now, how: Option<&Vec<u8>>, empty: bool, out: &mut Out) -> Answer {
+    fn reset(
+        &mut self,
+        now: Now,
+        how: Option<&Vec<u8>>,
+        empty: bool,
+        out: &mut Out,
+    ) -> CommandResult {
         let hard = match how.map(|word| word.to_ascii_lowercase()).as_deref() {
             None | Some(b"soft") => false,
             Some(b"hard") => true,
@@ -273,26 +297,26 @@ impl Cluster {
             return Err("CLUSTER RESET can't be called with master nodes containing keys".into());
         }
         if self.members.me_mut().become_primary() {
-            self.picture.followed = None;
-            self.tell(crate::mail::ToNode::Leave, out);
+            self.cluster_view.followed = None;
+            self.tell(crate::message::ToNode::Leave, out);
         }
         self.slots.open.clear();
         for slot in 0..SLOTS as u16 {
             self.slots.set(slot, None, &mut self.members);
         }
-        let others: Vec<Key> = self.members.others().map(|(key, _)| key).collect();
+        let others: Vec<MemberKey> = self.members.others().map(|(key, _)| key).collect();
         others.into_iter().for_each(|key| self.drop_member(key, out));
         if hard {
-            self.store.epochs = Default::default();
-            self.store.durable_epoch = 0;
-            let id = NodeId::random(|| self.chance.draw());
+            self.config_store.epochs = Default::default();
+            self.config_store.durable_epoch = 0;
+            let id = NodeId::random(|| self.rng.next_u64());
             let me = self.members.my_key();
             self.members.me_mut().set_config_epoch(0);
             self.members.rename(me, id);
             out.log(Level::Warning, format_args!("configEpoch set to 0 via CLUSTER RESET HARD"));
             out.log(Level::Notice, format_args!("Node hard reset, now I'm {id}"));
         }
-        self.members.me_mut().set_shard(Some(NodeId::random(|| self.chance.draw())));
+        self.members.me_mut().set_shard(Some(NodeId::random(|| self.rng.next_u64())));
         self.election.reset();
         self.end_manual(now, out);
         self.revoke_lease(out);

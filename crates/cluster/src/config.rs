@@ -1,6 +1,6 @@
 //! The cluster's configuration directives.
 
-use crate::members::Place;
+use crate::members::NodeAddress;
 use alloc::string::String;
 use core::net::{IpAddr, Ipv4Addr};
 use machine::{Address, Span};
@@ -89,9 +89,9 @@ impl Config {
     }
 
     /// The address announced to peers. Its IP may be empty.
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn announced_address(&self) -> NodeAddress {
         let or = |announced: u16, own: u16| if announced == 0 { own } else { announced };
-        Place {
+        NodeAddress {
             ip: self.announce.ip.clone().unwrap_or_default(),
             port: or(self.announce.port, self.port),
             bus_port: or(self.announce.bus_port, self.bus_port),

@@ -1,13 +1,13 @@
 //! The candidate's side of a failover election: how a replica replaces a failed primary.
 
+use crate::announce::Deferred;
 use crate::cluster::Cluster;
-use crate::mail::ToNode;
-use crate::members::{Key, Member};
-use crate::voice::Then;
+use crate::members::{Member, MemberKey};
+use crate::message::ToNode;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use machine::{Instant, Level, Now, Out, Span};
-use wire::bus::{Body, Header, Touch, flag, own_flag, packet_flag};
+use wire::bus::{Body, Header, HeartbeatKind, flag, own_flag, packet_flag};
 
 /// Milliseconds for the FAIL message to propagate.
 const DELAY: u64 = 500;
@@ -37,7 +37,7 @@ const RETRY: Span = Span::millis(1000);
 const ATTEMPTS: u64 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Stage {
+enum ElectionStage {
     /// No election.
     #[default]
     Idle,
@@ -56,14 +56,14 @@ enum Stage {
 
 /// Why the primary is considered failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum Basis {
+enum FailureBasis {
     /// The primary timed out.
     #[default]
-    Silence,
+    Timeout,
     /// Its process has exited, so its replication stream is drained first.
-    Evidence,
+    Exited,
     /// Its process has exited, but draining timed out and is not retried.
-    Endless,
+    DrainTimedOut,
 }
 
 /// The state of this replica's election.
@@ -71,14 +71,14 @@ enum Basis {
 pub(crate) struct Election {
     /// The election has to be re-evaluated at the end of this event-loop iteration.
     pub(crate) due: bool,
-    stage: Stage,
+    stage: ElectionStage,
     rank: u64,
     per_rank: u64,
     /// How many shards elect before this one; zero in an ordinary election.
-    turn: u64,
-    basis: Basis,
+    shard_rank: u64,
+    basis: FailureBasis,
     epoch: u64,
-    votes: BTreeSet<Key>,
+    votes: BTreeSet<MemberKey>,
     /// Attempts that failed.
     failures: u64,
     /// When the present stage began.
@@ -86,13 +86,13 @@ pub(crate) struct Election {
     /// The longest time a vote has taken.
     slowest: Span,
     /// The reason why no election can start has been logged.
-    told_why: bool,
+    logged_stale_data: bool,
     /// The data plane was asked to pause the replication stream.
     frozen: bool,
     /// The epoch of a won election that the data plane has not been notified of.
     won: Option<u64>,
     /// A vote request that arrived before this node had evidence of the primary's exit.
-    pub(crate) parked: Option<(Instant, Key, Header)>,
+    pub(crate) parked: Option<(Instant, MemberKey, Header)>,
 }
 
 impl Election {
@@ -103,31 +103,31 @@ impl Election {
 
     /// Whether votes for the current epoch can still make this node a primary.
     pub(crate) fn counts_votes(&self) -> bool {
-        matches!(self.stage, Stage::Saving | Stage::Voting(_))
+        matches!(self.stage, ElectionStage::Saving | ElectionStage::Voting(_))
     }
 }
 
 impl Cluster {
     fn may_elect(&self, now: Now) -> bool {
         let manual = self.manual.is_ready();
-        let dead = |(key, primary): (Key, &Member)| {
-            let over = primary.is(flag::FAIL) || self.is_surely_gone(now, key);
+        let dead = |(key, primary): (MemberKey, &Member)| {
+            let over = primary.is(flag::FAIL) || self.is_exit_confirmed(now, key);
             // A shard that is importing its first slot already has keys.
-            let counts = primary.slots() > 0 || self.slots.open.has_come();
+            let counts = primary.slots() > 0 || self.slots.open.has_imports();
             counts && (over && !self.config.replica_no_failover || manual)
         };
         self.members.me().is_replica() && self.members.my_primary().is_some_and(dead)
     }
 
     /// Whether this replica's primary is confirmed to have exited.
-    fn follows_the_gone(&self, now: Now) -> bool {
-        self.members.my_primary().is_some_and(|(key, _)| self.is_surely_gone(now, key))
+    fn primary_has_exited(&self, now: Now) -> bool {
+        self.members.my_primary().is_some_and(|(key, _)| self.is_exit_confirmed(now, key))
     }
 
     /// Advances the election as far as possible.
     pub(crate) fn elect(&mut self, now: Now, out: &mut Out) {
         if !self.may_elect(now) {
-            if self.election.stage != Stage::Idle || self.election.frozen {
+            if self.election.stage != ElectionStage::Idle || self.election.frozen {
                 let had_votes = self.election.counts_votes() || self.election.failures > 0;
                 self.thaw(out);
                 self.election.reset();
@@ -139,42 +139,42 @@ impl Cluster {
             return;
         }
         // The primary may have come back since, and failed again.
-        let held = |(_, primary): (Key, &Member)| primary.gone.is_held();
+        let held = |(_, primary): (MemberKey, &Member)| primary.exit_evidence.is_held();
         if !self.members.my_primary().is_some_and(held) {
-            self.election.basis = Basis::Silence;
+            self.election.basis = FailureBasis::Timeout;
         }
-        if self.follows_the_gone(now) && self.election.basis == Basis::Silence {
+        if self.primary_has_exited(now) && self.election.basis == FailureBasis::Timeout {
             // Exit evidence supersedes a timeout-based election: drain the stream first.
             self.thaw(out);
-            self.election.stage = Stage::Idle;
+            self.election.stage = ElectionStage::Idle;
             self.election.failures = 0;
-            self.election.basis = Basis::Evidence;
+            self.election.basis = FailureBasis::Exited;
         }
         match self.election.stage {
-            Stage::Idle => self.schedule(now, out),
-            Stage::Delayed(at) => {
+            ElectionStage::Idle => self.schedule(now, out),
+            ElectionStage::Delayed(at) => {
                 self.update_rank(at, out);
-                let Stage::Delayed(at) = self.election.stage else { return };
+                let ElectionStage::Delayed(at) = self.election.stage else { return };
                 if now.mono < at {
                     self.clock.arm(at);
                 } else if !self.defers_to_sibling(now, out) {
                     self.freeze(now, out);
                 }
             }
-            Stage::Draining | Stage::Freezing if self.drain_has_stalled() => {
-                self.election.basis = Basis::Endless;
+            ElectionStage::Draining | ElectionStage::Freezing if self.drain_has_stalled() => {
+                self.election.basis = FailureBasis::DrainTimedOut;
                 self.ask_freeze(now, false, out);
             }
-            Stage::Draining | Stage::Freezing | Stage::Saving => {
+            ElectionStage::Draining | ElectionStage::Freezing | ElectionStage::Saving => {
                 if now.mono.since(self.election.since) > self.config.auth_timeout() {
-                    self.give_up(now, out);
+                    self.abandon_attempt(now, out);
                 }
             }
-            Stage::Voting(asked) => {
+            ElectionStage::Voting(asked) => {
                 let twice = Span(self.election.slowest.0 * 2);
                 let patience = RETRY.max(twice).min(self.config.auth_timeout());
                 if now.mono.since(asked) > patience {
-                    self.give_up(now, out);
+                    self.abandon_attempt(now, out);
                 }
             }
         }
@@ -182,8 +182,8 @@ impl Cluster {
 
     /// Whether the end of the replication stream is awaited and nothing arrives.
     fn drain_has_stalled(&self) -> bool {
-        self.election.basis == Basis::Evidence
-            && self.data.told.since(self.election.since) >= DRAIN_SILENCE
+        self.election.basis == FailureBasis::Exited
+            && self.data.age_reported_at.since(self.election.since) >= DRAIN_SILENCE
             && self.data.age.is_none_or(|age| Span::millis(age) >= DRAIN_SILENCE)
     }
 
@@ -195,16 +195,16 @@ impl Cluster {
         }
         let asked =
             |sibling: &Member| sibling.conn().is_some() && sibling.times.ping_sent.is_some();
-        if now.mono.since(self.election.since) < SIBLING_TIMEOUT && self.slow_siblings().any(asked)
+        if now.mono.since(self.election.since) < SIBLING_TIMEOUT && self.redis_siblings().any(asked)
         {
             self.clock.arm(now.mono + SIBLING_STEP);
             return true;
         }
-        if self.slow_siblings().all(|sibling| sibling.data.offset <= self.data.offset) {
+        if self.redis_siblings().all(|sibling| sibling.data.offset <= self.data.offset) {
             return false;
         }
         if self.members.my_primary().is_some_and(|(_, primary)| primary.is(flag::FAIL)) {
-            let delay = DELAY + self.chance.below(RANDOM_DELAY);
+            let delay = DELAY + self.rng.below(RANDOM_DELAY);
             self.delay(now, delay, RANK_DELAY, out);
         }
         true
@@ -221,7 +221,7 @@ impl Cluster {
     }
 
     /// Those that are Redis or Valkey nodes.
-    fn slow_siblings(&self) -> impl Iterator<Item = &Member> {
+    fn redis_siblings(&self) -> impl Iterator<Item = &Member> {
         self.siblings().filter(|sibling| sibling.boot.is_none())
     }
 
@@ -230,12 +230,12 @@ impl Cluster {
         if factor == 0 || self.manual.is_ready() {
             return true;
         }
-        let since_told = now.mono.since(self.data.told).as_millis();
+        let since_told = now.mono.since(self.data.age_reported_at).as_millis();
         let timeout = self.config.node_timeout;
         let age = self.data.age.map(|age| age.saturating_add(since_told).saturating_sub(timeout));
         let limit = self.config.replica_ping_period * 1000 + timeout * factor;
         let fresh = age.is_some_and(|age| age <= limit);
-        if !fresh && !core::mem::replace(&mut self.election.told_why, true) {
+        if !fresh && !core::mem::replace(&mut self.election.logged_stale_data, true) {
             out.log(
                 Level::Warning,
                 format_args!(
@@ -259,15 +259,15 @@ impl Cluster {
         if self.manual.is_ready() {
             return self.delay(now, 0, 0, out);
         }
-        if self.follows_the_gone(now) {
+        if self.primary_has_exited(now) {
             // Redis and Valkey siblings report their offsets only when pinged.
-            for conn in self.slow_siblings().filter_map(Member::conn).collect::<Vec<_>>() {
-                self.touch(now, conn, Touch::Ping, 0, out);
+            for conn in self.redis_siblings().filter_map(Member::conn).collect::<Vec<_>>() {
+                self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
             }
-            self.election.stage = Stage::Draining;
+            self.election.stage = ElectionStage::Draining;
             return self.ask_freeze(now, true, out);
         }
-        let delay = DELAY + self.chance.below(RANDOM_DELAY);
+        let delay = DELAY + self.rng.below(RANDOM_DELAY);
         self.delay(now, delay, RANK_DELAY, out);
     }
 
@@ -277,7 +277,7 @@ impl Cluster {
         let delay = delay + rank * per_rank;
         self.election.rank = rank;
         self.election.per_rank = per_rank;
-        self.election.stage = Stage::Delayed(now.mono + Span::millis(delay));
+        self.election.stage = ElectionStage::Delayed(now.mono + Span::millis(delay));
         self.clock.arm(now.mono + Span::millis(delay));
         let offset = self.data.offset;
         out.log(
@@ -295,17 +295,17 @@ impl Cluster {
         let turn = self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
         let fast = self.election.per_rank == FAST_RANK_DELAY;
         let mut at = at;
-        if fast && turn > self.election.turn {
+        if fast && turn > self.election.shard_rank {
             // More primaries have exited than was known when the delay was chosen.
-            at = at + Span::millis((turn - self.election.turn) * SHARD_DELAY);
-            self.election.turn = turn;
-            self.election.stage = Stage::Delayed(at);
+            at = at + Span::millis((turn - self.election.shard_rank) * SHARD_DELAY);
+            self.election.shard_rank = turn;
+            self.election.stage = ElectionStage::Delayed(at);
         }
         let rank = self.rank();
         if rank > self.election.rank {
             let added = (rank - self.election.rank) * self.election.per_rank;
             self.election.rank = rank;
-            self.election.stage = Stage::Delayed(at + Span::millis(added));
+            self.election.stage = ElectionStage::Delayed(at + Span::millis(added));
             out.log(
                 Level::Warning,
                 format_args!(
@@ -316,15 +316,16 @@ impl Cluster {
     }
 
     fn freeze(&mut self, now: Now, out: &mut Out) {
-        self.election.stage = Stage::Freezing;
+        self.election.stage = ElectionStage::Freezing;
         self.election.votes.clear();
         // Data received since the stream was resumed may still be unread.
-        let to_the_end = self.election.basis == Basis::Evidence && self.follows_the_gone(now);
+        let to_the_end =
+            self.election.basis == FailureBasis::Exited && self.primary_has_exited(now);
         self.ask_freeze(now, to_the_end, out);
     }
 
     fn ask_freeze(&mut self, now: Now, to_the_end: bool, out: &mut Out) {
-        let epoch = self.store.epochs.current + 1;
+        let epoch = self.config_store.epochs.current + 1;
         self.election.since = now.mono;
         self.election.epoch = epoch;
         self.election.frozen = true;
@@ -336,31 +337,31 @@ impl Cluster {
         if self.election.epoch != epoch {
             return;
         }
-        if self.election.stage == Stage::Draining {
-            self.election.turn =
+        if self.election.stage == ElectionStage::Draining {
+            self.election.shard_rank =
                 self.members.my_primary().map_or(0, |(key, _)| self.shard_rank(key));
-            let delay = EXCHANGE + self.election.turn * SHARD_DELAY;
+            let delay = EXCHANGE + self.election.shard_rank * SHARD_DELAY;
             return self.delay(now, delay, FAST_RANK_DELAY, out);
         }
-        if self.election.stage != Stage::Freezing {
+        if self.election.stage != ElectionStage::Freezing {
             return;
         }
         if !self.may_elect(now) || !self.data_is_fresh(now, out) {
-            return self.give_up(now, out);
+            return self.abandon_attempt(now, out);
         }
         if let Some(epoch) = self.prepared_epoch() {
             self.election.epoch = epoch;
-            self.election.stage = Stage::Saving;
+            self.election.stage = ElectionStage::Saving;
             self.log_start(out);
             return self.request_votes(now, epoch, out);
         }
         // The current epoch may have risen meanwhile; the pause also covers a newer epoch.
-        let epoch = self.store.epochs.current.max(epoch - 1) + 1;
-        self.store.epochs.current = epoch;
+        let epoch = self.config_store.epochs.current.max(epoch - 1) + 1;
+        self.config_store.epochs.current = epoch;
         self.election.epoch = epoch;
-        self.election.stage = Stage::Saving;
+        self.election.stage = ElectionStage::Saving;
         self.log_start(out);
-        self.after_save(Then::Request(epoch));
+        self.after_save(Deferred::RequestVotes(epoch));
     }
 
     fn log_start(&self, out: &mut Out) {
@@ -369,17 +370,17 @@ impl Cluster {
     }
 
     pub(crate) fn request_votes(&mut self, now: Now, epoch: u64, out: &mut Out) {
-        if self.election.stage != Stage::Saving || self.election.epoch != epoch {
+        if self.election.stage != ElectionStage::Saving || self.election.epoch != epoch {
             return;
         }
-        self.election.stage = Stage::Voting(now.mono);
+        self.election.stage = ElectionStage::Voting(now.mono);
         let mut packet = self.packet(Body::AuthRequest);
         let manual = self.manual.is_ready();
-        if manual || self.follows_the_gone(now) {
+        if manual || self.primary_has_exited(now) {
             // With this flag Redis and Valkey vote without FAIL. Holdfast voters check their own
             // exit evidence.
             packet.header.packet_flags[0] |= packet_flag::FORCE_ACK;
-            if let Some(own) = packet.header.own.as_mut().filter(|_| !manual) {
+            if let Some(own) = packet.header.holdfast.as_mut().filter(|_| !manual) {
                 own.flags |= own_flag::GONE;
             }
         }
@@ -387,8 +388,8 @@ impl Cluster {
     }
 
     /// Counts a received vote.
-    pub(crate) fn vote_in(&mut self, now: Now, from: Key, header: &Header) {
-        let Stage::Voting(asked) = self.election.stage else { return };
+    pub(crate) fn handle_vote(&mut self, now: Now, from: MemberKey, header: &Header) {
+        let ElectionStage::Voting(asked) = self.election.stage else { return };
         let voter = self.members.get(from).is_some_and(|member| member.is_voter());
         let in_time = now.mono.since(asked) <= self.config.auth_timeout();
         if !voter || !in_time || header.current_epoch != self.election.epoch {
@@ -405,27 +406,27 @@ impl Cluster {
     /// Replaces the primary, with `epoch` as the config epoch.
     pub(crate) fn win(&mut self, now: Now, epoch: u64) {
         let Some((old, _)) = self.members.my_primary() else { return };
-        let slots = self.heritage(old);
+        let slots = self.inherited_slots(old);
         let me = self.members.my_key();
         // A node that replaced this one in an earlier failover must not win an epoch tie now.
         self.conceded(me);
         self.members.me_mut().become_primary();
         self.members.me_mut().set_config_epoch(epoch);
-        self.members.me_mut().trust.successor_of = Some(old);
-        self.members.me_mut().trust.replaces = Some(old);
+        self.members.me_mut().failover.successor_of = Some(old);
+        self.members.me_mut().failover.replaces = Some(old);
         self.grants.successors = true;
         self.withhold_from(now, me, Some(old));
         self.slots.set_all(&slots, Some(me), &mut self.members);
         self.inherit_open();
-        self.picture.followed = None;
+        self.cluster_view.followed = None;
         self.election.won = Some(epoch);
-        self.election.stage = Stage::Idle;
+        self.election.stage = ElectionStage::Idle;
         self.election.frozen = false;
-        self.grants.start_over(now.mono);
+        self.grants.reset(now.mono);
     }
 
     /// Logs a won election and promotes the data plane.
-    pub(crate) fn take_over(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn finish_promotion(&mut self, now: Now, out: &mut Out) {
         let Some(epoch) = self.election.won.take() else { return };
         out.log(Level::Warning, format_args!("Failover election won: I'm the new master."));
         out.log(
@@ -439,19 +440,20 @@ impl Cluster {
     /// The primary's slots have changed: votes for the former ones do not cover them.
     pub(crate) fn restart_election(&mut self, now: Now) {
         if self.election.counts_votes() {
-            self.election.stage = Stage::Delayed(now.mono);
+            self.election.stage = ElectionStage::Delayed(now.mono);
             self.election.due = true;
         }
     }
 
     /// Abandons this attempt. The next one uses a new epoch.
-    fn give_up(&mut self, now: Now, out: &mut Out) {
+    fn abandon_attempt(&mut self, now: Now, out: &mut Out) {
         self.thaw(out);
-        let unread = matches!(self.election.stage, Stage::Draining | Stage::Freezing);
-        if unread && self.election.basis == Basis::Evidence {
-            self.election.basis = Basis::Endless;
+        let unread =
+            matches!(self.election.stage, ElectionStage::Draining | ElectionStage::Freezing);
+        if unread && self.election.basis == FailureBasis::Exited {
+            self.election.basis = FailureBasis::DrainTimedOut;
         }
-        self.election.stage = Stage::Idle;
+        self.election.stage = ElectionStage::Idle;
         if self.may_elect(now) {
             out.log(
                 Level::Warning,
@@ -463,8 +465,8 @@ impl Cluster {
                 _ => 0,
             };
             // Not at once: siblings that split the votes would do so again and again.
-            let pause = Span::millis(quiet + self.chance.below(RANDOM_DELAY));
-            self.election.stage = Stage::Delayed(now.mono + pause);
+            let pause = Span::millis(quiet + self.rng.below(RANDOM_DELAY));
+            self.election.stage = ElectionStage::Delayed(now.mono + pause);
         }
     }
 

@@ -1,8 +1,8 @@
 //! The gossip section of PING, PONG and MEET packets.
 
 use crate::cluster::Cluster;
-use crate::members::{Key, Member, Place};
-use crate::{NodeId, members::Way};
+use crate::members::{Member, MemberKey, NodeAddress};
+use crate::{NodeId, members::LinkState};
 use alloc::vec::Vec;
 use machine::{Level, Now, Out, Span, UnixMicros};
 use wire::bus::{Gossip, flag, gossip_flag};
@@ -12,14 +12,14 @@ const TOLERANCE: u64 = 500_000;
 
 impl Cluster {
     /// Builds a gossip section: a few random members, and all that are PFAIL or have exited.
-    pub(crate) fn gossip(&mut self, to: Option<Key>) -> Vec<Gossip> {
+    pub(crate) fn gossip(&mut self, to: Option<MemberKey>) -> Vec<Gossip> {
         let fit = |member: &Member| {
             !member.is(flag::HANDSHAKE | flag::NO_ADDRESS | flag::PFAIL)
                 && (member.conn().is_some() || member.slots() > 0)
         };
         let suspect = |member: &Member| {
             let known = !member.is(flag::HANDSHAKE | flag::NO_ADDRESS);
-            member.is(flag::PFAIL) && known || member.gone.is_held()
+            member.is(flag::PFAIL) && known || member.exit_evidence.is_held()
         };
         let (mut keys, mut suspects) = (Vec::with_capacity(self.members.len()), Vec::new());
         for (key, member) in self.members.others() {
@@ -32,7 +32,7 @@ impl Cluster {
         }
         let wanted = (self.members.len() / 10).max(3).min(keys.len());
         for at in 0..wanted {
-            let other = at + self.chance.below((keys.len() - at) as u64) as usize;
+            let other = at + self.rng.below((keys.len() - at) as u64) as usize;
             keys.swap(at, other);
         }
         keys.truncate(wanted);
@@ -41,7 +41,13 @@ impl Cluster {
     }
 
     /// Processes the gossip section of a known sender.
-    pub(crate) fn take_gossip(&mut self, now: Now, sender: Key, all: &[Gossip], out: &mut Out) {
+    pub(crate) fn process_gossip(
+        &mut self,
+        now: Now,
+        sender: MemberKey,
+        all: &[Gossip],
+        out: &mut Out,
+    ) {
         for about in all {
             let id = NodeId(about.name);
             match self.members.key(id) {
@@ -54,13 +60,25 @@ impl Cluster {
         }
     }
 
-    fn gossip_of_known(&mut self, now: Now, sender: Key, key: Key, about: &Gossip, out: &mut Out) {
+    fn gossip_of_known(
+        &mut self,
+        now: Now,
+        sender: MemberKey,
+        key: MemberKey,
+        about: &Gossip,
+        out: &mut Out,
+    ) {
         let ill = about.flags & (flag::FAIL | flag::PFAIL) != 0;
         if self.members.get(sender).is_some_and(Member::is_primary) {
-            self.report(now, sender, key, ill, out);
+            self.update_failure_report(now, sender, key, ill, out);
         }
         if self.members.get(sender).is_some_and(|sender| sender.boot.is_some()) {
-            self.confirm(now, sender, key, about.own & gossip_flag::GONE != 0);
+            self.record_exit_report(
+                now,
+                sender,
+                key,
+                about.holdfast_flags & gossip_flag::GONE != 0,
+            );
         }
         let Some(member) = self.members.get_mut(key) else { return };
         if !ill && member.times.ping_sent.is_none() && member.reports.is_empty() {
@@ -71,10 +89,10 @@ impl Cluster {
                 member.times.pong = machine::Instant(now.mono.0.saturating_sub(age.0));
             }
         }
-        let place = place(about);
+        let place = gossiped_address(about);
         let known = member.is(flag::FAIL | flag::PFAIL) && !ill;
-        if known && about.flags & flag::NO_ADDRESS == 0 && *member.place() != place {
-            member.set_place(place);
+        if known && about.flags & flag::NO_ADDRESS == 0 && *member.address() != place {
+            member.set_address(place);
             member.set(flag::NO_ADDRESS, false);
             self.unlink(key, out);
         }
@@ -89,32 +107,32 @@ impl Cluster {
         // Adopt only the role: failure flags are the sender's own view.
         let flags = about.flags & (flag::PRIMARY | flag::REPLICA | flag::NO_FAILOVER);
         let mut member = Member::new(id, flags, now.mono);
-        member.set_place(place(about));
+        member.set_address(gossiped_address(about));
         self.members.add(member);
     }
 
     /// Updates a member's address if it has changed, and reconnects.
-    pub(crate) fn update_place(&mut self, key: Key, place: Place, out: &mut Out) {
+    pub(crate) fn update_address(&mut self, key: MemberKey, place: NodeAddress, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
-        if *member.place() == place || place.ip.is_empty() {
+        if *member.address() == place || place.ip.is_empty() {
             return;
         }
-        let (id, Place { ip, port, .. }) = (member.id(), &place);
+        let (id, NodeAddress { ip, port, .. }) = (member.id(), &place);
         out.log(Level::Warning, format_args!("Address updated for node {id}, now {ip}:{port}"));
-        member.set_place(place);
+        member.set_address(place);
         member.set(flag::NO_ADDRESS, false);
-        if member.way != Way::None {
+        if member.link != LinkState::None {
             self.unlink(key, out);
         }
         let ours = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
         if ours {
-            self.send_follow(out);
+            self.send_replication_target(out);
         }
     }
 }
 
 fn entry(member: &Member) -> Gossip {
-    let place = member.place().clone();
+    let place = member.address().clone();
     let ping = member.times.ping_sent.map_or(0, |_| member.times.ping_wall.secs());
     Gossip {
         name: member.id().0,
@@ -125,12 +143,12 @@ fn entry(member: &Member) -> Gossip {
         bus_port: place.bus_port,
         flags: member.flags(),
         plain_port: place.plain_port,
-        own: if member.gone.is_held() { gossip_flag::GONE } else { 0 },
+        holdfast_flags: if member.exit_evidence.is_held() { gossip_flag::GONE } else { 0 },
     }
 }
 
-fn place(about: &Gossip) -> Place {
-    Place {
+fn gossiped_address(about: &Gossip) -> NodeAddress {
+    NodeAddress {
         ip: about.ip.clone(),
         port: about.port,
         bus_port: about.bus_port,

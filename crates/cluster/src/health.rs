@@ -50,8 +50,8 @@ pub(crate) struct Health {
 
 impl Cluster {
     /// Checks how long ago the data plane last reported.
-    pub(crate) fn look_at_data(&mut self, now: Now, out: &mut Out) {
-        let quiet = now.mono.since(self.data.said);
+    pub(crate) fn check_data_plane_stall(&mut self, now: Now, out: &mut Out) {
+        let quiet = now.mono.since(self.data.last_report);
         let busy = if quiet > self.config.busy_timeout() {
             Busy::Stuck
         } else if quiet > BUSY_AFTER {
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// Whether the cluster state has to be recomputed.
-    pub(crate) fn state_is_old(&self) -> bool {
+    pub(crate) fn state_is_stale(&self) -> bool {
         self.health.dirty || self.health.as_of != self.version()
     }
 
@@ -95,7 +95,7 @@ impl Cluster {
         self.health.dirty = false;
         self.health.as_of = self.version();
         let size = self.members.voters();
-        self.picture.dirty |= size != self.health.size;
+        self.cluster_view.dirty |= size != self.health.size;
         self.health.size = size;
         let primary = self.members.me().is_primary();
         if primary && !self.health.ok && now.mono.since(self.health.first) < WRITABLE_DELAY {
@@ -111,7 +111,8 @@ impl Cluster {
             .count();
         let majority = reachable >= self.quorum();
         // Voters that have exited are not behind a partition, and know nothing newer.
-        let gone = members.iter().filter(|(_, m)| m.is_voter() && m.gone.is_held()).count();
+        let gone =
+            members.iter().filter(|(_, m)| m.is_voter() && m.exit_evidence.is_held()).count();
         if reachable + gone < self.quorum() {
             self.health.minority = Some(now.mono);
         }
@@ -127,6 +128,6 @@ impl Cluster {
         let word = if ok { "ok" } else { "fail" };
         out.log(Level::Warning, format_args!("Cluster state changed: {word}"));
         self.health.ok = ok;
-        self.picture.dirty = true;
+        self.cluster_view.dirty = true;
     }
 }

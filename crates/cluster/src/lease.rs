@@ -22,8 +22,8 @@
 //! A primary's own grant also obeys rule 2: it is the only grant if no other node has slots.
 
 use crate::cluster::{CRON, Cluster};
-use crate::mail::ToNode;
-use crate::members::{Key, Member, Trust};
+use crate::members::{FailoverState, Member, MemberKey};
+use crate::message::ToNode;
 use crate::topology::Lease;
 use crate::version::Version;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -31,78 +31,83 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use machine::{ConnId, Instant, Level, Now, Out, Span};
-use wire::bus::{Header, SlotSet, Touch, own_flag};
+use wire::bus::{Header, HeartbeatKind, SlotSet, own_flag};
 
 /// Subtracted from the lease to allow for clock drift and event-loop latency.
 const MARGIN: Span = Span::millis(10);
 
 /// The shortest usable node timeout. The cron sends the renewing PINGs, so below two cron periods
 /// one late PONG ends the lease, and the margin takes much of what is left.
-const SHORTEST: Span = Span(CRON.0 * 2);
+const MIN_NODE_TIMEOUT: Span = Span(CRON.0 * 2);
 
 /// How long a new primary without a lease keeps requesting one at a high rate.
-const EAGER: Span = Span::millis(3000);
+const FAST_RETRY_PERIOD: Span = Span::millis(3000);
 /// The interval between those requests.
-const AGAIN: Span = Span::millis(10);
+const FAST_RETRY_INTERVAL: Span = Span::millis(10);
 
 /// A voter's answer to a PING.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum LeaseReply {
     Withheld,
     Granted,
     /// Granted to the direct successor of a primary that has conceded.
-    GrantedToHeir,
+    GrantedToSuccessor,
 }
 
 /// The lease grants that this node has received.
 #[derive(Debug, Default)]
-pub(crate) struct Grants {
+pub(crate) struct LeaseGrants {
     /// When this node's claim was announced. Earlier PINGs earn no grant.
     pub(crate) since: Instant,
     /// Per voter, the send time of the last granted PING on a link that is still up.
-    granted: BTreeMap<Key, Instant>,
+    granted: BTreeMap<MemberKey, Instant>,
     /// The nodes that have acknowledged this node's claim.
-    acknowledged: BTreeSet<Key>,
-    /// The nodes that have answered [`Answer::GrantedToHeir`].
-    inherited: BTreeSet<Key>,
+    acknowledged: BTreeSet<MemberKey>,
+    /// The nodes that have answered [`LeaseReply::GrantedToSuccessor`].
+    inherited: BTreeSet<MemberKey>,
     /// Our claim has slots and is not acknowledged yet.
     unconfirmed: bool,
     /// When to log that there is still no lease, unless that has been logged.
     warn_at: Option<Instant>,
     /// The nodes whose last PONG was not a grant.
-    refused: BTreeSet<Key>,
+    refused: BTreeSet<MemberKey>,
     /// Per connection, the send times of unanswered PINGs.
-    flights: BTreeMap<ConnId, VecDeque<Instant>>,
+    pending_pings: BTreeMap<ConnId, VecDeque<Instant>>,
     /// Links whose voter has announced its exit.
     leaving: BTreeSet<ConnId>,
     last: Lease,
     /// An input of the lease other than time has changed.
-    pub(crate) moved: bool,
+    pub(crate) changed: bool,
     /// The primaries with slots.
-    voters: Vec<Key>,
+    voters: Vec<MemberKey>,
     /// The configuration version that `voters` was computed from.
     as_of: Version,
     /// Some member may have taken over from one that has not conceded yet.
     pub(crate) successors: bool,
 }
 
-impl Grants {
+impl LeaseGrants {
     /// Records that a PING or MEET was sent.
-    pub(crate) fn asked(&mut self, conn: ConnId, now: Instant) {
-        self.flights.entry(conn).or_default().push_back(now);
+    pub(crate) fn ping_sent(&mut self, conn: ConnId, now: Instant) {
+        self.pending_pings.entry(conn).or_default().push_back(now);
     }
 
     /// Whether a PING over this connection has no answer yet.
     pub(crate) fn awaits(&self, conn: ConnId) -> bool {
-        self.flights.get(&conn).is_some_and(|sent| !sent.is_empty())
+        self.pending_pings.get(&conn).is_some_and(|sent| !sent.is_empty())
     }
 
     /// Records a PONG. Returns when its PING was sent.
-    pub(crate) fn answered(&mut self, conn: ConnId, from: Key, answer: Answer) -> Option<Instant> {
-        let sent = self.flights.get_mut(&conn).and_then(VecDeque::pop_front)?;
-        self.moved = true;
-        if answer != Answer::Withheld && sent >= self.since {
-            self.inherited.extend((answer == Answer::GrantedToHeir).then_some(from));
+    pub(crate) fn pong_received(
+        &mut self,
+        conn: ConnId,
+        from: MemberKey,
+        answer: LeaseReply,
+    ) -> Option<Instant> {
+        let sent = self.pending_pings.get_mut(&conn).and_then(VecDeque::pop_front)?;
+        self.changed = true;
+        if answer != LeaseReply::Withheld && sent >= self.since {
+            self.inherited.extend((answer == LeaseReply::GrantedToSuccessor).then_some(from));
             self.granted.insert(from, sent);
             self.acknowledged.insert(from);
             self.refused.remove(&from);
@@ -119,21 +124,21 @@ impl Grants {
     }
 
     /// Handles a closed link, which voids the grant received on it.
-    pub(crate) fn unlinked(&mut self, conn: ConnId, to: Key) {
-        self.moved = true;
-        self.flights.remove(&conn);
+    pub(crate) fn unlinked(&mut self, conn: ConnId, to: MemberKey) {
+        self.changed = true;
+        self.pending_pings.remove(&conn);
         if !self.leaving.remove(&conn) {
             self.granted.remove(&to);
         }
     }
 
-    pub(crate) fn start_over(&mut self, now: Instant) {
-        self.moved = true;
+    pub(crate) fn reset(&mut self, now: Instant) {
+        self.changed = true;
         self.since = now;
         self.granted.clear();
         self.acknowledged.clear();
         self.inherited.clear();
-        self.warn_at = Some(now + EAGER);
+        self.warn_at = Some(now + FAST_RETRY_PERIOD);
     }
 
     /// Whether the lease last sent to the data plane is still valid.
@@ -142,18 +147,18 @@ impl Grants {
     }
 
     /// Whether `who` has acknowledged this node's claim.
-    pub(crate) fn has_acknowledged(&self, who: Key) -> bool {
+    pub(crate) fn has_acknowledged(&self, who: MemberKey) -> bool {
         self.acknowledged.contains(&who)
     }
 
     /// Whether less than half of the lease is left and this voter's grant needs renewing.
-    pub(crate) fn is_due(&self, voter: Key, timeout: Span, now: Instant) -> bool {
+    pub(crate) fn is_due(&self, voter: MemberKey, timeout: Span, now: Instant) -> bool {
         let old = |sent: &Instant| now.since(*sent).0 > timeout.0 / 4;
         !self.last.allows(now + Span(timeout.0 / 2)) && self.granted.get(&voter).is_none_or(old)
     }
 
     /// Whether this voter's grant is missing, so that it should be pinged again soon.
-    pub(crate) fn is_missing(&self, from: Key) -> bool {
+    pub(crate) fn is_missing(&self, from: MemberKey) -> bool {
         self.refused.contains(&from)
             || !self.granted.contains_key(&from)
             || self.unconfirmed && !self.inherited.contains(&from)
@@ -163,8 +168,8 @@ impl Grants {
 impl Cluster {
     /// Warns if the node timeout is too short to sustain a lease.
     pub(crate) fn warn_of_timeout(&self, out: &mut Out) {
-        let (timeout, shortest) = (self.config.timeout(), SHORTEST.as_millis());
-        if timeout < SHORTEST {
+        let (timeout, shortest) = (self.config.timeout(), MIN_NODE_TIMEOUT.as_millis());
+        if timeout < MIN_NODE_TIMEOUT {
             out.log(
                 Level::Warning,
                 format_args!(
@@ -187,7 +192,13 @@ impl Cluster {
         let inbound = self.links.iter().filter(|(_, link)| link.to.is_none());
         let inbound = inbound.filter(|(_, link)| link.from.is_some_and(is_holdfast));
         for conn in inbound.map(|(conn, _)| conn).collect::<Vec<_>>() {
-            self.touch(now, conn, Touch::Pong, own_flag::LEAVING | own_flag::WITHHELD, out);
+            self.send_heartbeat(
+                now,
+                conn,
+                HeartbeatKind::Pong,
+                own_flag::LEAVING | own_flag::WITHHELD,
+                out,
+            );
         }
     }
 
@@ -203,20 +214,20 @@ impl Cluster {
     pub(crate) fn confirm_claim(&mut self, now: Now) {
         let me = self.members.me();
         let claim = me.is_voter().then(|| me.config_epoch());
-        let before = self.store.epochs.acknowledged;
+        let before = self.config_store.epochs.acknowledged;
         // A lease shows that no rival was acknowledged before the epoch changed.
         let holds = before == claim || before.is_some() && self.grants.has_lease(now.mono);
         let acknowledged = claim.filter(|_| holds || self.has_acknowledgements());
-        self.store.epochs.acknowledged = acknowledged;
+        self.config_store.epochs.acknowledged = acknowledged;
         self.grants.unconfirmed = acknowledged != claim;
-        self.grants.moved |= acknowledged != before;
+        self.grants.changed |= acknowledged != before;
     }
 
     fn has_acknowledgements(&self) -> bool {
-        let is_voter = |key: &&Key| self.members.get(**key).is_some_and(Member::is_voter);
-        let voters = |keys: &BTreeSet<Key>| keys.iter().filter(is_voter).count();
+        let is_voter = |key: &&MemberKey| self.members.get(**key).is_some_and(Member::is_voter);
+        let voters = |keys: &BTreeSet<MemberKey>| keys.iter().filter(is_voter).count();
         let (size, quorum) = (self.members.voters(), self.quorum());
-        self.voice.said.primary
+        self.announcer.announced.primary
             && (voters(&self.grants.acknowledged) >= (size - quorum + 1).min(size - 1)
                 || voters(&self.grants.inherited) >= quorum - 1)
     }
@@ -227,18 +238,18 @@ impl Cluster {
         if core::mem::replace(&mut self.grants.as_of, version) != version {
             let voters = self.members.iter().filter(|(_, member)| member.is_voter());
             self.grants.voters = voters.map(|(key, _)| key).collect();
-            self.grants.moved = true;
+            self.grants.changed = true;
         }
         if self.keeps_lease(now.mono) {
             return;
         }
-        self.grants.moved = false;
+        self.grants.changed = false;
         let lease = Lease(self.lease(now.mono));
         let missed = lease == Lease(None) && self.members.me().is_voter();
         // The lease only grows while the links stay up, but a link may have closed.
         if lease != self.grants.last {
             self.grants.last = lease;
-            self.grants.warn_at = Some(now.mono + EAGER);
+            self.grants.warn_at = Some(now.mono + FAST_RETRY_PERIOD);
             self.tell(ToNode::Lease(lease), out);
             if missed {
                 let cause = self.shortfall();
@@ -248,11 +259,11 @@ impl Cluster {
                 );
             }
         }
-        if missed && now.mono.since(self.grants.since) < EAGER {
-            self.clock.arm(now.mono + AGAIN);
+        if missed && now.mono.since(self.grants.since) < FAST_RETRY_PERIOD {
+            self.clock.arm(now.mono + FAST_RETRY_INTERVAL);
         }
         if !missed || self.is_recovering() {
-            self.grants.warn_at = Some(now.mono + EAGER);
+            self.grants.warn_at = Some(now.mono + FAST_RETRY_PERIOD);
         } else if self.grants.warn_at.take_if(|at| *at <= now.mono).is_some() {
             out.log(
                 Level::Warning,
@@ -260,7 +271,7 @@ impl Cluster {
                     "No write lease for {} ms, rejecting writes: {}. If this lasts longer than \
                      cluster-node-timeout, bring the other primaries back, or remove those that \
                      are lost with CLUSTER FORGET",
-                    EAGER.as_millis(),
+                    FAST_RETRY_PERIOD.as_millis(),
                     self.shortfall()
                 ),
             );
@@ -270,17 +281,18 @@ impl Cluster {
     /// Whether a replica may have replaced this primary without its knowledge.
     pub(crate) fn may_have_successor(&self, now: Now) -> bool {
         let lately = |at| now.mono.since(at) < self.config.timeout();
-        let in_touch =
-            |replica: &Member| replica.conn().is_some() && replica.times.heard.is_some_and(lately);
+        let in_touch = |replica: &Member| {
+            replica.conn().is_some() && replica.times.last_received.is_some_and(lately)
+        };
         !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
     }
 
     /// Whether the lease is known to be unchanged without recomputing it. A sole primary's lease
     /// grows with time, and votes and withheld grants expire.
     fn keeps_lease(&self, now: Instant) -> bool {
-        let trust = &self.members.me().trust;
+        let trust = &self.members.me().failover;
         let free = trust.voted.is_none() && trust.withheld_until.is_none();
-        let kept = !self.grants.moved
+        let kept = !self.grants.changed
             && free
             && self.grants.voters.len() > 1
             && self.grants.last.allows(now);
@@ -301,32 +313,33 @@ impl Cluster {
     }
 
     /// On a new primary, pings the nodes whose grant is missing: they were still saving its claim.
-    pub(crate) fn ask_missing(&mut self, now: Now, out: &mut Out) {
-        if self.grants.last != Lease(None) || now.mono.since(self.grants.since) >= EAGER {
+    pub(crate) fn request_missing_grants(&mut self, now: Now, out: &mut Out) {
+        if self.grants.last != Lease(None) || now.mono.since(self.grants.since) >= FAST_RETRY_PERIOD
+        {
             return;
         }
-        let missing = |(key, member): &(Key, &Member)| {
+        let missing = |(key, member): &(MemberKey, &Member)| {
             member.times.ping_sent.is_none() && self.grants.is_missing(*key)
         };
         let conns: Vec<ConnId> =
             self.members.others().filter(missing).filter_map(|(_, m)| m.conn()).collect();
         for conn in conns {
-            self.touch(now, conn, Touch::Ping, 0, out);
+            self.send_heartbeat(now, conn, HeartbeatKind::Ping, 0, out);
         }
     }
 
     fn lease(&self, now: Instant) -> Option<Instant> {
         let me = self.members.me();
-        if !me.is_primary() || !self.voice.said.primary || self.is_recovering() {
+        if !me.is_primary() || !self.announcer.announced.primary || self.is_recovering() {
             return None;
         }
-        let Grants { voters, granted, .. } = &self.grants;
+        let LeaseGrants { voters, granted, .. } = &self.grants;
         debug_assert_eq!(voters.len(), self.members.voters(), "a change was not told");
         let (size, quorum) = (voters.len(), voters.len() / 2 + 1);
-        let voter = |key: &Key| voters.binary_search(key).is_ok();
+        let voter = |key: &MemberKey| voters.binary_search(key).is_ok();
         let granted = granted.iter().filter(|(key, _)| voter(key));
         let mut grounds: Vec<Instant> = granted.map(|(_, sent)| *sent).collect();
-        if self.store.epochs.acknowledged.is_some() && self.grants_itself(now) {
+        if self.config_store.epochs.acknowledged.is_some() && self.grants_itself(now) {
             // Rounded, so that a sole primary's lease does not change in every iteration.
             grounds.push(if size == 1 { Instant(now.0 / TICK * TICK) } else { now });
         }
@@ -341,41 +354,42 @@ impl Cluster {
 
     /// Whether this node's own grant counts towards its lease.
     fn grants_itself(&self, now: Instant) -> bool {
-        let trust = &self.members.me().trust;
+        let trust = &self.members.me().failover;
         !self.may_be_replaced(trust, now) && trust.withheld_until.is_none_or(|until| now >= until)
     }
 
     /// Whether this node has voted for a replica of that primary. The replica has stopped applying
     /// the stream and may already be elected, so writes acknowledged now would be lost.
-    fn may_be_replaced(&self, trust: &Trust, now: Instant) -> bool {
+    fn may_be_replaced(&self, trust: &FailoverState, now: Instant) -> bool {
         let elected_until = |at| at + self.config.auth_timeout();
         trust.voted.is_some_and(|(at, _)| now < elected_until(at))
     }
 
     /// Whether this node's PONG grants `sender` a lease.
-    pub(crate) fn grants_lease(&self, now: Now, sender: Key, header: &Header) -> bool {
+    pub(crate) fn grants_lease(&self, now: Now, sender: MemberKey, header: &Header) -> bool {
         let Some(member) = self.members.get(sender) else { return false };
-        let waits = member.trust.withheld_until.is_some_and(|until| now.mono < until);
-        let unsaved = self.store.is_behind(now.mono, Span(self.config.timeout().0 / 2));
+        let waits = member.failover.withheld_until.is_some_and(|until| now.mono < until);
+        let unsaved = self.config_store.is_behind(now.mono, Span(self.config.timeout().0 / 2));
         member.is_primary()
             && header.primary.is_none()
             && !self.members.is_replaced(sender)
             && !waits
             && !crate::receive::is_recovering(header)
             && !unsaved
-            && !self.may_be_replaced(&member.trust, now.mono)
+            && !self.may_be_replaced(&member.failover, now.mono)
             && self.owns_all(sender, &header.slots)
     }
 
     /// Whether `owner` owns every slot that it claims. Exempt are slots that this node has not yet
     /// announced as its own, and slots that it is importing, whose owner it does not track.
-    fn owns_all(&self, owner: Key, claimed: &SlotSet) -> bool {
-        if self.slots.are(owner, claimed) {
+    fn owns_all(&self, owner: MemberKey, claimed: &SlotSet) -> bool {
+        if self.slots.owns_exactly(owner, claimed) {
             return true;
         }
-        let (me, said) = (self.members.my_key(), self.voice.slots());
+        let (me, said) = (self.members.my_key(), self.announcer.slots());
         let foreign = self.slots.foreign(owner, claimed);
-        let mut others = foreign.iter().filter(|slot| !self.slots.open.from.contains_key(slot));
+        let mut others =
+            foreign.iter().filter(|slot| !self.slots.open.importing.contains_key(slot));
         others.all(|slot| match self.slots.owner(slot) {
             Some(other) if other == me => !said.contains(slot),
             other => other == Some(owner),
@@ -383,48 +397,54 @@ impl Cluster {
     }
 
     /// The flags of our PONG to this sender.
-    pub(crate) fn pong_flags(&self, now: Now, sender: Option<Key>, header: &Header) -> u16 {
+    pub(crate) fn pong_flags(&self, now: Now, sender: Option<MemberKey>, header: &Header) -> u16 {
         let leased = if self.grants.has_lease(now.mono) { own_flag::LEASED } else { 0 };
         match sender {
             _ if self.health.leaving => own_flag::LEAVING | own_flag::WITHHELD,
             Some(key) if self.grants_lease(now, key, header) => {
-                leased | if self.is_heir(key) { own_flag::INHERITED } else { 0 }
+                leased | if self.is_direct_successor(key) { own_flag::INHERITED } else { 0 }
             }
             _ => leased | own_flag::WITHHELD,
         }
     }
 
     /// Whether a primary took its slots directly from one that has conceded to it.
-    fn is_heir(&self, key: Key) -> bool {
+    fn is_direct_successor(&self, key: MemberKey) -> bool {
         let Some(heir) = self.members.get(key) else { return false };
-        let old = heir.trust.took_from.and_then(|old| self.members.get(old));
-        old.is_some_and(|old| old.trust.has_conceded && old.announced_primary() == Some(heir.id()))
+        let old = heir.failover.took_from.and_then(|old| self.members.get(old));
+        old.is_some_and(|old| {
+            old.failover.has_conceded && old.announced_primary() == Some(heir.id())
+        })
     }
 
     /// `sender` was elected and takes a slot of `owner`. It has to wait for the lease of the last
     /// owner: its former primary, or a sibling that was elected just before it.
-    pub(crate) fn withhold_from(&mut self, now: Now, sender: Key, owner: Option<Key>) {
+    pub(crate) fn withhold_from(&mut self, now: Now, sender: MemberKey, owner: Option<MemberKey>) {
         let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
-        let heard = old.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
+        let heard = old.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         // While the old owner waited for its own predecessor, this node granted it nothing.
-        let inherited = old.trust.withheld_until.filter(|until| now.mono < *until);
+        let inherited = old.failover.withheld_until.filter(|until| now.mono < *until);
         let (until, of) = match inherited {
-            Some(until) => (until, old.trust.successor_of),
+            Some(until) => (until, old.failover.successor_of),
             None => (heard + self.config.timeout(), owner),
         };
-        let gone = inherited.is_none() && (old.gone.is_held() || old.trust.stepping_down.is_some());
+        let gone = inherited.is_none()
+            && (old.exit_evidence.is_held() || old.failover.stepping_down.is_some());
         // Our vote for another replica of the old owner may still elect it, over the new owner.
-        let rival = old.trust.voted.filter(|(_, candidate)| {
+        let rival = old.failover.voted.filter(|(_, candidate)| {
             let new = self.members.get(sender).map(|new| new.id());
             let followed = self.members.get(*candidate).and_then(|rival| rival.primary());
             *candidate != sender && followed.is_some() && followed != new
         });
         let Some(new) = self.members.get_mut(sender) else { return };
-        new.trust.voted = rival.or(new.trust.voted);
-        if !gone && now.mono < until && new.trust.withheld_until.is_none_or(|other| other < until) {
-            new.trust.successor_of = of;
+        new.failover.voted = rival.or(new.failover.voted);
+        if !gone
+            && now.mono < until
+            && new.failover.withheld_until.is_none_or(|other| other < until)
+        {
+            new.failover.successor_of = of;
             self.grants.successors = true;
-            new.trust.withheld_until = Some(until);
+            new.failover.withheld_until = Some(until);
         }
     }
 
@@ -435,28 +455,28 @@ impl Cluster {
             return;
         }
         let outlived = self.members.iter().filter_map(|(_, new)| {
-            let key = new.trust.replaces.filter(|_| new.is_primary())?;
+            let key = new.failover.replaces.filter(|_| new.is_primary())?;
             let old = self.members.get(key)?;
             (old.is_primary() && old.config_epoch() > new.config_epoch()).then_some(key)
         });
-        outlived.collect::<Vec<Key>>().into_iter().for_each(|old| self.conceded(old));
+        outlived.collect::<Vec<MemberKey>>().into_iter().for_each(|old| self.conceded(old));
     }
 
     /// Handles a former primary's concession: its successors no longer wait for its lease.
-    pub(crate) fn conceded(&mut self, old: Key) {
+    pub(crate) fn conceded(&mut self, old: MemberKey) {
         if !self.grants.successors {
             return;
         }
         self.grants.successors = false;
         for key in self.members.keys() {
             let Some(member) = self.members.get_mut(key) else { continue };
-            if member.trust.successor_of == Some(old) {
-                member.trust.successor_of = None;
-                member.trust.withheld_until = None;
-                self.grants.moved = true;
+            if member.failover.successor_of == Some(old) {
+                member.failover.successor_of = None;
+                member.failover.withheld_until = None;
+                self.grants.changed = true;
             }
-            member.trust.replaces.take_if(|replaced| *replaced == old);
-            let trust = &member.trust;
+            member.failover.replaces.take_if(|replaced| *replaced == old);
+            let trust = &member.failover;
             self.grants.successors |= trust.successor_of.is_some() || trust.replaces.is_some();
         }
     }

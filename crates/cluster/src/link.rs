@@ -1,11 +1,11 @@
 //! Cluster bus connections: listening, connecting, framing and sending.
 
 use crate::NodeId;
+use crate::bus_stats::BusStats;
 use crate::cluster::Cluster;
 use crate::health::Busy;
-use crate::mail::Filter;
-use crate::members::{Key, Member, Way};
-use crate::traffic::Traffic;
+use crate::members::{LinkState, Member, MemberKey};
+use crate::message::PacketFilter;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
@@ -14,7 +14,8 @@ use machine::{
     UnixMicros,
 };
 use wire::bus::{
-    Body, BusError, Packet, Touch, decode, encode, flag, frame, is_light, packet_flag, packet_type,
+    Body, BusError, HeartbeatKind, Packet, decode, encode, flag, frame, is_light, packet_flag,
+    packet_type,
 };
 
 /// The first token of the control plane, which is that of the bus listener.
@@ -22,17 +23,17 @@ pub const TOKENS: u64 = 1 << 40;
 const LISTENER: Token = Token(TOKENS);
 const BACKLOG: u32 = 511;
 /// The maximum packet size in bytes; only Pub/Sub messages get this large.
-const PACKET: usize = 64 << 20;
+const MAX_PACKET: usize = 64 << 20;
 /// The maximum packet size from an unknown node: a header and thousands of gossip entries.
-const STRANGERS_PACKET: usize = 512 << 10;
+const MAX_UNKNOWN_PEER_PACKET: usize = 512 << 10;
 /// The maximum number of open connections from unknown nodes.
-const STRANGERS: usize = 256;
+const MAX_UNKNOWN_PEERS: usize = 256;
 
 /// A bus connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     /// The peer of an outbound link; `None` for an inbound link.
-    pub(crate) to: Option<Key>,
+    pub(crate) to: Option<MemberKey>,
     /// The ID that the peer of an inbound link has announced.
     pub(crate) from: Option<NodeId>,
     pub(crate) remote: Option<IpAddr>,
@@ -40,9 +41,9 @@ pub(crate) struct Link {
     /// When it was established, in wall-clock time.
     pub(crate) since: UnixMicros,
     /// The same in monotonic time.
-    stands: Instant,
+    established: Instant,
     /// An invalid packet has been logged; later ones are not.
-    complained: bool,
+    logged_invalid: bool,
 }
 
 /// Which port of a member is probed to check whether its process has exited.
@@ -54,8 +55,8 @@ pub(crate) enum Probe {
 
 /// A connection attempt in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Call {
-    to: Key,
+struct ConnectAttempt {
+    to: MemberKey,
     port: Probe,
 }
 
@@ -63,12 +64,12 @@ struct Call {
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     open: BTreeMap<ConnId, Link>,
-    calls: BTreeMap<Token, Call>,
+    attempts: BTreeMap<Token, ConnectAttempt>,
     count: u64,
-    pub(crate) traffic: Traffic,
-    pub(crate) flow: crate::messages::Flow,
+    pub(crate) traffic: BusStats,
+    pub(crate) flow: crate::pubsub::Flow,
     /// The packets that DEBUG has asked to drop.
-    pub(crate) filter: Filter,
+    pub(crate) filter: PacketFilter,
 }
 
 impl Links {
@@ -87,8 +88,8 @@ impl Links {
     }
 
     /// Whether a connection attempt to the member's bus port is in progress.
-    pub(crate) fn is_probed(&self, key: Key) -> bool {
-        self.calls.values().any(|call| *call == Call { to: key, port: Probe::Bus })
+    pub(crate) fn is_probed(&self, key: MemberKey) -> bool {
+        self.attempts.values().any(|call| *call == ConnectAttempt { to: key, port: Probe::Bus })
     }
 
     /// Records the peer ID of an inbound link. Returns whether it has changed.
@@ -97,10 +98,10 @@ impl Links {
         link.is_some_and(|link| link.from.replace(id) != Some(id))
     }
 
-    fn token(&mut self, to: Key, port: Probe) -> Token {
+    fn token(&mut self, to: MemberKey, port: Probe) -> Token {
         self.count += 1;
         let token = Token(TOKENS + self.count);
-        self.calls.insert(token, Call { to, port });
+        self.attempts.insert(token, ConnectAttempt { to, port });
         token
     }
 }
@@ -146,8 +147,8 @@ impl Cluster {
         if listener != LISTENER {
             return;
         }
-        let strangers = self.links.open.keys().filter(|conn| self.is_stranger(**conn)).count();
-        if strangers >= STRANGERS {
+        let strangers = self.links.open.keys().filter(|conn| self.is_unknown_peer(**conn)).count();
+        if strangers >= MAX_UNKNOWN_PEERS {
             return out.close(conn);
         }
         self.links.open.insert(conn, link(now, None, peer));
@@ -157,13 +158,13 @@ impl Cluster {
     /// are left over from a host crash, and would hide that its links have ended. A MEET may arrive
     /// on a second link, which its sender closes.
     pub(crate) fn said_by(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
-        let ping = matches!(body, Body::Touch { touch: Touch::Ping, .. });
+        let ping = matches!(body, Body::Touch { touch: HeartbeatKind::Ping, .. });
         if !self.links.said_by(conn, id) || !ping {
             return;
         }
         let of_it = self.links.iter().filter(|(_, link)| link.from == Some(id));
         let mut of_it: Vec<(Instant, ConnId)> =
-            of_it.map(|(conn, link)| (link.stands, conn)).collect();
+            of_it.map(|(conn, link)| (link.established, conn)).collect();
         of_it.sort();
         of_it.pop();
         for (_, conn) in of_it {
@@ -173,17 +174,17 @@ impl Cluster {
     }
 
     /// Whether a connection is an inbound link from an unknown node.
-    fn is_stranger(&self, conn: ConnId) -> bool {
+    fn is_unknown_peer(&self, conn: ConnId) -> bool {
         let Some(link) = self.links.get(conn) else { return true };
         let known = |id| self.members.key(id).is_some();
         link.to.is_none() && !link.from.is_some_and(known)
     }
 
     /// Closes inbound links whose peer has not identified itself as a member in time.
-    pub(crate) fn dismiss_silent(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn close_unidentified_links(&mut self, now: Now, out: &mut Out) {
         let patience = self.config.timeout().max(Span::millis(1000));
-        let old = |link: &Link| now.mono.since(link.stands) > patience;
-        let silent = |(conn, link): &(&ConnId, &Link)| old(link) && self.is_stranger(**conn);
+        let old = |link: &Link| now.mono.since(link.established) > patience;
+        let silent = |(conn, link): &(&ConnId, &Link)| old(link) && self.is_unknown_peer(**conn);
         let conns: Vec<ConnId> =
             self.links.open.iter().filter(silent).map(|(conn, _)| *conn).collect();
         for conn in conns {
@@ -200,8 +201,8 @@ impl Cluster {
         peer: &Peer,
         out: &mut Out,
     ) {
-        let call = self.links.calls.remove(&token);
-        let Some(Call { to: key, port: Probe::Bus }) = call else {
+        let call = self.links.attempts.remove(&token);
+        let Some(ConnectAttempt { to: key, port: Probe::Bus }) = call else {
             // An abandoned attempt, or a successful probe of the client port.
             if Self::owns_token(token) {
                 out.close(conn);
@@ -210,27 +211,35 @@ impl Cluster {
         };
         self.probe_answered(key);
         let Some(member) = self.members.get_mut(key) else { return out.close(conn) };
-        member.way = Way::Up(conn, now.mono);
+        member.link = LinkState::Up(conn, now.mono);
         let meet = member.is(flag::MEET);
         member.set(flag::MEET, false);
         let pending = (member.times.ping_sent, member.times.ping_wall);
         self.links.open.insert(conn, link(now, Some(key), peer));
-        self.touch(now, conn, if meet { Touch::Meet } else { Touch::Ping }, 0, out);
+        self.send_heartbeat(
+            now,
+            conn,
+            if meet { HeartbeatKind::Meet } else { HeartbeatKind::Ping },
+            0,
+            out,
+        );
         if let Some(member) = self.members.get_mut(key)
             && pending.0.is_some()
         {
             // Keep the time of a PING that was lost with the previous link.
             (member.times.ping_sent, member.times.ping_wall) = pending;
         }
-        self.picture.dirty = true;
+        self.cluster_view.dirty = true;
     }
 
     pub(crate) fn connect_failed(&mut self, now: Now, token: Token, why: NetError, out: &mut Out) {
-        let Some(Call { to: key, port }) = self.links.calls.remove(&token) else { return };
+        let Some(ConnectAttempt { to: key, port }) = self.links.attempts.remove(&token) else {
+            return;
+        };
         if port == Probe::Bus
             && let Some(member) = self.members.get_mut(key)
         {
-            member.way = Way::None;
+            member.link = LinkState::None;
             if member.times.ping_sent.is_none() {
                 member.times.ping_sent = Some(now.mono);
                 member.times.ping_wall = now.wall;
@@ -249,24 +258,24 @@ impl Cluster {
         }
     }
 
-    fn unlinked(&mut self, now: Now, conn: ConnId, key: Key) {
+    fn unlinked(&mut self, now: Now, conn: ConnId, key: MemberKey) {
         self.grants.unlinked(conn, key);
         let Some(member) = self.members.get_mut(key) else { return };
         if member.conn() == Some(conn) {
-            member.way = Way::None;
+            member.link = LinkState::None;
             if member.times.ping_sent.is_none() {
                 member.times.ping_sent = Some(now.mono);
                 member.times.ping_wall = now.wall;
             }
-            self.picture.dirty = true;
+            self.cluster_view.dirty = true;
         }
     }
 
     /// Closes the outbound link to a member; the cron reconnects.
-    pub(crate) fn unlink(&mut self, key: Key, out: &mut Out) {
+    pub(crate) fn unlink(&mut self, key: MemberKey, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
         if let Some(conn) = member.conn() {
-            member.way = Way::None;
+            member.link = LinkState::None;
             self.links.open.remove(&conn);
             self.grants.unlinked(conn, key);
             out.close(conn);
@@ -274,7 +283,13 @@ impl Cluster {
     }
 
     /// Closes a member's outbound link (`to`), inbound link (`from`), or both.
-    pub(crate) fn cut(&mut self, now: Now, id: NodeId, (to, from): (bool, bool), out: &mut Out) {
+    pub(crate) fn close_links(
+        &mut self,
+        now: Now,
+        id: NodeId,
+        (to, from): (bool, bool),
+        out: &mut Out,
+    ) {
         let Some(key) = self.members.key(id) else { return };
         let cut = |(_, link): &(ConnId, &Link)| {
             (to && link.to == Some(key)) || (from && link.to.is_none() && link.from == Some(id))
@@ -284,13 +299,13 @@ impl Cluster {
     }
 
     /// Starts connecting to a member's bus port.
-    pub(crate) fn connect(&mut self, now: Now, key: Key, out: &mut Out) {
-        self.links.calls.retain(|_, call| *call != Call { to: key, port: Probe::Bus });
+    pub(crate) fn connect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
+        self.links.attempts.retain(|_, call| *call != ConnectAttempt { to: key, port: Probe::Bus });
         if !self.probe(key, Probe::Bus, out) {
             return;
         }
         if let Some(member) = self.members.get_mut(key) {
-            member.way = Way::Connecting(now.mono);
+            member.link = LinkState::Connecting(now.mono);
             // Count the attempt as a PING, so that an unreachable node times out.
             if member.times.ping_sent.is_none() {
                 member.times.ping_sent = Some(now.mono);
@@ -300,8 +315,8 @@ impl Cluster {
     }
 
     /// Starts connecting to one of a member's ports. Returns false if it has no valid address.
-    pub(crate) fn probe(&mut self, key: Key, port: Probe, out: &mut Out) -> bool {
-        let Some(place) = self.members.get(key).map(Member::place) else { return false };
+    pub(crate) fn probe(&mut self, key: MemberKey, port: Probe, out: &mut Out) -> bool {
+        let Some(place) = self.members.get(key).map(Member::address) else { return false };
         let Ok(ip) = place.ip.parse::<IpAddr>() else { return false };
         let number = if port == Probe::Bus { place.bus_port } else { place.port };
         let (token, from) = (self.links.token(key, port), self.config.source);
@@ -310,15 +325,16 @@ impl Cluster {
     }
 
     /// Closes the link to a removed member and cancels its connection attempts.
-    pub(crate) fn hang_up(&mut self, key: Key, out: &mut Out) {
+    pub(crate) fn disconnect_member(&mut self, key: MemberKey, out: &mut Out) {
         self.unlink(key, out);
-        self.links.calls.retain(|_, call| call.to != key);
+        self.links.attempts.retain(|_, call| call.to != key);
     }
 
     pub(crate) fn received(&mut self, now: Now, conn: ConnId, bytes: &[u8], out: &mut Out) {
         let mut at = 0;
         while self.links.open.contains_key(&conn) {
-            let limit = if self.is_stranger(conn) { STRANGERS_PACKET } else { PACKET };
+            let limit =
+                if self.is_unknown_peer(conn) { MAX_UNKNOWN_PEER_PACKET } else { MAX_PACKET };
             match frame(&bytes[at..], limit) {
                 Ok(Some(length)) if bytes.len() - at >= length => {
                     self.links.traffic.received(&bytes[at..at + length]);
@@ -326,7 +342,7 @@ impl Cluster {
                     let packet = &bytes[at..at + length];
                     at += length;
                     if is_light(packet) && self.links.filter.packet_type != Some(kind) {
-                        self.light_in(now, conn, packet, out);
+                        self.handle_light_packet(now, conn, packet, out);
                         continue;
                     }
                     let packet = decode(packet);
@@ -334,8 +350,8 @@ impl Cluster {
                         Ok(_) if self.links.filter.packet_type == Some(kind) => {
                             self.drop_packet(now, conn, kind, out);
                         }
-                        Ok(packet) => self.packet_in(now, conn, packet, out),
-                        Err(error) => self.complain(conn, error, out),
+                        Ok(packet) => self.handle_packet(now, conn, packet, out),
+                        Err(error) => self.log_invalid_packet(conn, error, out),
                     }
                 }
                 Ok(_) => break,
@@ -363,9 +379,9 @@ impl Cluster {
     }
 
     /// Logs an invalid packet, once per connection to avoid flooding the log.
-    pub(crate) fn complain(&mut self, conn: ConnId, error: BusError, out: &mut Out) {
+    pub(crate) fn log_invalid_packet(&mut self, conn: ConnId, error: BusError, out: &mut Out) {
         let Some(link) = self.links.open.get_mut(&conn) else { return };
-        if !core::mem::replace(&mut link.complained, true) {
+        if !core::mem::replace(&mut link.logged_invalid, true) {
             out.log(Level::Warning, format_args!("Received invalid packet: {error}"));
         }
     }
@@ -421,11 +437,11 @@ impl Cluster {
     }
 
     /// Sends a PING, PONG or MEET with gossip.
-    pub(crate) fn touch(
+    pub(crate) fn send_heartbeat(
         &mut self,
         now: Now,
         conn: ConnId,
-        touch: Touch,
+        touch: HeartbeatKind,
         own_flags: u16,
         out: &mut Out,
     ) {
@@ -433,12 +449,12 @@ impl Cluster {
             return;
         }
         let to = self.links.get(conn).and_then(|link| link.to);
-        if touch != Touch::Pong
+        if touch != HeartbeatKind::Pong
             && let Some(member) = to.and_then(|key| self.members.get_mut(key))
         {
             member.times.ping_sent = Some(now.mono);
             member.times.ping_wall = now.wall;
-            self.grants.asked(conn, now.mono);
+            self.grants.ping_sent(conn, now.mono);
         }
         let gossip = self.gossip(to);
         let caller = self.links.get(conn).and_then(|link| link.from);
@@ -457,15 +473,23 @@ impl Cluster {
         let conns: Vec<ConnId> =
             self.members.others().filter_map(|(_, member)| member.conn()).collect();
         for conn in conns {
-            self.touch(now, conn, Touch::Pong, 0, out);
+            self.send_heartbeat(now, conn, HeartbeatKind::Pong, 0, out);
         }
     }
 }
 
-fn link(now: Now, to: Option<Key>, peer: &Peer) -> Link {
+fn link(now: Now, to: Option<MemberKey>, peer: &Peer) -> Link {
     let (remote, local) = match peer {
         Peer::Tcp { remote, local } => (Some(remote.ip()), Some(local.ip())),
         Peer::Unix { .. } => (None, None),
     };
-    Link { to, from: None, remote, local, since: now.wall, stands: now.mono, complained: false }
+    Link {
+        to,
+        from: None,
+        remote,
+        local,
+        since: now.wall,
+        established: now.mono,
+        logged_invalid: false,
+    }
 }

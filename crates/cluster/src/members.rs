@@ -2,7 +2,7 @@
 
 mod member;
 
-pub(crate) use member::{Label, Member, Place, Trust, Way};
+pub(crate) use member::{FailoverState, LinkState, Member, NodeAddress, NodeLabels};
 
 use crate::NodeId;
 use alloc::boxed::Box;
@@ -11,35 +11,35 @@ use alloc::vec::Vec;
 
 /// A process-local handle for a member. Unlike the node ID, it never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Key(pub(crate) u32);
+pub(crate) struct MemberKey(pub(crate) u32);
 
 /// All known nodes. This node is always one of them.
 #[derive(Debug)]
 pub(crate) struct Members {
-    me: Key,
+    me: MemberKey,
     /// Sorted by key, so new members are appended. Scanned for every packet and cron run.
-    all: Vec<(Key, Box<Member>)>,
-    ids: BTreeMap<NodeId, Key>,
+    all: Vec<(MemberKey, Box<Member>)>,
+    ids: BTreeMap<NodeId, MemberKey>,
     next: u32,
     /// Incremented when a member is added, removed or renamed.
-    comings: u64,
-    /// The number of changes to members, excluding those still counted in the `lent` member.
+    membership_changes: u64,
+    /// The number of changes to members, excluding those still counted in the `last_borrowed` member.
     changes: u64,
     /// The index of the last member borrowed mutably. Only that one can have uncounted changes, so
     /// finding them needs no scan.
-    lent: usize,
+    last_borrowed: usize,
 }
 
 impl Members {
     pub(crate) fn new(me: Member) -> Self {
         let mut members = Members {
-            me: Key(1),
+            me: MemberKey(1),
             all: Vec::new(),
             ids: BTreeMap::new(),
             next: 0,
-            comings: 0,
+            membership_changes: 0,
             changes: 0,
-            lent: 0,
+            last_borrowed: 0,
         };
         members.me = members.add(me);
         members
@@ -47,65 +47,65 @@ impl Members {
 
     /// A counter that rises with the membership, and with any saved or announced field of a member.
     pub(crate) fn version(&self) -> u64 {
-        self.comings + self.changes + self.all[self.lent].1.changes()
+        self.membership_changes + self.changes + self.all[self.last_borrowed].1.changes()
     }
 
     /// A counter that rises whenever the set of members, and so their order, changes.
-    pub(crate) fn comings(&self) -> u64 {
-        self.comings
+    pub(crate) fn membership_version(&self) -> u64 {
+        self.membership_changes
     }
 
-    fn lend(&mut self, place: usize) -> &mut Member {
-        self.changes += self.all[self.lent].1.take_changes();
-        self.lent = place;
+    fn borrow_at(&mut self, place: usize) -> &mut Member {
+        self.changes += self.all[self.last_borrowed].1.take_changes();
+        self.last_borrowed = place;
         &mut self.all[place].1
     }
 
-    pub(crate) fn add(&mut self, mut member: Member) -> Key {
+    pub(crate) fn add(&mut self, mut member: Member) -> MemberKey {
         self.next += 1;
-        self.comings += 1;
+        self.membership_changes += 1;
         self.changes += member.take_changes();
-        let key = Key(self.next);
+        let key = MemberKey(self.next);
         self.ids.insert(member.id(), key);
         self.all.push((key, Box::new(member)));
         key
     }
 
-    pub(crate) fn my_key(&self) -> Key {
+    pub(crate) fn my_key(&self) -> MemberKey {
         self.me
     }
 
     /// Makes `key` this node, while nodes.conf is loaded.
-    pub(crate) fn set_me(&mut self, key: Key) {
+    pub(crate) fn set_me(&mut self, key: MemberKey) {
         self.remove(self.me);
         self.me = key;
     }
 
     pub(crate) fn me(&self) -> &Member {
-        &self.all[self.my_place()].1
+        &self.all[self.my_index()].1
     }
 
     pub(crate) fn me_mut(&mut self) -> &mut Member {
-        self.lend(self.my_place())
+        self.borrow_at(self.my_index())
     }
 
-    fn my_place(&self) -> usize {
-        self.place(self.me).expect("there is no way to remove ourselves")
+    fn my_index(&self) -> usize {
+        self.index_of(self.me).expect("there is no way to remove ourselves")
     }
 
-    fn place(&self, key: Key) -> Option<usize> {
+    fn index_of(&self, key: MemberKey) -> Option<usize> {
         self.all.binary_search_by_key(&key, |(key, _)| *key).ok()
     }
 
-    pub(crate) fn get(&self, key: Key) -> Option<&Member> {
-        self.place(key).map(|place| &*self.all[place].1)
+    pub(crate) fn get(&self, key: MemberKey) -> Option<&Member> {
+        self.index_of(key).map(|place| &*self.all[place].1)
     }
 
-    pub(crate) fn get_mut(&mut self, key: Key) -> Option<&mut Member> {
-        self.place(key).map(|place| self.lend(place))
+    pub(crate) fn get_mut(&mut self, key: MemberKey) -> Option<&mut Member> {
+        self.index_of(key).map(|place| self.borrow_at(place))
     }
 
-    pub(crate) fn key(&self, id: NodeId) -> Option<Key> {
+    pub(crate) fn key(&self, id: NodeId) -> Option<MemberKey> {
         self.ids.get(&id).copied()
     }
 
@@ -113,20 +113,20 @@ impl Members {
         self.get(self.key(id)?)
     }
 
-    pub(crate) fn rename(&mut self, key: Key, id: NodeId) {
-        if let Some(place) = self.place(key) {
-            self.comings += 1;
-            let old = self.lend(place).rename(id);
+    pub(crate) fn rename(&mut self, key: MemberKey, id: NodeId) {
+        if let Some(place) = self.index_of(key) {
+            self.membership_changes += 1;
+            let old = self.borrow_at(place).rename(id);
             self.ids.remove(&old);
             self.ids.insert(id, key);
         }
     }
 
     /// Removes a member. The caller clears its slots and links.
-    pub(crate) fn remove(&mut self, key: Key) -> Option<Member> {
-        let (_, mut gone) = self.all.remove(self.place(key)?);
-        self.lent = 0;
-        self.comings += 1;
+    pub(crate) fn remove(&mut self, key: MemberKey) -> Option<Member> {
+        let (_, mut gone) = self.all.remove(self.index_of(key)?);
+        self.last_borrowed = 0;
+        self.membership_changes += 1;
         self.changes += gone.take_changes();
         self.ids.remove(&gone.id());
         for (_, member) in &mut self.all {
@@ -143,55 +143,55 @@ impl Members {
         self.all.len()
     }
 
-    pub(crate) fn keys(&self) -> Vec<Key> {
+    pub(crate) fn keys(&self) -> Vec<MemberKey> {
         self.all.iter().map(|(key, _)| *key).collect()
     }
 
     /// Iterates over all members except this node.
-    pub(crate) fn others(&self) -> impl Iterator<Item = (Key, &Member)> {
+    pub(crate) fn others(&self) -> impl Iterator<Item = (MemberKey, &Member)> {
         let me = self.me;
         self.iter().filter(move |(key, _)| *key != me)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Key, &Member)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (MemberKey, &Member)> {
         self.all.iter().map(|(key, member)| (*key, &**member))
     }
 
     /// This replica's primary, if it is known.
-    pub(crate) fn my_primary(&self) -> Option<(Key, &Member)> {
+    pub(crate) fn my_primary(&self) -> Option<(MemberKey, &Member)> {
         let key = self.key(self.me().primary()?)?;
         Some((key, self.get(key)?))
     }
 
     /// Whether `new` was elected in the place of `old`, which has not conceded yet.
-    pub(crate) fn succeeds(&self, new: Key, old: Key) -> bool {
-        self.get(new).is_some_and(|new| new.is_primary() && new.trust.replaces == Some(old))
+    pub(crate) fn succeeds(&self, new: MemberKey, old: MemberKey) -> bool {
+        self.get(new).is_some_and(|new| new.is_primary() && new.failover.replaces == Some(old))
     }
 
     /// Whether two members are Holdfast nodes of one shard. A replica that is reset also turns into
     /// a primary, but leaves the shard.
-    pub(crate) fn share_shard(&self, one: Key, other: Key) -> bool {
+    pub(crate) fn share_shard(&self, one: MemberKey, other: MemberKey) -> bool {
         let shard = |key| self.get(key).filter(|member| member.boot.is_some())?.label().shard;
         shard(one).is_some() && shard(one) == shard(other)
     }
 
     /// Whether a primary without slots has an elected successor. No claim would show that.
-    pub(crate) fn is_replaced(&self, old: Key) -> bool {
+    pub(crate) fn is_replaced(&self, old: MemberKey) -> bool {
         self.successor_of_empty(old).is_some()
     }
 
     /// The replica that was elected in place of a primary without slots.
-    pub(crate) fn successor_of_empty(&self, old: Key) -> Option<&Member> {
+    pub(crate) fn successor_of_empty(&self, old: MemberKey) -> Option<&Member> {
         let epoch =
             self.get(old).filter(|old| old.is_primary() && old.slots() == 0)?.config_epoch();
-        let elected = |(key, member): &(Key, &Member)| {
+        let elected = |(key, member): &(MemberKey, &Member)| {
             self.succeeds(*key, old) && self.share_shard(*key, old) && member.config_epoch() > epoch
         };
         self.iter().find(elected).map(|(_, member)| member)
     }
 
     /// Whether a replica would stand for election if this member died.
-    pub(crate) fn is_replaceable(&self, key: Key) -> bool {
+    pub(crate) fn is_replaceable(&self, key: MemberKey) -> bool {
         let Some(member) = self.get(key).filter(|member| member.is_primary()) else { return false };
         member.slots() > 0 || self.iter().any(|(_, other)| other.primary() == Some(member.id()))
     }
@@ -229,11 +229,11 @@ mod tests {
     fn the_version_rises_when_something_changes_that_counts() {
         let mut members = Members::new(member(b'a'));
         let other = members.add(member(b'b'));
-        let place = Place { port: 7000, ..Place::default() };
-        let label = Label { hostname: "b.example".into(), ..Label::default() };
+        let place = NodeAddress { port: 7000, ..NodeAddress::default() };
+        let label = NodeLabels { hostname: "b.example".into(), ..NodeLabels::default() };
         let id = members.me().id();
         let setters: [&dyn Fn(&mut Member); 8] = [
-            &|member| member.set_place(place.clone()),
+            &|member| member.set_address(place.clone()),
             &|member| member.set_label(label.clone()),
             &|member| member.set_shard(Some(id)),
             &|member| member.set_config_epoch(7),
@@ -247,7 +247,7 @@ mod tests {
             assert!(raises(&mut members, again), "{number}");
             assert!(!raises(&mut members, again), "{number}");
             // Its change was counted while it was lent.
-            assert!(!raises(&mut members, |members| members.lend(0).suspect()), "{number}");
+            assert!(!raises(&mut members, |members| members.borrow_at(0).suspect()), "{number}");
         }
         assert!(raises(&mut members, |members| members.rename(other, NodeId([b'c'; 40]))));
         let before = members.version();
@@ -261,7 +261,7 @@ mod tests {
         let pass = |members: &mut Members| {
             let me = members.me_mut();
             me.set(flag::MEET | flag::MIGRATE_TO, true);
-            me.times.heard = Some(Instant(5));
+            me.times.last_received = Some(Instant(5));
             me.suspect();
         };
         assert!(!raises(&mut members, pass));
@@ -275,10 +275,10 @@ mod tests {
         let mut members = Members::new(member(b'a'));
         let (gone, left) = (members.add(member(b'b')), members.add(member(b'c')));
         let id = members.get(gone).map(Member::id);
-        assert!(raises(&mut members, |members| members.lend(2).become_replica(id)));
+        assert!(raises(&mut members, |members| members.borrow_at(2).become_replica(id)));
         assert!(raises(&mut members, |members| drop(members.remove(gone))));
         assert_eq!(members.get(left).and_then(Member::primary), None);
-        assert!(!raises(&mut members, |members| members.lend(1).suspect()));
-        assert!(!raises(&mut members, |members| members.lend(0).suspect()));
+        assert!(!raises(&mut members, |members| members.borrow_at(1).suspect()));
+        assert!(!raises(&mut members, |members| members.borrow_at(0).suspect()));
     }
 }

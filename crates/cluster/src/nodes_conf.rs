@@ -1,9 +1,9 @@
 //! The nodes.conf format: the lines of CLUSTER NODES, followed by the epochs.
 
 use crate::NodeId;
-use crate::members::{Key, Label, Member, Members, Place, Way};
+use crate::config_store::Epochs;
+use crate::members::{LinkState, Member, MemberKey, Members, NodeAddress, NodeLabels};
 use crate::slots::Slots;
-use crate::store::Epochs;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -31,8 +31,8 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String
     for (key, member) in members.iter().filter(|(_, member)| !member.is(flag::HANDSHAKE)) {
         line(&mut text, key, member, members, slots);
     }
-    let named = |fact: &dyn Fn(&Label) -> Option<String>| {
-        let of = |(_, member): (Key, &Member)| Some((member.id(), fact(member.label())?));
+    let named = |fact: &dyn Fn(&NodeLabels) -> Option<String>| {
+        let of = |(_, member): (MemberKey, &Member)| Some((member.id(), fact(member.label())?));
         let all: Vec<String> =
             members.iter().filter_map(of).map(|(id, fact)| format!("{id}={fact}")).collect();
         all.join(",")
@@ -55,9 +55,9 @@ pub(crate) fn render(members: &Members, slots: &Slots, epochs: Epochs) -> String
 
 /// Parses what follows the address: the hostname, and the `name=value` fields that Redis 7.2 and
 /// early Holdfast versions write.
-fn read_auxiliary(words: &str) -> Option<Label> {
+fn read_auxiliary(words: &str) -> Option<NodeLabels> {
     let mut words = words.split(',');
-    let mut label = Label { hostname: words.next()?.into(), ..Label::default() };
+    let mut label = NodeLabels { hostname: words.next()?.into(), ..NodeLabels::default() };
     for word in words {
         match word.split_once('=')? {
             ("shard-id", id) => label.shard = Some(NodeId::parse(id.as_bytes())?),
@@ -69,8 +69,8 @@ fn read_auxiliary(words: &str) -> Option<Label> {
     Some(label)
 }
 
-fn line(text: &mut String, key: Key, member: &Member, members: &Members, slots: &Slots) {
-    let place = member.place();
+fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, slots: &Slots) {
+    let place = member.address();
     let _ = write!(text, "{} {}:{}@{}", member.id(), place.ip, place.port, place.bus_port);
     if !member.label().hostname.is_empty() {
         let _ = write!(text, ",{}", member.label().hostname);
@@ -84,14 +84,14 @@ fn line(text: &mut String, key: Key, member: &Member, members: &Members, slots: 
     let ping = member.times.ping_sent.map_or(0, |_| member.times.ping_wall.millis());
     let pong = member.times.pong_wall.millis();
     let epoch = primary.map_or(member.config_epoch(), |primary| primary.config_epoch());
-    let linked = member.is(flag::MYSELF) || matches!(member.way, Way::Up(..));
+    let linked = member.is(flag::MYSELF) || matches!(member.link, LinkState::Up(..));
     let linked = if linked { "connected" } else { "disconnected" };
     let _ = write!(text, "{names} {owner} {ping} {pong} {epoch} {linked}");
     for (first, last) in slots.runs_of(key) {
         let _ =
             if first == last { write!(text, " {first}") } else { write!(text, " {first}-{last}") };
     }
-    if let Some(moving) = slots.open.picture(members).filter(|_| member.is(flag::MYSELF)) {
+    if let Some(moving) = slots.open.view(members).filter(|_| member.is(flag::MYSELF)) {
         let _ = write!(text, "{moving}");
     }
     text.push('\n');
@@ -194,7 +194,7 @@ fn node(words: &[&str], loaded: &mut Loaded, now: Instant) -> Option<bool> {
         "" => port.wrapping_add(10_000),
         bus_port => bus_port.parse().ok()?,
     };
-    member.set_place(Place { ip: ip.into(), port, bus_port, ..member.place().clone() });
+    member.set_address(NodeAddress { ip: ip.into(), port, bus_port, ..member.address().clone() });
     for name in flags.split(',').filter(|name| *name != "noflags") {
         member.set(FLAGS.iter().find(|(_, known)| *known == name)?.0, true);
     }
@@ -235,13 +235,13 @@ fn reopen(text: &str, mine: bool, loaded: &mut Loaded, now: Instant) -> Option<(
     // Only this node's own migrations are tracked.
     if mine {
         let open = &mut loaded.slots.open;
-        let side = if giving { &mut open.to } else { &mut open.from };
+        let side = if giving { &mut open.migrating } else { &mut open.importing };
         side.insert(slot, key);
     }
     Some(())
 }
 
-fn lookup(id: NodeId, members: &mut Members, now: Instant) -> Key {
+fn lookup(id: NodeId, members: &mut Members, now: Instant) -> MemberKey {
     members.key(id).unwrap_or_else(|| members.add(Member::new(id, 0, now)))
 }
 
@@ -311,7 +311,7 @@ vars currentEpoch 9 lastVoteEpoch 8
         assert_eq!(text, file.replace("1700000000000", "0"));
         let theirs = FILE.replace("3 disconnected", &format!("3 disconnected{open}"));
         let loaded = read(&theirs).expect("it is whole");
-        assert!(loaded.slots.open.picture(&loaded.members).is_none());
+        assert!(loaded.slots.open.view(&loaded.members).is_none());
         for bad in ["[5->-2]", "[5->-", "[16384-<-22", "[x]", "[5-=-22", "[5->-2222"] {
             let file = FILE.replace(" 16000\n", &format!(" {bad}\n"));
             assert_eq!(read(&file).err(), Some(1), "{bad}");

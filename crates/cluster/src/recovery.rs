@@ -7,10 +7,10 @@
 //! data plane's report and from the offsets that replicas send over the bus.
 
 use crate::cluster::Cluster;
-use crate::mail::{RecoveryReport, ToNode};
-use crate::members::{Key, Member};
+use crate::members::{Member, MemberKey};
+use crate::message::{RecoveryReport, ToNode};
 use machine::{Instant, Level, Now, Out, Span};
-use restart::{Mode, Situation, Step};
+use restart::{Mode, RecoveryState, Step};
 use wire::bus::{Body, flag};
 
 /// How long a Holdfast replica, which sees the flag, has to take over before FAIL is broadcast.
@@ -43,7 +43,7 @@ impl Cluster {
     /// At startup: a primary with slots and replicas is recovering.
     pub(crate) fn begin_recovery(&mut self, out: &mut Out) {
         let me = self.members.me();
-        let owns = me.slots() > 0 || self.slots.open.has_come();
+        let owns = me.slots() > 0 || self.slots.open.has_imports();
         if me.is_primary() && owns && self.my_replicas().next().is_some() {
             self.health.recovery = Recovery { active: true, ..Recovery::default() };
             out.log(
@@ -61,11 +61,11 @@ impl Cluster {
 
     /// Another node claims slots of this one. If it is a replica that took over meanwhile, it has
     /// taken over the whole shard: slots that it does not claim, it has moved elsewhere.
-    pub(crate) fn yield_to(&mut self, now: Now, sender: Key) {
+    pub(crate) fn yield_to(&mut self, now: Now, sender: MemberKey) {
         let me = self.members.my_key();
         let away = self.is_recovering() || !self.grants.has_lease(now.mono);
         if away && (self.members.succeeds(sender, me) || self.members.share_shard(sender, me)) {
-            self.slots.hand_on(me, sender, &mut self.members);
+            self.slots.transfer_all(me, sender, &mut self.members);
         }
     }
 
@@ -75,7 +75,7 @@ impl Cluster {
             return;
         }
         let me = self.members.me();
-        if !me.is_primary() || me.slots() == 0 && !self.slots.open.has_come() {
+        if !me.is_primary() || me.slots() == 0 && !self.slots.open.has_imports() {
             return self.end_recovery(now, "another node has taken over", out);
         }
         let Recovery { report: Some(report), since: Some(since), .. } = self.health.recovery else {
@@ -95,8 +95,8 @@ impl Cluster {
             Step::AwaitOperator => self.remind_operator(now, out),
             Step::Serve => {
                 let why = match report.start {
-                    restart::Start::Clean => "the files of a clean shutdown are complete",
-                    restart::Start::Restored => "the data files were restored",
+                    restart::StartupData::Clean => "the files of a clean shutdown are complete",
+                    restart::StartupData::Restored => "the data files were restored",
                     _ if situation.outstanding => "no newer data arrived in cluster-node-timeout",
                     _ => "no replica has newer data",
                 };
@@ -107,15 +107,16 @@ impl Cluster {
 
     /// Whether a replica may yet be elected with this node's vote.
     fn awaits_own_vote(&self, now: Now) -> bool {
-        let voted = self.members.me().trust.voted;
+        let voted = self.members.me().failover.voted;
         voted.is_some_and(|(at, _)| now.mono < at + self.config.auth_timeout())
     }
 
-    fn situation(&self, now: Now, report: RecoveryReport, since: Instant) -> Situation {
+    fn situation(&self, now: Now, report: RecoveryReport, since: Instant) -> RecoveryState {
         let timeout = self.config.timeout();
         let newer = |replica: &Member| replica.data.offset > self.data.offset;
         let ahead = |replica: &Member| {
-            newer(replica) && replica.times.heard.is_some_and(|at| now.mono.since(at) <= timeout)
+            newer(replica)
+                && replica.times.last_received.is_some_and(|at| now.mono.since(at) <= timeout)
         };
         let electable = |replica: &Member| ahead(replica) && !replica.is(flag::NO_FAILOVER);
         // A replica that has answered on the bus needs up to a second to reconnect for the copy,
@@ -137,9 +138,9 @@ impl Cluster {
         // elected. Only its replication handshake shows what it has.
         let handshakes = self.my_replicas().filter(|replica| replica.boot.is_some()).count();
         let outstanding = report.answered < handshakes
-            || self.my_replicas().any(|replica| replica.times.heard.is_none())
+            || self.my_replicas().any(|replica| replica.times.last_received.is_none())
             || !report.source && (report.failed || self.my_replicas().any(newer));
-        Situation {
+        RecoveryState {
             mode: Mode::Cluster,
             start: report.start,
             persistent: report.persistent,
@@ -200,7 +201,7 @@ impl Cluster {
 
     fn end_recovery(&mut self, now: Now, why: &str, out: &mut Out) {
         self.health.recovery.active = false;
-        self.grants.start_over(now.mono);
+        self.grants.reset(now.mono);
         // Peers clear their exit evidence when they receive this PONG.
         self.broadcast_pong(now, out);
         self.ping_voters(now, out);

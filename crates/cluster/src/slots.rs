@@ -1,10 +1,10 @@
 //! The slot table, and how slot claims from other nodes change it.
 
 use crate::NodeId;
+use crate::announce::Deferred;
 use crate::cluster::Cluster;
-use crate::members::{Key, Member, Members, Trust};
-use crate::open::Open;
-use crate::voice::Then;
+use crate::members::{FailoverState, Member, MemberKey, Members};
+use crate::open_slots::OpenSlots;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -13,17 +13,17 @@ use machine::{Level, Now, Out};
 use wire::bus::{SlotSet, flag};
 use wire::slot::SLOTS;
 
-const NOBODY: Key = Key(0);
+const NO_OWNER: MemberKey = MemberKey(0);
 
 /// The owner of each slot.
 #[derive(Debug)]
 pub(crate) struct Slots {
-    owners: Box<[Key]>,
+    owners: Box<[MemberKey]>,
     /// The slots of each owner, for comparison with every packet's claim.
-    sets: BTreeMap<Key, SlotSet>,
+    sets: BTreeMap<MemberKey, SlotSet>,
     /// Slots that their owner no longer claims. Any claim can take them.
     unclaimed: SlotSet,
-    pub(crate) open: Open,
+    pub(crate) open: OpenSlots,
     /// The number of ownership changes.
     changes: u64,
 }
@@ -31,48 +31,58 @@ pub(crate) struct Slots {
 impl Slots {
     pub(crate) fn new() -> Self {
         Slots {
-            owners: vec![NOBODY; SLOTS].into(),
+            owners: vec![NO_OWNER; SLOTS].into(),
             sets: BTreeMap::new(),
             unclaimed: SlotSet::default(),
-            open: Open::default(),
+            open: OpenSlots::default(),
             changes: 0,
         }
     }
 
-    /// Rises with every change of an owner; [`Open`] has a version of its own.
+    /// Rises with every change of an owner; [`OpenSlots`] has a version of its own.
     pub(crate) fn version(&self) -> u64 {
         self.changes
     }
 
     /// Moves all slots of `old` to `new`, and marks them as unclaimed.
-    pub(crate) fn hand_on(&mut self, old: Key, new: Key, members: &mut Members) {
+    pub(crate) fn transfer_all(&mut self, old: MemberKey, new: MemberKey, members: &mut Members) {
         let slots = self.of(old);
         self.set_all(&slots, Some(new), members);
         self.unclaim(&slots);
     }
 
-    pub(crate) fn owner(&self, slot: u16) -> Option<Key> {
-        self.owners.get(usize::from(slot)).copied().filter(|key| *key != NOBODY)
+    pub(crate) fn owner(&self, slot: u16) -> Option<MemberKey> {
+        self.owners.get(usize::from(slot)).copied().filter(|key| *key != NO_OWNER)
     }
 
-    pub(crate) fn set(&mut self, slot: u16, owner: Option<Key>, members: &mut Members) {
+    pub(crate) fn set(&mut self, slot: u16, owner: Option<MemberKey>, members: &mut Members) {
         self.set_run((slot, slot), owner, members);
     }
 
     /// Gives all of these slots to one owner.
-    pub(crate) fn set_all(&mut self, slots: &SlotSet, owner: Option<Key>, members: &mut Members) {
+    pub(crate) fn set_all(
+        &mut self,
+        slots: &SlotSet,
+        owner: Option<MemberKey>,
+        members: &mut Members,
+    ) {
         for run in self.runs_by_claimant(slots) {
             self.set_run(run, owner, members);
         }
     }
 
     /// The slots of the run must have one owner.
-    fn set_run(&mut self, (first, last): (u16, u16), owner: Option<Key>, members: &mut Members) {
+    fn set_run(
+        &mut self,
+        (first, last): (u16, u16),
+        owner: Option<MemberKey>,
+        members: &mut Members,
+    ) {
         let Some(run) = self.owners.get_mut(usize::from(first)..=usize::from(last)) else { return };
         let (old, count) = (run[0], run.len());
-        run.fill(owner.unwrap_or(NOBODY));
+        run.fill(owner.unwrap_or(NO_OWNER));
         self.unclaimed.set_run(first, last, false);
-        if old == owner.unwrap_or(NOBODY) {
+        if old == owner.unwrap_or(NO_OWNER) {
             return;
         }
         self.changes += 1;
@@ -103,7 +113,8 @@ impl Slots {
         let unclaimed = plain.without(&claimed);
         let mut runs: Vec<_> = slots.without(&plain).iter().map(|slot| (slot, slot)).collect();
         for (mut first, last) in claimed.runs().chain(unclaimed.runs()) {
-            for owned in self.owners[usize::from(first)..=usize::from(last)].chunk_by(Key::eq) {
+            for owned in self.owners[usize::from(first)..=usize::from(last)].chunk_by(MemberKey::eq)
+            {
                 let end = first + owned.len() as u16;
                 runs.push((first, end - 1));
                 first = end;
@@ -113,38 +124,38 @@ impl Slots {
     }
 
     /// Takes all slots from a member.
-    pub(crate) fn clear(&mut self, key: Key, members: &mut Members) {
+    pub(crate) fn clear(&mut self, key: MemberKey, members: &mut Members) {
         if let Some(owned) = self.sets.remove(&key) {
             self.set_all(&owned, None, members);
         }
     }
 
-    pub(crate) fn of(&self, key: Key) -> SlotSet {
+    pub(crate) fn of(&self, key: MemberKey) -> SlotSet {
         self.sets.get(&key).cloned().unwrap_or_default()
     }
 
     /// The slots that a member owns and still claims.
-    pub(crate) fn claimed(&self, key: Key) -> SlotSet {
+    pub(crate) fn claimed(&self, key: MemberKey) -> SlotSet {
         self.of(key).without(&self.unclaimed)
     }
 
     /// The runs of slots of a member: first and last of each.
-    pub(crate) fn runs_of(&self, key: Key) -> impl Iterator<Item = (u16, u16)> {
+    pub(crate) fn runs_of(&self, key: MemberKey) -> impl Iterator<Item = (u16, u16)> {
         self.sets.get(&key).into_iter().flat_map(SlotSet::runs)
     }
 
     /// The subset of `slots` that a member does not own.
-    pub(crate) fn foreign(&self, key: Key, slots: &SlotSet) -> SlotSet {
+    pub(crate) fn foreign(&self, key: MemberKey, slots: &SlotSet) -> SlotSet {
         self.sets.get(&key).map_or_else(|| slots.clone(), |owned| slots.without(owned))
     }
 
     /// Whether a member owns exactly the `claimed` slots.
-    pub(crate) fn are(&self, key: Key, claimed: &SlotSet) -> bool {
+    pub(crate) fn owns_exactly(&self, key: MemberKey, claimed: &SlotSet) -> bool {
         self.sets.get(&key).map_or(claimed.is_empty(), |set| set == claimed)
     }
 
     /// Marks all slots of a member as claimed.
-    pub(crate) fn claimed_by(&mut self, key: Key) {
+    pub(crate) fn claimed_by(&mut self, key: MemberKey) {
         if !self.unclaimed.is_empty()
             && let Some(set) = self.sets.get(&key)
         {
@@ -153,7 +164,7 @@ impl Slots {
     }
 
     /// Marks all slots of a member as unclaimed.
-    pub(crate) fn unclaim_all(&mut self, key: Key) {
+    pub(crate) fn unclaim_all(&mut self, key: MemberKey) {
         self.unclaim(&self.of(key));
     }
 
@@ -162,11 +173,11 @@ impl Slots {
     }
 
     /// The owner of a slot that still claims it.
-    pub(crate) fn claimant(&self, slot: u16) -> Option<Key> {
+    pub(crate) fn claimant(&self, slot: u16) -> Option<MemberKey> {
         if self.unclaimed.contains(slot) { None } else { self.owner(slot) }
     }
 
-    pub(crate) fn all_owned_by(&self, mut fits: impl FnMut(Key) -> bool) -> bool {
+    pub(crate) fn all_owned_by(&self, mut fits: impl FnMut(MemberKey) -> bool) -> bool {
         let sizes = self.sets.iter().map(|(owner, set)| (*owner, set.len()));
         sizes.filter(|(owner, _)| fits(*owner)).map(|(_, size)| size).sum::<usize>() == SLOTS
     }
@@ -179,7 +190,7 @@ impl Cluster {
     pub(crate) fn claim(
         &mut self,
         now: Now,
-        sender: Key,
+        sender: MemberKey,
         epoch: u64,
         claimed: &SlotSet,
         out: &mut Out,
@@ -196,12 +207,12 @@ impl Cluster {
         self.slots.claimed_by(sender);
         self.slots.unclaim(&owned.without(claimed));
         let (won, outbid) = self.contest(now, sender, epoch, &claimed.without(&owned));
-        let mut losers: BTreeMap<Option<Key>, usize> = BTreeMap::new();
+        let mut losers: BTreeMap<Option<MemberKey>, usize> = BTreeMap::new();
         let (mut taken_from_us, mut elected) = (false, false);
         for &(first, last) in &won {
             let owner = self.slots.owner(first);
             *losers.entry(owner).or_default() += usize::from(last - first) + 1;
-            taken_from_us |= owner == Some(ours) && !self.slots.open.gives(first, sender);
+            taken_from_us |= owner == Some(ours) && !self.slots.open.is_migrating_to(first, sender);
             if self.is_takeover(sender, owner, owned.is_empty()) {
                 elected = true;
                 self.withhold_from(now, sender, owner);
@@ -212,22 +223,22 @@ impl Cluster {
         }
         if let Some((most, _)) = losers.iter().max_by_key(|(_, count)| **count) {
             if let Some(member) = self.members.get_mut(sender).filter(|_| owned.is_empty()) {
-                member.trust.took_from = *most;
+                member.failover.took_from = *most;
             }
             if elected {
-                self.store.claimed = self.next_save();
+                self.config_store.claimed = self.next_save();
             } else {
                 self.slot_moved(now);
             }
         }
         if outbid {
-            self.raise_epoch(out);
+            self.bump_config_epoch(out);
         }
         if taken_from_us {
             self.yield_to(now, sender);
         }
         // A shard that has given its last slot away stays while it imports another.
-        let imports = !taken_from_us && !self.slots.open.from.is_empty();
+        let imports = !taken_from_us && !self.slots.open.importing.is_empty();
         let moved = losers.get(&Some(ours)).copied().filter(|_| !imports).unwrap_or(0);
         self.follow_slots(now, sender, ours, (moved, claimed.len()), out);
         !won.is_empty()
@@ -235,8 +246,13 @@ impl Cluster {
 
     /// Whether `sender` gets a slot of `owner` by a failover. What a promoted replica claims from
     /// another shard after its first claim, it has imported.
-    fn is_takeover(&self, sender: Key, owner: Option<Key>, is_first_claim: bool) -> bool {
-        let Some(Member { trust, .. }) = self.members.get(sender) else { return false };
+    fn is_takeover(
+        &self,
+        sender: MemberKey,
+        owner: Option<MemberKey>,
+        is_first_claim: bool,
+    ) -> bool {
+        let Some(Member { failover: trust, .. }) = self.members.get(sender) else { return false };
         let of_its_shard = |owner| {
             [trust.successor_of, trust.replaces].contains(&Some(owner))
                 || self.members.share_shard(sender, owner)
@@ -249,7 +265,7 @@ impl Cluster {
     fn contest(
         &mut self,
         now: Now,
-        sender: Key,
+        sender: MemberKey,
         epoch: u64,
         slots: &SlotSet,
     ) -> (Vec<(u16, u16)>, bool) {
@@ -281,7 +297,7 @@ impl Cluster {
         if let Some(id) = self.members.successor_of_empty(self.members.my_key()).map(Member::id) {
             let text = "Configuration change detected. Reconfiguring myself as a replica of";
             out.log(Level::Warning, format_args!("{text} {id}"));
-            self.follow(now, id, out);
+            self.become_replica_of(now, id, out);
         }
     }
 
@@ -290,8 +306,8 @@ impl Cluster {
     fn follow_slots(
         &mut self,
         now: Now,
-        sender: Key,
-        ours: Key,
+        sender: MemberKey,
+        ours: MemberKey,
         (moved, total): (usize, usize),
         out: &mut Out,
     ) {
@@ -310,7 +326,7 @@ impl Cluster {
                     "Configuration change detected. Reconfiguring myself as a replica of {id}"
                 ),
             );
-            self.follow(now, id, out);
+            self.become_replica_of(now, id, out);
         } else {
             self.leave_sub_replica(now, out);
         }
@@ -319,13 +335,13 @@ impl Cluster {
     /// Whether a claim wins over the owner's. An elected node wins over its predecessor, also for
     /// slots passed on to a node that has not claimed them yet. On equal epochs, a migration target
     /// wins over this node.
-    fn may_take(&self, sender: Key, epoch: u64, slot: u16) -> bool {
+    fn may_take(&self, sender: MemberKey, epoch: u64, slot: u16) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return true };
         let Some(member) = self.members.get(owner) else { return true };
         if self.slots.claimant(slot).is_none() {
             return !self.members.succeeds(owner, sender);
         }
-        let given = owner == self.members.my_key() && self.slots.open.gives(slot, sender);
+        let given = owner == self.members.my_key() && self.slots.open.is_migrating_to(slot, sender);
         let favoured = given || self.members.succeeds(sender, owner);
         member.config_epoch() < epoch || member.config_epoch() == epoch && favoured
     }
@@ -339,42 +355,43 @@ impl Cluster {
         {
             let text = "I'm a sub-replica! Reconfiguring myself as a replica of grandmaster";
             out.log(Level::Warning, format_args!("{text} {id}"));
-            self.follow(now, id, out);
+            self.become_replica_of(now, id, out);
         }
     }
 
     /// Becomes a replica of `id`. This node must own no slots.
-    pub(crate) fn follow(&mut self, now: Now, id: NodeId, out: &mut Out) {
-        let concedes = self.members.me().is_primary() && self.store.epochs.acknowledged.is_some();
+    pub(crate) fn become_replica_of(&mut self, now: Now, id: NodeId, out: &mut Out) {
+        let concedes =
+            self.members.me().is_primary() && self.config_store.epochs.acknowledged.is_some();
         self.members.me_mut().become_replica(Some(id));
-        self.voice.conceded_to = None;
+        self.announcer.conceded_to = None;
         if concedes {
-            self.after_apply(Then::Conceded(id));
+            self.after_apply_and_save(Deferred::Conceded(id));
         }
-        self.members.me_mut().trust = Trust::default();
-        self.share_shard();
+        self.members.me_mut().failover = FailoverState::default();
+        self.adopt_shard_id();
         self.slots.open.clear();
         self.election.reset();
         self.revoke_lease(out);
         // The data plane must stop serving the slots before it starts replicating.
-        self.publish(now, out);
-        self.send_follow(out);
+        self.publish_topology(now, out);
+        self.send_replication_target(out);
         // Resume paused writers only now, so that they are redirected to the new owner.
         self.end_manual(now, out);
     }
 
     /// Tells the data plane which primary to replicate from.
-    pub(crate) fn send_follow(&mut self, out: &mut Out) {
+    pub(crate) fn send_replication_target(&mut self, out: &mut Out) {
         let Some((_, primary)) = self.members.my_primary() else { return };
-        if primary.place().ip.is_empty() {
+        if primary.address().ip.is_empty() {
             return;
         }
-        let letter = crate::mail::ToNode::Follow {
+        let letter = crate::message::ToNode::ReplicateFrom {
             id: primary.id(),
-            ip: primary.place().ip.clone(),
-            port: primary.place().port,
+            ip: primary.address().ip.clone(),
+            port: primary.address().port,
         };
-        self.picture.followed = Some((primary.id(), primary.place().clone()));
+        self.cluster_view.followed = Some((primary.id(), primary.address().clone()));
         self.data.linked = false;
         self.tell(letter, out);
     }

@@ -6,7 +6,7 @@
 //! epoch once a majority of the voters has seen the claim and had time to correct it.
 
 use crate::cluster::Cluster;
-use crate::members::{Key, Member};
+use crate::members::{Member, MemberKey};
 use machine::{Instant, Now, Out, Span};
 
 /// Time for the UPDATE packets of voters that answer but grant no lease yet.
@@ -22,23 +22,23 @@ pub(crate) struct Provisional {
 
 impl Cluster {
     /// Takes the primary's place without asking any other node.
-    pub(crate) fn seize(&mut self, now: Now) {
-        let new = self.store.epochs.current.max(self.members.max_epoch()) + 1;
-        self.store.epochs.current = new;
+    pub(crate) fn take_over_without_votes(&mut self, now: Now) {
+        let new = self.config_store.epochs.current.max(self.members.max_epoch()) + 1;
+        self.config_store.epochs.current = new;
         self.election.due = true;
         // Redis, Valkey and older versions accept a claim only with a higher epoch.
-        let accepted = self.members.others().all(|(_, member)| member.trust.hands_off);
+        let accepted = self.members.others().all(|(_, member)| member.failover.supports_handoff);
         let primary = self.members.my_primary().map(|(_, primary)| primary);
         let inherited = primary.filter(|it| accepted && it.slots() > 0).map(Member::config_epoch);
         self.win(now, inherited.unwrap_or(new));
-        self.members.me_mut().trust.provisional =
+        self.members.me_mut().failover.provisional =
             inherited.map(|_| Provisional { since: now.mono, answered: None });
     }
 
     /// Gives a provisional claim an epoch of its own, at the latest when it could get a lease.
     pub(crate) fn confirm_takeover(&mut self, now: Now, out: &mut Out) {
-        let Some(mut claim) = self.members.me().trust.provisional else { return };
-        let is_majority = |counts: &dyn Fn(Key, &Member) -> bool| {
+        let Some(mut claim) = self.members.me().failover.provisional else { return };
+        let is_majority = |counts: &dyn Fn(MemberKey, &Member) -> bool| {
             let others =
                 self.members.others().filter(|(key, it)| it.is_voter() && counts(*key, it));
             others.count() + 1 >= self.quorum()
@@ -49,9 +49,9 @@ impl Cluster {
         let is_confirmed = is_majority(&|key, _| self.grants.has_acknowledged(key))
             || claim.answered.is_some_and(|at| now.mono.since(at) >= CORRECTION_TIME);
         let has_slots = self.members.me().is_voter();
-        self.members.me_mut().trust.provisional = (has_slots && !is_confirmed).then_some(claim);
+        self.members.me_mut().failover.provisional = (has_slots && !is_confirmed).then_some(claim);
         if has_slots && is_confirmed {
-            self.raise_epoch(out);
+            self.bump_config_epoch(out);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! One node's view of the cluster: an immutable snapshot that is replaced on every change.
 
-use crate::traffic::Traffic;
+use crate::bus_stats::BusStats;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -129,18 +129,18 @@ pub struct NodeView {
 }
 
 /// No owner, in [`Topology::owners`].
-pub const NOBODY: u16 = u16::MAX;
+pub const UNASSIGNED: u16 = u16::MAX;
 
 /// The open slots and the peer of each.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Moving {
+pub struct SlotMigrations {
     /// `MIGRATING` slots and their targets.
     pub to: BTreeMap<u16, NodeId>,
     /// `IMPORTING` slots and their sources.
     pub from: BTreeMap<u16, NodeId>,
 }
 
-impl fmt::Display for Moving {
+impl fmt::Display for SlotMigrations {
     /// As CLUSTER NODES and nodes.conf have it: ` [slot->-id]`, ` [slot-<-id]`, by slot.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let to = self.to.iter().map(|(slot, id)| (*slot, "->-", id));
@@ -161,10 +161,10 @@ pub struct Topology {
     pub current_epoch: u64,
     /// All nodes: this node first, then the others by ID.
     pub nodes: Vec<NodeView>,
-    /// The owner of each slot, as an index into `nodes`, or [`NOBODY`].
+    /// The owner of each slot, as an index into `nodes`, or [`UNASSIGNED`].
     pub owners: Arc<[u16]>,
     /// The migrating and importing slots; `None` if no slot is open.
-    pub moving: Option<Box<Moving>>,
+    pub moving: Option<Box<SlotMigrations>>,
     /// `cluster_state:ok`.
     pub ok: bool,
     /// This node is a restarted primary whose data may be stale, so no replica may sync from it.
@@ -174,7 +174,7 @@ pub struct Topology {
     /// Epoch of the last vote.
     pub last_vote_epoch: u64,
     /// `cluster_stats_messages_*`.
-    pub traffic: Traffic,
+    pub traffic: BusStats,
 }
 
 impl Topology {
@@ -184,13 +184,13 @@ impl Topology {
             generation: 0,
             current_epoch: 0,
             nodes: alloc::vec![me],
-            owners: alloc::vec![NOBODY; SLOTS].into(),
+            owners: alloc::vec![UNASSIGNED; SLOTS].into(),
             moving: None,
             ok: false,
             recovering: false,
             size: 0,
             last_vote_epoch: 0,
-            traffic: Traffic::default(),
+            traffic: BusStats::default(),
         }
     }
 
@@ -216,7 +216,7 @@ impl Topology {
     }
 
     /// The slots that this node serves and that are not open. Ignores the lease.
-    pub fn plain(&self) -> SlotSet {
+    pub fn stable_slots(&self) -> SlotSet {
         if !self.ok {
             return SlotSet::default();
         }

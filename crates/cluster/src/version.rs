@@ -6,7 +6,7 @@
 //! ones.
 
 use crate::cluster::Cluster;
-use crate::store::Epochs;
+use crate::config_store::Epochs;
 
 /// Identifies the state that is saved, announced, or decides `cluster_state`. Large parts are
 /// represented by change counters. The default stands for "nodes.conf is not loaded yet".
@@ -29,7 +29,7 @@ impl Cluster {
         Version {
             members: self.members.version(),
             owners: self.slots.version(),
-            epochs: self.store.epochs,
+            epochs: self.config_store.epochs,
             recovering: self.is_recovering(),
             node_timeout: self.config.node_timeout,
             full_coverage: self.config.require_full_coverage,

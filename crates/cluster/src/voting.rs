@@ -1,28 +1,35 @@
 //! The voter's side of a failover election.
 
+use crate::announce::Deferred;
 use crate::cluster::Cluster;
-use crate::members::{Key, Member};
-use crate::voice::Then;
+use crate::members::{Member, MemberKey};
 use machine::{Instant, Level, Now, Out, Span};
 use wire::bus::{Body, Header, flag, own_flag, packet_flag};
 
 /// How long a vote request waits for this node's own exit evidence.
-const PARKED: Span = Span::millis(1000);
+const EVIDENCE_TIMEOUT: Span = Span::millis(1000);
 /// How long a vote excludes other candidates of the same shard: time for the winner's claim to
 /// arrive. Redis uses twice the node timeout; with candidates that retry every second, two voters
 /// could then stay out of step forever.
-const VOTE_STANDS: Span = Span::millis(500);
+const VOTE_EXCLUSION: Span = Span::millis(500);
 
 /// Why a vote waits for evidence.
 const NO_EVIDENCE: &str = "its master is not known to be gone";
 
 impl Cluster {
     /// Handles a vote request.
-    pub(crate) fn consider_vote(&mut self, now: Now, from: Key, header: &Header, out: &mut Out) {
-        if !self.members.me().is_voter() || !self.voice.said.primary || self.health.leaving {
+    pub(crate) fn consider_vote(
+        &mut self,
+        now: Now,
+        from: MemberKey,
+        header: &Header,
+        out: &mut Out,
+    ) {
+        if !self.members.me().is_voter() || !self.announcer.announced.primary || self.health.leaving
+        {
             return;
         }
-        let epoch = self.store.epochs.current;
+        let epoch = self.config_store.epochs.current;
         if let Err(why) = self.may_vote(now, from, header) {
             if why == NO_EVIDENCE {
                 self.election.parked = Some((now.mono, from, header.clone()));
@@ -32,62 +39,68 @@ impl Cluster {
             return;
         }
         self.send_missed_slots(from, header, out);
-        self.store.epochs.last_vote = epoch;
+        self.config_store.epochs.last_vote = epoch;
         let primary = self.members.get(from).and_then(|member| member.primary());
         if let Some(member) =
             primary.and_then(|id| self.members.key(id)).and_then(|key| self.members.get_mut(key))
         {
-            member.trust.voted = Some((now.mono, from));
+            member.failover.voted = Some((now.mono, from));
         }
         if let Some(candidate) = self.members.get_mut(from) {
-            candidate.trust.has_our_vote = Some(epoch);
+            candidate.failover.has_our_vote = Some(epoch);
         }
-        self.after_save(Then::Vote(from, epoch));
+        self.after_save(Deferred::Vote(from, epoch));
     }
 
     /// A replica counts no votes up to this epoch. Once that holds for every sibling that we have
     /// voted for, our votes cannot replace their primary any more.
-    pub(crate) fn candidate_withdrew(&mut self, candidate: Key, epoch: u64) {
+    pub(crate) fn candidate_withdrew(&mut self, candidate: MemberKey, epoch: u64) {
         let Some(member) = self.members.get_mut(candidate) else { return };
-        if member.trust.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {
+        if member.failover.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {
             return;
         }
         let Some(primary) = member.primary() else { return };
-        let stands = |it: &Member| it.primary() == Some(primary) && it.trust.has_our_vote.is_some();
+        let stands =
+            |it: &Member| it.primary() == Some(primary) && it.failover.has_our_vote.is_some();
         if self.members.iter().any(|(_, member)| stands(member)) {
             return;
         }
         let Some(key) = self.members.key(primary) else { return };
         // The vote may have been inherited from a predecessor, and concern another shard's replica.
-        let voted_for = self.members.get(key).and_then(|it| self.members.get(it.trust.voted?.1));
+        let voted_for = self.members.get(key).and_then(|it| self.members.get(it.failover.voted?.1));
         if voted_for.is_some_and(|it| it.primary() == Some(primary))
             && let Some(member) = self.members.get_mut(key)
         {
-            member.trust.voted = None;
-            self.grants.moved = true;
+            member.failover.voted = None;
+            self.grants.changed = true;
         }
     }
 
     /// Retries a vote request that was waiting for exit evidence about this node.
-    pub(crate) fn reconsider_vote(&mut self, now: Now, about: Key, out: &mut Out) {
+    pub(crate) fn reconsider_vote(&mut self, now: Now, about: MemberKey, out: &mut Out) {
         let id = self.members.get(about).map(Member::id);
-        let fits = |(at, from, _): &mut (Instant, Key, Header)| {
+        let fits = |(at, from, _): &mut (Instant, MemberKey, Header)| {
             let primary = self.members.get(*from).and_then(|member| member.primary());
-            primary == id && now.mono.since(*at) <= PARKED
+            primary == id && now.mono.since(*at) <= EVIDENCE_TIMEOUT
         };
         if let Some((_, from, header)) = self.election.parked.take_if(fits) {
             self.consider_vote(now, from, &header, out);
         }
     }
 
-    fn may_vote(&self, now: Now, from: Key, header: &Header) -> Result<(), alloc::string::String> {
-        let epoch = self.store.epochs.current;
+    fn may_vote(
+        &self,
+        now: Now,
+        from: MemberKey,
+        header: &Header,
+    ) -> Result<(), alloc::string::String> {
+        let epoch = self.config_store.epochs.current;
         let timeout = self.config.timeout();
         if header.current_epoch < epoch {
             let asked = header.current_epoch;
             return Err(alloc::format!("reqEpoch ({asked}) < curEpoch({epoch})"));
         }
-        if self.store.epochs.last_vote >= epoch {
+        if self.config_store.epochs.last_vote >= epoch {
             return Err(alloc::format!("already voted for epoch {epoch}"));
         }
         let candidate = self.members.get(from).filter(|member| !member.is_primary());
@@ -95,10 +108,10 @@ impl Cluster {
         let primary = candidate.primary().and_then(|id| self.members.by_id(id));
         let Some(primary) = primary else { return Err("I don't know its master".into()) };
         let forced = header.packet_flags[0] & packet_flag::FORCE_ACK != 0;
-        let gone = header.own.is_some_and(|own| own.flags & own_flag::GONE != 0);
+        let gone = header.holdfast.is_some_and(|own| own.flags & own_flag::GONE != 0);
         // If the primary is this node and it is recovering, there is no lease to wait for.
         let myself = primary.is(flag::MYSELF) && self.is_recovering();
-        let proven = primary.gone.is_held() || myself;
+        let proven = primary.exit_evidence.is_held() || myself;
         if !primary.is(flag::FAIL) && gone && !proven {
             return Err(NO_EVIDENCE.into());
         }
@@ -107,15 +120,16 @@ impl Cluster {
         }
         // A lease granted by this node must have expired. Grants made before this process started
         // are unknown, so count from its start.
-        let heard = primary.times.heard.unwrap_or(self.clock.started).max(self.clock.started);
+        let heard =
+            primary.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         let manual = forced && !gone;
         if now.mono.since(heard) < timeout && !manual && !proven {
             return Err("its master was heard from too recently".into());
         }
-        if let Some((at, for_whom)) = primary.trust.voted
+        if let Some((at, for_whom)) = primary.failover.voted
             && for_whom != from
         {
-            let left = VOTE_STANDS.0.saturating_sub(now.mono.since(at).0);
+            let left = VOTE_EXCLUSION.0.saturating_sub(now.mono.since(at).0);
             if left > 0 {
                 let left = Span(left).as_millis();
                 return Err(alloc::format!(
@@ -134,7 +148,7 @@ impl Cluster {
     }
 
     /// Sends a vote once it is saved.
-    pub(crate) fn send_vote(&mut self, candidate: Key, epoch: u64, out: &mut Out) {
+    pub(crate) fn send_vote(&mut self, candidate: MemberKey, epoch: u64, out: &mut Out) {
         let Some(member) = self.members.get(candidate) else { return };
         let (id, Some(conn)) = (member.id(), member.conn()) else { return };
         let mut packet = self.packet(Body::AuthAck);

@@ -1,10 +1,10 @@
 //! A real redis-server in one cluster with us, on real sockets.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
-use cluster::mail::{Held, ToCluster, ToNode};
+use cluster::message::{DataPlaneState, ToCluster, ToNode};
 use cluster::{Cluster, Config, Setup, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
-use shell::{Driver, Options, Post};
+use shell::{Driver, Mailboxes, Options};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as Clock};
 use testkit::{Program, Server, TIMEOUT, TestDir, ports};
@@ -34,7 +34,7 @@ impl Both {
             ToNode::Topology(topology) => {
                 let generation = topology.generation;
                 shared.topology = Some(topology);
-                out.mail(SELF, Box::new(ToCluster::Applied { generation }));
+                out.send_message(SELF, Box::new(ToCluster::Applied { generation }));
             }
             ToNode::Reply { reply, .. } => {
                 shared.replies.push(String::from_utf8_lossy(&reply).into_owned());
@@ -51,8 +51,8 @@ impl Both {
         }
         for words in shared.commands.drain(..) {
             let words = words.into_iter().map(|word| word.as_bytes().to_vec()).collect();
-            let held = Held { nothing: true, ..Held::default() };
-            out.mail(SELF, Box::new(ToCluster::Command { number: 1, words, held }));
+            let held = DataPlaneState { no_keys: true, ..DataPlaneState::default() };
+            out.send_message(SELF, Box::new(ToCluster::Command { number: 1, words, held }));
         }
     }
 }
@@ -63,9 +63,9 @@ impl Machine for Both {
             self.look(now, out);
         }
         match event {
-            Event::Mail { from, letter } => match letter.downcast::<ToNode>() {
+            Event::Message { from, letter } => match letter.downcast::<ToNode>() {
                 Ok(letter) => self.told(*letter, out),
-                Err(letter) => self.cluster.handle(now, Event::Mail { from, letter }, out),
+                Err(letter) => self.cluster.handle(now, Event::Message { from, letter }, out),
             },
             event => self.cluster.handle(now, event, out),
         }
@@ -110,14 +110,14 @@ fn a_real_node_agrees_with_us() {
         Config { port: ours, bus_port: ours + 10_000, node_timeout: 2000, ..Config::default() };
     let cluster = Cluster::new(Setup { config, seed: u64::from(ours), node: SELF });
     let both = Both { cluster, shared: shared.clone(), poll: Instant(0) };
-    let (post, place) = (Post::new(), dir.data());
+    let (post, place) = (Mailboxes::new(), dir.data());
     let log = |_: machine::Level, text: &str| eprintln!("ours: {text}");
     let thread = std::thread::spawn(move || {
         let options = Options {
             log: Box::new(log),
-            post,
+            mailboxes: post,
             address: SELF,
-            folder: place,
+            dir: place,
             ..Options::default()
         };
         Driver::new(both, options).and_then(|mut driver| driver.run()).ok()

@@ -28,7 +28,7 @@ pub struct Options {
     #[arg(required_unless_present_any = ["sentinel", "uri"])]
     nodes: Vec<String>,
     #[command(flatten)]
-    watched: route::Watched,
+    watched: route::SentinelOptions,
     /// Stop after this many seconds
     #[arg(long)]
     duration: Option<u64>,
@@ -115,11 +115,11 @@ impl Worker {
         for part in 0..self.down.len() {
             self.note(part, true, counts);
         }
-        self.look_again(counts);
+        self.verify_all(counts);
     }
 
     /// Compares all counters a final time to catch the latest losses. Skips unavailable ones.
-    fn look_again(&mut self, counts: &Counts) {
+    fn verify_all(&mut self, counts: &Counts) {
         for index in 0..self.counters.len() {
             let key = self.counters[index].0.clone();
             let Ok(value) = self.route.call(key.as_bytes(), &[b"GET", key.as_bytes()]) else {
@@ -139,7 +139,7 @@ impl Worker {
                 self.compare(index, &value, counts);
             }
             Err(error) => {
-                counts.blame(error.cause());
+                counts.record_error(error.cause());
                 Counts::add(&counts.read_errors, 1);
                 self.note(part, false, counts);
                 return false;
@@ -151,11 +151,11 @@ impl Worker {
                 Counts::add(&counts.writes, 1);
                 counts.slowest_us.fetch_max(asked.elapsed().as_micros() as u64, Ordering::Relaxed);
                 self.note(part, true, counts);
-                self.raised(index, n, counts);
+                self.record_increment(index, n, counts);
                 true
             }
             other => {
-                counts.blame(
+                counts.record_error(
                     other.map_or_else(|error| error.cause(), |_| "INCR gave no number".into()),
                 );
                 Counts::add(&counts.write_errors, 1);
@@ -174,7 +174,7 @@ impl Worker {
     }
 
     /// Records that INCR returned `n`.
-    fn raised(&mut self, index: usize, n: i64, counts: &Counts) {
+    fn record_increment(&mut self, index: usize, n: i64, counts: &Counts) {
         self.settle(index, n - 1, counts);
         self.counters[index].1 = Some(n);
     }
@@ -224,14 +224,14 @@ mod tests {
         let client = tool_client::ClusterClient::new(Vec::new(), connector);
         let mut worker = Worker::new(Route::Cluster(client), 0, KEYS);
         worker.compare(0, &Value::Null, &counts);
-        worker.raised(0, 1, &counts);
-        worker.raised(0, 2, &counts);
+        worker.record_increment(0, 1, &counts);
+        worker.record_increment(0, 2, &counts);
         assert_eq!(line(&counts), "0 R (0 err) | 0 W (0 err) |");
         worker.compare(0, &Value::Bulk(b"5".to_vec()), &counts);
         assert_eq!(Counts::get(&counts.unacknowledged), 3);
         worker.compare(0, &Value::Bulk(b"0".to_vec()), &counts);
         assert_eq!(Counts::get(&counts.lost), 5);
-        worker.raised(0, 1, &counts);
+        worker.record_increment(0, 1, &counts);
         assert_eq!(line(&counts), "0 R (0 err) | 0 W (0 err) | 5 lost | 3 noack |");
     }
 }

@@ -4,10 +4,10 @@
 //! [`Admission::limits`], named by [`Renames::find`], validated by [`resolve`] and authorized by
 //! [`Admission::check`]. A request that names no command is shown to [`reject_http`].
 
+use crate::connection::{unknown_command, unknown_subcommand, wrong_arity};
 use crate::gate;
 use crate::renames::Renames;
 use crate::session::{Session, Sessions, is_local};
-use crate::speak::{unknown_command, unknown_subcommand, wrong_arity};
 use machine::{ConnId, Instant, Level, Out, Peer};
 use wire::command::{self, Command, CommandId};
 use wire::request::Limits;
@@ -131,7 +131,7 @@ impl Admission {
         if demands & gate::PROTECTED != 0 && !self.debug_command.to(session) {
             return Err(DEBUG_DISABLED);
         }
-        if demands & session.closed & gate::AUTH != 0 { Err(NOAUTH) } else { Ok(()) }
+        if demands & session.closed_gates & gate::AUTH != 0 { Err(NOAUTH) } else { Ok(()) }
     }
 
     /// Checks that a session may change this directive by CONFIG SET.
@@ -163,7 +163,7 @@ impl Admission {
     ) -> Result<(), String> {
         let demands = gate::demands(row);
         self.check(demands, session)?;
-        if demands & session.closed & gate::UNSUBSCRIBED != 0 {
+        if demands & session.closed_gates & gate::UNSUBSCRIBED != 0 {
             return Err(gate::subscribed(row));
         }
         if row.id != CommandId::ConfigSet {

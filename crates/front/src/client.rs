@@ -1,9 +1,9 @@
 //! CLIENT subcommands on the caller's own session, CLIENT LIST formatting, and client filters.
 
-use crate::session::{Replies, Session, Side, write_end};
-use crate::speak::Spoken;
-use crate::tracking::Caches;
-use crate::wishes::{redirect, set_caching, tracking_info};
+use crate::client_tracking::{redirect, set_caching, tracking_info};
+use crate::connection::Handled;
+use crate::session::{Replies, Session, Side, write_address};
+use crate::tracking::TrackingMode;
 use machine::Instant;
 use wire::command::CommandId;
 use wire::number;
@@ -11,7 +11,7 @@ use wire::reply::{Protocol, Reply};
 
 /// A client's type, as in CLIENT LIST TYPE.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum ClientType {
     /// An ordinary client.
     Normal,
     /// This node's primary.
@@ -22,14 +22,14 @@ pub enum Kind {
     Pubsub,
 }
 
-impl Kind {
+impl ClientType {
     /// Parses a type name, ignoring case.
     pub fn by_name(name: &[u8]) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_slice() {
-            b"normal" => Kind::Normal,
-            b"master" => Kind::Primary,
-            b"slave" | b"replica" => Kind::Replica,
-            b"pubsub" => Kind::Pubsub,
+            b"normal" => ClientType::Normal,
+            b"master" => ClientType::Primary,
+            b"slave" | b"replica" => ClientType::Replica,
+            b"pubsub" => ClientType::Pubsub,
             _ => return None,
         })
     }
@@ -37,9 +37,9 @@ impl Kind {
 
 /// The statistics of a client that its session does not hold.
 #[derive(Clone, Copy, Debug)]
-pub struct Figures {
+pub struct ClientStats {
     /// The client's type.
-    pub kind: Kind,
+    pub kind: ClientType,
     /// It is blocked.
     pub blocked: bool,
     /// One of its watched keys has changed.
@@ -52,7 +52,7 @@ pub struct Figures {
     pub held: usize,
 }
 
-impl Figures {
+impl ClientStats {
     /// Bytes of memory that the session takes.
     pub fn footprint(&self, session: &Session) -> usize {
         let texts = [&session.label.name, &session.label.library[0], &session.label.library[1]];
@@ -62,14 +62,14 @@ impl Figures {
             + input
             + session.transaction.footprint()
             + session.waiting.footprint()
-            + session.hearing.subscribed.as_ref().map_or(0, |subscribed| subscribed.footprint())
+            + session.push.subscribed.as_ref().map_or(0, |subscribed| subscribed.footprint())
             + self.held
     }
 }
 
 /// Appends a session's CLIENT LIST line. It does not allocate, because there may be very many
 /// sessions.
-pub fn describe(session: &Session, figures: &Figures, now: Instant, line: &mut Vec<u8>) {
+pub fn describe(session: &Session, figures: &ClientStats, now: Instant, line: &mut Vec<u8>) {
     let seconds = |since| now.since(since).0 / 1_000_000_000;
     let (buffer, shared, pieces) = figures.output;
     let [library, version] = &session.label.library;
@@ -80,9 +80,9 @@ pub fn describe(session: &Session, figures: &Figures, now: Instant, line: &mut V
     };
     number(line, "id=", session.id);
     text(line, " addr=");
-    write_end(&session.peer, Side::Remote, line);
+    write_address(&session.peer, Side::Remote, line);
     text(line, " laddr=");
-    write_end(&session.peer, Side::Local, line);
+    write_address(&session.peer, Side::Local, line);
     number(line, " fd=", u64::from(session.conn.0));
     text(line, " name=");
     text(line, &session.label.name);
@@ -92,7 +92,7 @@ pub fn describe(session: &Session, figures: &Figures, now: Instant, line: &mut V
     write_flags(session, figures, line);
     number(line, " db=", u64::from(session.db));
     let subscribed =
-        session.hearing.subscribed.as_ref().map_or([0; 3], |subscribed| subscribed.counts());
+        session.push.subscribed.as_ref().map_or([0; 3], |subscribed| subscribed.counts());
     for (name, count) in [" sub=", " psub=", " ssub="].into_iter().zip(subscribed) {
         number(line, name, count as u64);
     }
@@ -138,19 +138,19 @@ fn write_name(id: CommandId, line: &mut Vec<u8>) {
     text(line, row.name);
 }
 
-fn write_flags(session: &Session, figures: &Figures, line: &mut Vec<u8>) {
+fn write_flags(session: &Session, figures: &ClientStats, line: &mut Vec<u8>) {
     let modes = &session.modes;
-    let caches = session.hearing.tracked.as_ref().map(|tracked| tracked.caches);
-    let is_broadcast = caches == Some(Caches::Broadcast);
+    let caches = session.push.tracked.as_ref().map(|tracked| tracked.mode);
+    let is_broadcast = caches == Some(TrackingMode::Broadcast);
     let set = [
         (modes.monitor, b'O'),
-        (figures.kind == Kind::Replica, b'S'),
-        (figures.kind == Kind::Primary, b'M'),
-        (figures.kind == Kind::Pubsub, b'P'),
+        (figures.kind == ClientType::Replica, b'S'),
+        (figures.kind == ClientType::Primary, b'M'),
+        (figures.kind == ClientType::Pubsub, b'P'),
         (session.transaction.depth().is_some(), b'x'),
         (figures.blocked, b'b'),
-        (session.hearing.tracked.is_some(), b't'),
-        (session.hearing.tracked.as_ref().is_some_and(|tracked| tracked.broken), b'R'),
+        (session.push.tracked.is_some(), b't'),
+        (session.push.tracked.as_ref().is_some_and(|tracked| tracked.broken), b'R'),
         (is_broadcast, b'B'),
         (figures.dirty, b'd'),
         (session.closing, b'c'),
@@ -168,11 +168,11 @@ fn write_flags(session: &Session, figures: &Figures, line: &mut Vec<u8>) {
 
 /// The filter of CLIENT LIST or CLIENT KILL.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct Filter {
+pub struct ClientFilter {
     /// ID.
     pub ids: Option<Vec<u64>>,
     /// TYPE.
-    pub kind: Option<Kind>,
+    pub kind: Option<ClientType>,
     /// ADDR: the client's address.
     pub addr: Option<String>,
     /// LADDR: the local address.
@@ -180,16 +180,16 @@ pub struct Filter {
     /// MAXAGE: matches clients at least this many seconds old.
     pub max_age: Option<u64>,
     /// Whether the caller itself can match (SKIPME no).
-    pub myself: bool,
+    pub includes_caller: bool,
 }
 
-impl Filter {
+impl ClientFilter {
     /// Parses the arguments of CLIENT LIST.
     ///
     /// # Errors
     /// The error reply for invalid arguments.
-    pub fn of_list(words: &[&[u8]]) -> Result<Self, String> {
-        let mut filter = Filter { myself: true, ..Filter::default() };
+    pub fn parse_list(words: &[&[u8]]) -> Result<Self, String> {
+        let mut filter = ClientFilter { includes_caller: true, ..ClientFilter::default() };
         match words {
             [] => {}
             [word, kind] if word.eq_ignore_ascii_case(b"type") => {
@@ -210,12 +210,16 @@ impl Filter {
     ///
     /// # Errors
     /// The error reply for invalid arguments.
-    pub fn of_kill(words: &[&[u8]]) -> Result<Self, String> {
+    pub fn parse_kill(words: &[&[u8]]) -> Result<Self, String> {
         let text = |word: &[u8]| Some(String::from_utf8_lossy(word).into_owned());
         if let [address] = words {
-            return Ok(Filter { addr: text(address), myself: true, ..Filter::default() });
+            return Ok(ClientFilter {
+                addr: text(address),
+                includes_caller: true,
+                ..ClientFilter::default()
+            });
         }
-        let mut filter = Filter::default();
+        let mut filter = ClientFilter::default();
         for pair in words.chunks(2) {
             let [option, value] = pair else { return Err(SYNTAX.into()) };
             match option.to_ascii_lowercase().as_slice() {
@@ -238,8 +242,8 @@ impl Filter {
                     let age = u64::try_from(age).ok().filter(|age| *age > 0);
                     filter.max_age = Some(age.ok_or("ERR maxage should be greater than 0")?);
                 }
-                b"skipme" if value.eq_ignore_ascii_case(b"yes") => filter.myself = false,
-                b"skipme" if value.eq_ignore_ascii_case(b"no") => filter.myself = true,
+                b"skipme" if value.eq_ignore_ascii_case(b"yes") => filter.includes_caller = false,
+                b"skipme" if value.eq_ignore_ascii_case(b"no") => filter.includes_caller = true,
                 _ => return Err(SYNTAX.into()),
             }
         }
@@ -247,7 +251,7 @@ impl Filter {
     }
 
     /// Whether a session of this type matches.
-    pub fn takes(&self, session: &Session, kind: Kind, now: Instant) -> bool {
+    pub fn matches(&self, session: &Session, kind: ClientType, now: Instant) -> bool {
         let age = now.since(session.times.since).0 / 1_000_000_000;
         self.ids.as_ref().is_none_or(|ids| ids.contains(&session.id))
             && self.kind.is_none_or(|wanted| wanted == kind)
@@ -259,9 +263,9 @@ impl Filter {
 
 pub(crate) const SYNTAX: &str = "ERR syntax error";
 
-fn kind_or_error(name: &[u8]) -> Result<Kind, String> {
+fn kind_or_error(name: &[u8]) -> Result<ClientType, String> {
     let shown = String::from_utf8_lossy(name);
-    Kind::by_name(name).ok_or_else(|| format!("ERR Unknown client type '{shown}'"))
+    ClientType::by_name(name).ok_or_else(|| format!("ERR Unknown client type '{shown}'"))
 }
 
 /// Runs a subcommand of CLIENT that concerns its own session only.
@@ -270,7 +274,7 @@ pub(crate) fn client(
     args: &[&[u8]],
     session: &mut Session,
     reply: &mut Reply<'_>,
-) -> Spoken {
+) -> Handled {
     match id {
         CommandId::ClientId => reply.integer(session.id as i64),
         CommandId::ClientGetname if session.label.name.is_empty() => reply.null(),
@@ -293,9 +297,9 @@ pub(crate) fn client(
         CommandId::ClientCaching => set_caching(args[2], session, reply),
         CommandId::ClientGetredir => reply.integer(redirect(session)),
         CommandId::ClientTrackinginfo => tracking_info(session, reply),
-        _ => return Spoken::Foreign,
+        _ => return Handled::No,
     }
-    Spoken::Done
+    Handled::Yes
 }
 
 fn switch(word: &[u8], mode: &mut bool, reply: &mut Reply<'_>) {
@@ -358,20 +362,20 @@ mod tests {
 
     #[test]
     fn filters_are_read() {
-        let kill = |line| Filter::of_kill(&words(line));
+        let kill = |line| ClientFilter::parse_kill(&words(line));
         let addr = |addr: &str| Some(addr.to_owned());
         let old = kill("1.2.3.4:5").expect("an address");
-        assert_eq!((old.addr, old.myself), (addr("1.2.3.4:5"), true));
+        assert_eq!((old.addr, old.includes_caller), (addr("1.2.3.4:5"), true));
         let many = kill("ID 7 TYPE replica LADDR 1:2 MAXAGE 9 SKIPME no").expect("a filter");
-        assert_eq!((many.ids, many.kind), (Some(vec![7]), Some(Kind::Replica)));
-        assert_eq!((many.laddr, many.max_age, many.myself), (addr("1:2"), Some(9), true));
-        assert!(!kill("USER default ADDR 1:1").expect("a filter").myself);
+        assert_eq!((many.ids, many.kind), (Some(vec![7]), Some(ClientType::Replica)));
+        assert_eq!((many.laddr, many.max_age, many.includes_caller), (addr("1:2"), Some(9), true));
+        assert!(!kill("USER default ADDR 1:1").expect("a filter").includes_caller);
         for line in ["ID 1 TYPE", "ID 0 x y", "FOO bar", "SKIPME maybe", "MAXAGE 0", "USER x"] {
             assert!(kill(line).is_err(), "{line}");
         }
-        let list = |line| Filter::of_list(&words(line));
+        let list = |line| ClientFilter::parse_list(&words(line));
         assert_eq!(list("ID 3 4").expect("a filter").ids, Some(vec![3, 4]));
-        assert!(Filter::of_list(&[]).expect("a filter").ids.is_none());
+        assert!(ClientFilter::parse_list(&[]).expect("a filter").ids.is_none());
         for line in ["ID", "TYPE", "TYPE x", "ID x", "TYPE normal x"] {
             assert!(list(line).is_err(), "{line}");
         }

@@ -34,7 +34,7 @@ pub const SETTLED: u32 = 1 << 12;
 /// Must be enabled in the configuration: closed unless all clients are allowed.
 pub const PROTECTED: u32 = 1 << 11;
 /// A health check (PING): rejected after a failed save, as writes are.
-pub const SOUND: u32 = 1 << 13;
+pub const HEALTHY: u32 = 1 << 13;
 /// Demanded by every command: closed when a session needs the slow path in any case.
 pub const ALL: u32 = 1 << 31;
 
@@ -73,7 +73,7 @@ pub fn demands(row: &Command) -> u32 {
         (has(flag::NO_MULTI), SINGLE),
         (has(flag::WRITE) || has(flag::READONLY) || has(flag::MAY_REPLICATE), KEYSPACE),
         (has(flag::PROTECTED), PROTECTED),
-        (matches!(row.id, Ping), SOUND),
+        (matches!(row.id, Ping), HEALTHY),
         (true, ALL),
     ];
     use CommandId::{Discard, Exec, Multi, Ping, Quit, Reset, Watch};

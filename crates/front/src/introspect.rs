@@ -1,6 +1,6 @@
 //! COMMAND and its subcommands, and the generated HELP of container commands.
 
-use crate::speak::{Mode, Spoken};
+use crate::connection::{Handled, Mode};
 use wire::command::arguments::Argument;
 use wire::command::category;
 use wire::command::keys::{Begin, Find, uses};
@@ -9,7 +9,7 @@ use wire::glob;
 use wire::reply::Reply;
 
 /// Runs COMMAND, its subcommands or HELP. Only implemented commands are shown.
-pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Spoken {
+pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Handled {
     let names = args.get(2..).unwrap_or_default();
     match id {
         CommandId::Command => list_infos(built(mode), mode, reply),
@@ -44,14 +44,14 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
         }
         id => return help(id, mode, reply),
     }
-    Spoken::Done
+    Handled::Yes
 }
 
 /// Writes a container command's HELP from the command table.
-fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Spoken {
+fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Handled {
     let row = command::get(id);
     let Some(parent) = row.parent.map(command::get).filter(|_| row.name == "help") else {
-        return Spoken::Foreign;
+        return Handled::No;
     };
     let name = parent.name.to_ascii_uppercase();
     let rows: Vec<&Command> = subcommands(parent, mode).filter(|row| row.name != "help").collect();
@@ -63,7 +63,7 @@ fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Spoken {
     }
     reply.simple("HELP");
     reply.simple("    Prints this help.");
-    Spoken::Done
+    Handled::Yes
 }
 
 /// Whether a server of this kind has a command.
@@ -72,9 +72,9 @@ pub fn exists(row: &Command, mode: Mode) -> bool {
         // Sentinel-only commands are not marked as implemented, because data nodes lack them.
         Mode::Sentinel => {
             let own = row.flags.has(flag::ONLY_SENTINEL);
-            own || row.built && row.flags.has(flag::SENTINEL)
+            own || row.implemented && row.flags.has(flag::SENTINEL)
         }
-        _ => row.built,
+        _ => row.implemented,
     }
 }
 

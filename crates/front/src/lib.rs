@@ -6,29 +6,32 @@
 
 pub mod admission;
 mod client;
+mod client_tracking;
+mod connection;
+mod deferred;
 pub mod gate;
 mod introspect;
-mod late;
-mod lengths;
 mod patterns;
+mod prefix_lengths;
+mod pubsub;
 mod renames;
 mod session;
-mod speak;
-mod subscriptions;
 mod tracking;
 mod transaction;
-mod wishes;
 
 pub use admission::{Admission, Allowed};
-pub use client::{Figures, Filter, Kind, describe};
+pub use client::{ClientFilter, ClientStats, ClientType, describe};
+pub use client_tracking::track;
+pub use connection::{
+    Handled, Mode, ServerContext, connection_command, unknown_command, unknown_subcommand,
+    wrong_arity,
+};
 pub use introspect::{command, exists};
+pub use pubsub::{Subscribed, Subscriptions, Topic};
 pub use renames::Renames;
 pub use session::{
-    Awaited, Hearing, Label, Modes, Replies, Session, Sessions, Side, Times, Waiting, Written,
+    Awaited, Label, LastWrite, Modes, PushState, Replies, Session, Sessions, Side, Times, Waiting,
     is_local,
 };
-pub use speak::{Login, Mode, Spoken, speak, unknown_command, unknown_subcommand, wrong_arity};
-pub use subscriptions::{Subscribed, Subscriptions, Topic};
-pub use tracking::{Caches, Tracked, Tracking};
-pub use transaction::{Queue, Requests, Transaction, Watching};
-pub use wishes::track;
+pub use tracking::{Tracking, TrackingMode, TrackingState};
+pub use transaction::{Queue, Requests, Transaction, WatchedKey};

@@ -3,7 +3,7 @@
 //! A channel is matched only against patterns whose text before the first special character is a
 //! prefix of it, so a million patterns like `user:1000:*` cost as much as one.
 
-use crate::lengths::Lengths;
+use crate::prefix_lengths::PrefixLengths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wire::glob;
@@ -12,17 +12,17 @@ use wire::glob;
 #[derive(Default)]
 pub(crate) struct Patterns {
     /// The patterns for each literal prefix.
-    beginnings: BTreeMap<Box<[u8]>, Alike>,
-    lengths: Lengths,
+    by_prefix: BTreeMap<Box<[u8]>, PrefixGroup>,
+    lengths: PrefixLengths,
 }
 
 /// Patterns with the same prefix. Usually there is one, which needs no set.
-struct Alike {
+struct PrefixGroup {
     one: Arc<[u8]>,
     others: BTreeSet<Arc<[u8]>>,
 }
 
-impl Alike {
+impl PrefixGroup {
     /// Removes a pattern. Returns whether it was the last.
     fn remove(&mut self, pattern: &[u8]) -> bool {
         if *self.one != *pattern {
@@ -35,23 +35,23 @@ impl Alike {
 
 impl Patterns {
     pub(crate) fn insert(&mut self, pattern: &Arc<[u8]>) {
-        let beginning = beginning(pattern);
-        if let Some(alike) = self.beginnings.get_mut(beginning) {
+        let beginning = literal_prefix(pattern);
+        if let Some(alike) = self.by_prefix.get_mut(beginning) {
             if alike.one != *pattern {
                 alike.others.insert(Arc::clone(pattern));
             }
             return;
         }
         self.lengths.add(beginning);
-        let alike = Alike { one: Arc::clone(pattern), others: BTreeSet::new() };
-        self.beginnings.insert(beginning.into(), alike);
+        let alike = PrefixGroup { one: Arc::clone(pattern), others: BTreeSet::new() };
+        self.by_prefix.insert(beginning.into(), alike);
     }
 
     pub(crate) fn remove(&mut self, pattern: &[u8]) {
-        let beginning = beginning(pattern);
-        let Some(alike) = self.beginnings.get_mut(beginning) else { return };
+        let beginning = literal_prefix(pattern);
+        let Some(alike) = self.by_prefix.get_mut(beginning) else { return };
         if alike.remove(pattern) {
-            self.beginnings.remove(beginning);
+            self.by_prefix.remove(beginning);
             self.lengths.remove(beginning);
         }
     }
@@ -59,15 +59,15 @@ impl Patterns {
     /// Returns the patterns that match a channel.
     pub(crate) fn matching<'a>(&'a self, channel: &'a [u8]) -> impl Iterator<Item = &'a Arc<[u8]>> {
         self.lengths
-            .beginnings(channel)
-            .filter_map(|beginning| self.beginnings.get(beginning))
+            .prefixes(channel)
+            .filter_map(|beginning| self.by_prefix.get(beginning))
             .flat_map(|alike| [&alike.one].into_iter().chain(&alike.others))
             .filter(|pattern| glob::matches(pattern, channel))
     }
 }
 
 /// Returns a pattern's literal prefix.
-fn beginning(pattern: &[u8]) -> &[u8] {
+fn literal_prefix(pattern: &[u8]) -> &[u8] {
     let special = pattern.iter().position(|byte| b"*?[\\".contains(byte));
     &pattern[..special.unwrap_or(pattern.len())]
 }
@@ -95,7 +95,7 @@ mod tests {
             }
             texts.get(gone).into_iter().for_each(|text| patterns.remove(text.as_bytes()));
         }
-        assert!(patterns.lengths.beginnings(b"abc").next().is_none());
-        assert!(patterns.beginnings.is_empty());
+        assert!(patterns.lengths.prefixes(b"abc").next().is_none());
+        assert!(patterns.by_prefix.is_empty());
     }
 }

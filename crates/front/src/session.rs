@@ -1,8 +1,8 @@
 //! The state of a client connection, and the table of all sessions.
 
 use crate::gate;
-use crate::subscriptions::Subscribed;
-use crate::tracking::{Caches, Tracked};
+use crate::pubsub::Subscribed;
+use crate::tracking::{TrackingMode, TrackingState};
 use crate::transaction::Transaction;
 use core::net::SocketAddr;
 use machine::{ConnId, Instant, Peer};
@@ -22,7 +22,7 @@ pub struct Session {
     /// Selected database.
     pub db: u32,
     /// Gates closed for this session alone (see [`gate`]).
-    pub closed: u32,
+    pub closed_gates: u32,
     /// The CLIENT ID, which increases over the server's lifetime.
     pub id: u64,
     /// Its connection.
@@ -36,11 +36,11 @@ pub struct Session {
     /// The last command it ran.
     pub last: Option<wire::command::CommandId>,
     /// The offsets of its last write.
-    pub written: Written,
+    pub written: LastWrite,
     /// Its per-connection flags.
     pub modes: Modes,
     /// Its subscriptions and tracking state.
-    pub hearing: Hearing,
+    pub push: PushState,
     /// MULTI and WATCH.
     pub transaction: Transaction,
     /// What blocks its next request.
@@ -63,7 +63,7 @@ pub enum Awaited {
     /// CONFIG SET of `bind` or `port`: the new sockets are open.
     Listeners,
     /// CONFIG SET of `appendonly` or `dir`: the directory has been tested.
-    Folder,
+    Directory,
     /// The control plane has answered: CLUSTER.
     Cluster,
     /// The memory that a snapshot retains for overwritten values has shrunk.
@@ -75,9 +75,9 @@ pub enum Awaited {
     /// All clients are listed: CLIENT LIST.
     Listing,
     /// CONFIG SET of `oom-score-adj`: the score has been written.
-    Score,
+    OomScore,
     /// MIGRATE: the target has the keys.
-    Target,
+    MigrateTarget,
     /// The migration of the keys that a request would modify has ended.
     Keys,
     /// A blocking command such as BLPOP: a key is ready.
@@ -88,9 +88,9 @@ pub enum Awaited {
 
 /// The progress that replicas and the AOF must reach to cover a session's last write.
 #[derive(Clone, Copy, Default, Debug)]
-pub struct Written {
+pub struct LastWrite {
     /// The replication offset after the write, for WAIT. `None`: no write yet.
-    pub position: Option<u64>,
+    pub offset: Option<u64>,
     /// The AOF batch that its replies wait for, which also covers the data it has read.
     pub batch: u64,
     /// The commit that its replies wait for during a slot migration: see `Gate::Replicated`.
@@ -177,7 +177,7 @@ pub enum Side {
 }
 
 /// Appends an end of a connection as Redis writes it: see [`Session::remote`].
-pub(crate) fn write_end(peer: &Peer, side: Side, text: &mut Vec<u8>) {
+pub(crate) fn write_address(peer: &Peer, side: Side, text: &mut Vec<u8>) {
     let address = match (peer, side) {
         (Peer::Tcp { remote, .. }, Side::Remote) => remote,
         (Peer::Tcp { local, .. }, Side::Local) => local,
@@ -213,11 +213,11 @@ pub struct Times {
 
 /// A client's sources of push messages.
 #[derive(Default, Debug)]
-pub struct Hearing {
+pub struct PushState {
     /// Its pub/sub subscriptions, if any.
     pub subscribed: Option<Box<Subscribed>>,
     /// Its tracking state, if tracking is on.
-    pub tracked: Option<Box<Tracked>>,
+    pub tracked: Option<Box<TrackingState>>,
 }
 
 /// A client's name and library.
@@ -270,16 +270,16 @@ impl Session {
             decoder: Decoder::new(),
             protocol: Protocol::Resp2,
             db: 0,
-            closed: if authenticated { 0 } else { gate::AUTH },
+            closed_gates: if authenticated { 0 } else { gate::AUTH },
             id,
             conn,
             peer,
             times: Times { since: now, active: now },
             label: Label::default(),
             last: None,
-            written: Written::default(),
+            written: LastWrite::default(),
             modes: Modes::default(),
-            hearing: Hearing::default(),
+            push: PushState::default(),
             transaction: Transaction::default(),
             waiting: Waiting::default(),
             closing: false,
@@ -288,15 +288,15 @@ impl Session {
 
     /// Whether a required password was given.
     pub fn is_authenticated(&self) -> bool {
-        self.closed & gate::AUTH == 0
+        self.closed_gates & gate::AUTH == 0
     }
 
     /// Closes or opens gates of this session.
     pub fn set_closed(&mut self, gates: u32, closed: bool) {
         if closed {
-            self.closed |= gates;
+            self.closed_gates |= gates;
         } else {
-            self.closed &= !gates;
+            self.closed_gates &= !gates;
         }
     }
 
@@ -308,7 +308,7 @@ impl Session {
     /// The other end as Redis writes it: `127.0.0.1:50000`, or the socket's path and `:0`.
     pub fn remote(&self) -> String {
         let mut text = Vec::new();
-        write_end(&self.peer, Side::Remote, &mut text);
+        write_address(&self.peer, Side::Remote, &mut text);
         String::from_utf8_lossy(&text).into_owned()
     }
 
@@ -316,7 +316,7 @@ impl Session {
     pub fn is_at(&self, side: Side, address: &str) -> bool {
         // The longest IPv6 address fits, so there is at most one allocation per session.
         let mut text = Vec::with_capacity(64);
-        write_end(&self.peer, side, &mut text);
+        write_address(&self.peer, side, &mut text);
         text == address.as_bytes()
     }
 
@@ -326,7 +326,7 @@ impl Session {
         self.db = 0;
         self.label.name.clear();
         self.modes = Modes::default();
-        self.closed = if authenticated { 0 } else { gate::AUTH };
+        self.closed_gates = if authenticated { 0 } else { gate::AUTH };
     }
 
     /// Recomputes the session's gates from its modes and transaction.
@@ -336,12 +336,12 @@ impl Session {
         let modes = &self.modes;
         let special = modes.replies != Replies::All || modes.no_touch || modes.replica;
         // Tracking reads needs the slow path.
-        let reads = |tracked: &Tracked| tracked.caches != Caches::Broadcast;
-        let special = special || modes.asking || self.hearing.tracked.as_deref().is_some_and(reads);
+        let reads = |tracked: &TrackingState| tracked.mode != TrackingMode::Broadcast;
+        let special = special || modes.asking || self.push.tracked.as_deref().is_some_and(reads);
         self.set_closed(gate::ALL, queueing || special);
         self.set_closed(gate::KEYSPACE, self.modes.monitor || self.modes.replica);
         // In RESP3, messages cannot be mistaken for replies.
-        let listens = self.hearing.subscribed.is_some() && self.protocol == Protocol::Resp2;
+        let listens = self.push.subscribed.is_some() && self.protocol == Protocol::Resp2;
         self.set_closed(gate::UNSUBSCRIBED, listens);
     }
 }

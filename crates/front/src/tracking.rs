@@ -4,7 +4,7 @@
 //! iteration, so that the writer sees its reply first. Clients in BCAST mode register prefixes
 //! instead of keys.
 
-use crate::lengths::Lengths;
+use crate::prefix_lengths::PrefixLengths;
 use crate::session::{Session, Sessions};
 use machine::Out;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use wire::reply::{Protocol, Reply};
 
 /// A session's tracking mode.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub enum Caches {
+pub enum TrackingMode {
     /// Track every key that it reads.
     #[default]
     Read,
@@ -27,9 +27,9 @@ pub enum Caches {
 
 /// A session's CLIENT TRACKING state.
 #[derive(Clone, Default, Debug)]
-pub struct Tracked {
+pub struct TrackingState {
     /// The tracking mode.
-    pub caches: Caches,
+    pub mode: TrackingMode,
     /// The ID of the client that receives the invalidations; 0: the session itself.
     pub redirect: u64,
     /// NOLOOP: no invalidations for its own writes.
@@ -38,32 +38,32 @@ pub struct Tracked {
     pub caching: bool,
     /// The redirect target has disconnected.
     pub broken: bool,
-    /// The key prefixes, with [`Caches::Broadcast`].
+    /// The key prefixes, with [`TrackingMode::Broadcast`].
     pub prefixes: BTreeSet<Box<[u8]>>,
 }
 
-impl Tracked {
+impl TrackingState {
     /// Whether the keys of its next read are tracked.
     fn remembers(&self) -> bool {
-        match self.caches {
-            Caches::Read => true,
-            Caches::OptIn => self.caching,
-            Caches::OptOut => !self.caching,
-            Caches::Broadcast => false,
+        match self.mode {
+            TrackingMode::Read => true,
+            TrackingMode::OptIn => self.caching,
+            TrackingMode::OptOut => !self.caching,
+            TrackingMode::Broadcast => false,
         }
     }
 }
 
 /// The BCAST clients of one prefix.
 #[derive(Default)]
-struct Audience {
+struct PrefixClients {
     clients: BTreeSet<u64>,
     /// The changed keys, each with the ID of its last writer; 0: no client.
     changed: BTreeMap<Box<[u8]>, u64>,
 }
 
 /// A pending invalidation.
-struct Notice {
+struct Invalidation {
     /// `None`: all keys.
     key: Option<Box<[u8]>>,
     /// The client IDs to notify. Unused if `key` is `None`, which goes to all tracking clients.
@@ -80,9 +80,9 @@ pub struct Tracking {
     readers: Readers,
     /// The total number of readers over all keys.
     items: usize,
-    audiences: BTreeMap<Box<[u8]>, Audience>,
-    lengths: Lengths,
-    notices: Vec<Notice>,
+    prefixes: BTreeMap<Box<[u8]>, PrefixClients>,
+    lengths: PrefixLengths,
+    invalidations: Vec<Invalidation>,
     /// The key last evicted from the table.
     hand: Box<[u8]>,
     /// A discarded table that is slow to free.
@@ -104,32 +104,32 @@ impl Tracking {
     }
 
     /// Turns tracking on for a session, or updates its options.
-    pub fn begin(&mut self, session: &mut Session, mut wishes: Tracked) {
-        let old = session.hearing.tracked.take().unwrap_or_default();
+    pub fn begin(&mut self, session: &mut Session, mut wishes: TrackingState) {
+        let old = session.push.tracked.take().unwrap_or_default();
         wishes.prefixes.extend(old.prefixes);
-        if wishes.caches == Caches::Broadcast && wishes.prefixes.is_empty() {
+        if wishes.mode == TrackingMode::Broadcast && wishes.prefixes.is_empty() {
             wishes.prefixes.insert(Box::default());
         }
         for prefix in &wishes.prefixes {
-            let audience = self.audiences.entry(prefix.clone()).or_insert_with(|| {
+            let audience = self.prefixes.entry(prefix.clone()).or_insert_with(|| {
                 self.lengths.add(prefix);
-                Audience::default()
+                PrefixClients::default()
             });
             audience.clients.insert(session.id);
         }
         self.clients.insert(session.id);
-        session.hearing.tracked = Some(Box::new(wishes));
+        session.push.tracked = Some(Box::new(wishes));
         session.set_gates();
     }
 
     /// Turns tracking off for a session. Its keys leave the table when they change.
     pub fn end(&mut self, session: &mut Session) {
-        let Some(tracked) = session.hearing.tracked.take() else { return };
+        let Some(tracked) = session.push.tracked.take() else { return };
         for prefix in &tracked.prefixes {
-            let Some(audience) = self.audiences.get_mut(prefix) else { continue };
+            let Some(audience) = self.prefixes.get_mut(prefix) else { continue };
             audience.clients.remove(&session.id);
             if audience.clients.is_empty() {
-                self.audiences.remove(prefix);
+                self.prefixes.remove(prefix);
                 self.lengths.remove(prefix);
             }
         }
@@ -143,7 +143,7 @@ impl Tracking {
 
     /// Returns the numbers of tracking clients, keys, readers of keys, and prefixes.
     pub fn counts(&self) -> [usize; 4] {
-        [self.clients.len(), self.readers.len(), self.items, self.audiences.len()]
+        [self.clients.len(), self.readers.len(), self.items, self.prefixes.len()]
     }
 }
 
@@ -151,7 +151,7 @@ impl Tracking {
 impl Tracking {
     /// Records that a session has read a key.
     pub fn remember(&mut self, session: &Session, key: &[u8]) {
-        if !session.hearing.tracked.as_ref().is_some_and(|tracked| tracked.remembers()) {
+        if !session.push.tracked.as_ref().is_some_and(|tracked| tracked.remembers()) {
             return;
         }
         let readers = match self.readers.get_mut(key) {
@@ -166,19 +166,19 @@ impl Tracking {
 
     /// Queues invalidations for a changed key. `by` is the writer's ID, or 0.
     pub fn changed(&mut self, key: &[u8], by: u64) {
-        for beginning in self.lengths.beginnings(key) {
-            if let Some(audience) = self.audiences.get_mut(beginning) {
+        for beginning in self.lengths.prefixes(key) {
+            if let Some(audience) = self.prefixes.get_mut(beginning) {
                 audience.changed.insert(key.into(), by);
             }
         }
-        self.give_up(key, by);
+        self.invalidate(key, by);
     }
 
     /// Removes a key from the table and queues an invalidation for its readers.
-    fn give_up(&mut self, key: &[u8], by: u64) {
+    fn invalidate(&mut self, key: &[u8], by: u64) {
         if let Some((key, readers)) = self.readers.remove_entry(key) {
             self.items -= readers.len();
-            self.notices.push(Notice { key: Some(key), readers, by });
+            self.invalidations.push(Invalidation { key: Some(key), readers, by });
         }
     }
 
@@ -189,8 +189,8 @@ impl Tracking {
         }
         self.items = 0;
         // Several databases may be flushed at once; one message is enough.
-        if self.notices.last().is_none_or(|last| last.key.is_some()) {
-            self.notices.push(Notice { key: None, readers: Vec::new(), by });
+        if self.invalidations.last().is_none_or(|last| last.key.is_some()) {
+            self.invalidations.push(Invalidation { key: None, readers: Vec::new(), by });
         }
     }
 
@@ -211,7 +211,7 @@ impl Tracking {
             let Some((key, _)) = next else { break };
             self.hand = key.clone();
             let key = self.hand.clone();
-            self.give_up(&key, 0);
+            self.invalidate(&key, 0);
         }
         over > AT_ONCE
     }
@@ -223,23 +223,23 @@ impl Tracking {
     /// of an event-loop iteration.
     #[cold]
     pub fn send(&mut self, sessions: &mut Sessions, out: &mut Out) {
-        for Notice { key, readers, by } in std::mem::take(&mut self.notices) {
+        for Invalidation { key, readers, by } in std::mem::take(&mut self.invalidations) {
             let Some(key) = key else {
-                self.clients.iter().for_each(|id| tell(*id, None, sessions, out));
+                self.clients.iter().for_each(|id| send_invalidation(*id, None, sessions, out));
                 continue;
             };
             for id in readers {
                 let tracked =
-                    sessions.by_id(id).and_then(|session| session.hearing.tracked.as_deref());
-                let wants = |tracked: &Tracked| {
-                    tracked.caches != Caches::Broadcast && !(tracked.no_loop && by == id)
+                    sessions.by_id(id).and_then(|session| session.push.tracked.as_deref());
+                let wants = |tracked: &TrackingState| {
+                    tracked.mode != TrackingMode::Broadcast && !(tracked.no_loop && by == id)
                 };
                 if tracked.is_some_and(wants) {
-                    tell(id, Some(&[&key]), sessions, out);
+                    send_invalidation(id, Some(&[&key]), sessions, out);
                 }
             }
         }
-        for audience in self.audiences.values_mut() {
+        for audience in self.prefixes.values_mut() {
             let changed = std::mem::take(&mut audience.changed);
             if changed.is_empty() {
                 continue;
@@ -247,12 +247,12 @@ impl Tracking {
             for id in &audience.clients {
                 let session = sessions.by_id(*id);
                 let no_loop = session
-                    .and_then(|session| session.hearing.tracked.as_ref())
+                    .and_then(|session| session.push.tracked.as_ref())
                     .is_some_and(|tracked| tracked.no_loop);
                 let keys = changed.iter().filter(|(_, by)| !no_loop || *by != id);
                 let keys: Vec<&[u8]> = keys.map(|(key, _)| &key[..]).collect();
                 if !keys.is_empty() {
-                    tell(*id, Some(&keys), sessions, out);
+                    send_invalidation(*id, Some(&keys), sessions, out);
                 }
             }
         }
@@ -260,23 +260,23 @@ impl Tracking {
 
     /// Whether there are invalidations to send.
     #[inline]
-    pub fn has_post(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         self.is_on()
-            && (!self.notices.is_empty()
-                || self.audiences.values().any(|audience| !audience.changed.is_empty()))
+            && (!self.invalidations.is_empty()
+                || self.prefixes.values().any(|audience| !audience.changed.is_empty()))
     }
 }
 
 /// Sends an invalidation to a session or its redirect target. `None`: all keys.
-fn tell(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, out: &mut Out) {
+fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, out: &mut Out) {
     let Some(session) = sessions.by_id(id) else { return };
-    let redirect = session.hearing.tracked.as_ref().map_or(0, |tracked| tracked.redirect);
+    let redirect = session.push.tracked.as_ref().map_or(0, |tracked| tracked.redirect);
     let (conn, protocol) = (session.conn, session.protocol);
     let told = if redirect == 0 { Some(session) } else { sessions.by_id(redirect) };
     let mut text = Vec::new();
     let Some(told) = told else {
         if let Some(tracked) =
-            sessions.get_mut(conn).and_then(|session| session.hearing.tracked.as_mut())
+            sessions.get_mut(conn).and_then(|session| session.push.tracked.as_mut())
         {
             tracked.broken = true;
         }
@@ -293,7 +293,7 @@ fn tell(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, out: &mut Out)
     if told.protocol == Protocol::Resp3 {
         reply.push(2);
         reply.bulk(b"invalidate");
-    } else if redirect != 0 && told.hearing.subscribed.is_some() {
+    } else if redirect != 0 && told.push.subscribed.is_some() {
         reply.push(3);
         reply.bulk(b"message");
         reply.bulk(CHANNEL);

@@ -11,12 +11,12 @@ pub struct Requests {
     bytes: Vec<u8>,
     /// Where in `bytes` each argument ends.
     ends: Vec<usize>,
-    kept: Vec<Kept>,
+    kept: Vec<StoredRequest>,
     /// Bytes of arguments outside `bytes`.
     apart: usize,
 }
 
-struct Kept {
+struct StoredRequest {
     row: &'static Command,
     /// Its first argument among `ends`, and how many there are.
     first: usize,
@@ -41,7 +41,7 @@ impl Requests {
         } else {
             self.apart += bodies.iter().map(|body| body.len()).sum::<usize>();
         }
-        self.kept.push(Kept { row, first, count, bodies: bodies.to_vec() });
+        self.kept.push(StoredRequest { row, first, count, bodies: bodies.to_vec() });
     }
 
     /// Returns the number of requests.
@@ -79,7 +79,7 @@ impl Requests {
     pub fn footprint(&self) -> usize {
         self.bytes.capacity()
             + self.ends.capacity() * size_of::<usize>()
-            + self.kept.capacity() * size_of::<Kept>()
+            + self.kept.capacity() * size_of::<StoredRequest>()
             + self.apart
     }
 }
@@ -97,7 +97,7 @@ pub struct Queue {
 
 /// A key that a session watches.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Watching {
+pub struct WatchedKey {
     /// Database.
     pub db: u32,
     /// Key.
@@ -114,7 +114,7 @@ pub struct Transaction {
     /// Between MULTI and EXEC.
     pub queue: Option<Box<Queue>>,
     /// Keys on which the next EXEC depends.
-    pub watched: Vec<Watching>,
+    pub watched: Vec<WatchedKey>,
     /// The number of requests that the running EXEC has. None of them may block.
     pub running: Option<usize>,
 }
@@ -127,7 +127,8 @@ impl Transaction {
 
     /// Returns the memory use in bytes.
     pub fn footprint(&self) -> usize {
-        let watched: usize = self.watched.iter().map(|w| size_of::<Watching>() + w.key.len()).sum();
+        let watched: usize =
+            self.watched.iter().map(|w| size_of::<WatchedKey>() + w.key.len()).sum();
         watched + self.queue.as_ref().map_or(0, |queue| queue.requests.footprint())
     }
 

@@ -38,7 +38,7 @@ const SHARE: [(&str, &str); 6] = [
 ];
 
 /// Whether `program` is one of the names that this binary emulates.
-pub(crate) fn answers_to(program: &str) -> bool {
+pub(crate) fn is_alias(program: &str) -> bool {
     NAMES.contains(&program)
 }
 

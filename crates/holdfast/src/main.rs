@@ -100,11 +100,11 @@ enum Tool {
 }
 
 fn main() -> ExitCode {
-    panics::end_by_panics();
+    panics::abort_on_panic();
     let words: Vec<OsString> = std::env::args_os().collect();
     let program = words.first().and_then(|word| Path::new(word).file_name()?.to_str());
     // Re-executed with a process title; the arguments are in the environment.
-    if words.len() < 2 && process::handed_over().is_some() {
+    if words.len() < 2 && process::inherited_args().is_some() {
         return server::main(&[]);
     }
     if program == Some("nutcracker") {
@@ -112,7 +112,7 @@ fn main() -> ExitCode {
     }
     if let Some((tool, args)) = redis_tool(program, &words) {
         if !matches!(tool, "server" | "sentinel") {
-            panics::end_quietly();
+            panics::exit_on_print_failure();
         }
         return run(tool, &args);
     }
@@ -124,7 +124,7 @@ fn main() -> ExitCode {
         }
     };
     if args.get(1).is_none_or(|word| word != "up") {
-        panics::end_quietly();
+        panics::exit_on_print_failure();
     }
     match (program, args.get(1).map(String::as_str)) {
         (Some("create-cluster"), _) => return local::main("create-cluster", &args[1..]),
@@ -174,7 +174,7 @@ fn redis_tool(program: Option<&str>, words: &[OsString]) -> Option<(&'static str
     let by_name = REDIS_TOOLS.iter().find(|(name, _)| program == Some(name));
     let (tool, own) = match (by_name, program) {
         (Some((_, tool)), _) => (tool, 1),
-        (None, Some(program)) if install::answers_to(program) => return None,
+        (None, Some(program)) if install::is_alias(program) => return None,
         _ => (&REDIS_TOOLS.iter().find(|(_, tool)| words.get(1).is_some_and(|w| w == tool))?.1, 2),
     };
     Some((tool, words[own..].iter().map(|word| word.as_bytes().to_vec()).collect()))

@@ -7,7 +7,7 @@ use std::io::Write;
 const STATUS: i32 = 141;
 
 /// Makes a panic in any thread abort the process, so that it never runs with a thread missing.
-pub(crate) fn end_by_panics() {
+pub(crate) fn abort_on_panic() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         before(panic);
@@ -17,7 +17,7 @@ pub(crate) fn end_by_panics() {
 
 /// Exits when printing fails, silently if the pipe is closed. SIGPIPE itself stays ignored so that
 /// a connection closed by a node does not kill the tool.
-pub(crate) fn end_quietly() {
+pub(crate) fn exit_on_print_failure() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>().map_or("", String::as_str);

@@ -17,7 +17,7 @@ const DETACHED: &str = "HOLDFAST_DETACHED";
 pub(crate) const PRIVATE_VARIABLES: &[&str] = &[ARGUMENTS, DETACHED];
 
 /// Returns the arguments passed through the environment by [`retitle`] or [`detach`].
-pub(crate) fn handed_over() -> Option<Vec<Vec<u8>>> {
+pub(crate) fn inherited_args() -> Option<Vec<Vec<u8>>> {
     let text = std::env::var(ARGUMENTS).ok()?;
     let (pid, text) = text.split_once(' ').unwrap_or((&text, ""));
     // The arguments apply only to the intended process, not to its children.
@@ -28,14 +28,14 @@ pub(crate) fn handed_over() -> Option<Vec<Vec<u8>>> {
 }
 
 /// Builds the command that re-executes this program with its process title.
-fn again(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Result<Command> {
+fn reexec_command(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Result<Command> {
     let mut text = Vec::from(owner.as_bytes());
     for arg in args {
         text.push(b' ');
         wire::words::quote(arg, &mut text);
     }
     let mut command = Command::new(std::env::current_exe()?);
-    if config.process.face.set_title {
+    if config.process.system.set_title {
         command.arg0(node::config::title(config));
     }
     command.env(ARGUMENTS, String::from_utf8_lossy(&text).as_ref());
@@ -44,14 +44,14 @@ fn again(owner: &str, args: &[Vec<u8>], config: &Config) -> std::io::Result<Comm
 
 /// Re-executes this program in place to get Redis's process title. Returns if `exec` fails.
 pub(crate) fn retitle(args: &[Vec<u8>], config: &Config) {
-    if let Ok(mut command) = again(&std::process::id().to_string(), args, config) {
+    if let Ok(mut command) = reexec_command(&std::process::id().to_string(), args, config) {
         let _ = command.exec();
     }
 }
 
 /// Spawns this program as a daemon.
 pub(crate) fn detach(args: &[Vec<u8>], config: &Config) -> std::io::Result<()> {
-    let mut command = again("child", args, config)?;
+    let mut command = reexec_command("child", args, config)?;
     command.env(DETACHED, "1");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     Ok(())
@@ -59,8 +59,8 @@ pub(crate) fn detach(args: &[Vec<u8>], config: &Config) -> std::io::Result<()> {
 
 /// After [`retitle`] or [`detach`]: sets the name that `killall` matches and, in a daemon, detaches
 /// from the terminal.
-pub(crate) fn settle(config: &Config) {
-    let name = if config.process.face.sentinel { "redis-sentinel" } else { "redis-server" };
+pub(crate) fn finish_reexec(config: &Config) {
+    let name = if config.process.system.sentinel { "redis-sentinel" } else { "redis-server" };
     // Both are best effort: the server works without them.
     let _ = std::fs::write("/proc/self/comm", name);
     if std::env::var_os(DETACHED).is_some() {

@@ -1,18 +1,18 @@
 //! `holdfast proxy`: a single address for clients that support neither Cluster nor Sentinel.
 
-mod announced;
 pub(crate) mod embedded;
 pub(crate) mod forwarding;
+mod lifecycle;
 pub(crate) mod nutcracker;
 
-use crate::addresses::look_up;
-use announced::Announced;
+use crate::addresses::resolve_host;
 use client::{Credentials, Target};
 use forwarding::{FORWARDER, SENTINEL};
+use lifecycle::StandaloneProxy;
 use machine::{Address, Level, ListenOn, Machine};
-use proxy::pools::{Place, Pool, Settings};
-use proxy::{Front, Quest, RelaySetup, Scout, Seeds, Servers};
-use shell::{Driver, LogSink, Post, SPARE_FILES};
+use proxy::pools::{NutcrackerConfig, Pool, PoolAddress};
+use proxy::{BackendConfig, DiscoveryConfig, Frontend, PrimaryDiscovery, RelaySetup, Seeds};
+use shell::{Driver, LogSink, Mailboxes, SPARE_FILES};
 use std::fmt::Display;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr};
@@ -59,20 +59,21 @@ pub(crate) struct Options {
 /// Runs the proxy until shutdown. Returns whether it exited successfully.
 pub(crate) fn run(options: &Options) -> Result<bool, String> {
     if !options.sentinel.is_empty() {
-        return Ok(follow(options)? == 0);
+        return Ok(run_sentinel_proxy(options)? == 0);
     }
     let Some(file) = &options.file else {
-        let serving = Serving { fronts: vec![cluster(options)?], statistics: None, file: None };
+        let serving =
+            ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None };
         return serve(serving, options.clients, log(), || {});
     };
     let fronts = pools(settings(file)?, &mut log())?;
-    let serving = Serving { fronts, statistics: None, file: Some((file.clone(), log())) };
+    let serving = ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())) };
     serve(serving, options.clients, log(), || {})
 }
 
 /// The listeners and backends of a proxy.
-pub(crate) struct Serving {
-    pub(crate) fronts: Vec<Front>,
+pub(crate) struct ProxyEndpoints {
+    pub(crate) fronts: Vec<Frontend>,
     /// Address of the stats listener.
     pub(crate) statistics: Option<ListenOn>,
     /// The configuration file to reload on SIGHUP, and the log for its warnings.
@@ -82,46 +83,51 @@ pub(crate) struct Serving {
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
 /// `ready` once all required listeners are bound.
 pub(crate) fn serve(
-    serving: Serving,
+    serving: ProxyEndpoints,
     clients: u32,
     log: LogSink,
     ready: impl FnMut() + Send + 'static,
 ) -> Result<bool, String> {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     // The number of backend connections is unknown, so raise the limit to its maximum.
-    let files = shell::raise_open_files(shell::most_open_files());
+    let files = shell::raise_open_files(shell::max_open_files());
     let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
-    let relay = Announced::new(RelaySetup {
-        fronts: limited(serving.fronts, clients),
+    let relay = StandaloneProxy::new(RelaySetup {
+        frontends: limited(serving.fronts, clients),
         files: files as usize,
         version: wire::REDIS_VERSION,
         statistics: serving.statistics,
         host,
     });
-    let post = Post::new();
+    let post = Mailboxes::new();
     let options = shell::Options {
         log,
         ready: Box::new(ready),
         signals: true,
-        post: post.clone(),
+        mailboxes: post.clone(),
         address: RELAY,
         ..shell::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     if let Some((file, log)) = serving.file {
-        read_again(file, clients, log, post).map_err(|error| error.to_string())?;
+        reload_on_sighup(file, clients, log, post).map_err(|error| error.to_string())?;
     }
     Ok(driver.run().map_err(|error| error.to_string())? == 0)
 }
 
 /// Sets the limit on the number of clients of all fronts together.
-fn limited(mut fronts: Vec<Front>, clients: u32) -> Vec<Front> {
+fn limited(mut fronts: Vec<Frontend>, clients: u32) -> Vec<Frontend> {
     fronts.iter_mut().for_each(|front| front.admission.max_clients = clients);
     fronts
 }
 
 /// Reloads the configuration on SIGHUP. An invalid file changes nothing.
-fn read_again(file: PathBuf, clients: u32, mut log: LogSink, post: Post) -> std::io::Result<()> {
+fn reload_on_sighup(
+    file: PathBuf,
+    clients: u32,
+    mut log: LogSink,
+    post: Mailboxes,
+) -> std::io::Result<()> {
     at_signal(signal_hook::consts::SIGHUP, move || {
         let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
         // The proxy logs the outcome.
@@ -146,19 +152,24 @@ pub(crate) fn at_signal(
 }
 
 /// Forwards clients to the primary that the Sentinels report.
-fn follow(options: &Options) -> Result<i32, String> {
+fn run_sentinel_proxy(options: &Options) -> Result<i32, String> {
     let bind = options.bind.iter().map(|address| bound(address)).collect::<Result<_, _>>()?;
-    let setup = proxy::Setup { bind, backlog: 511, source: None, clients: room(options.clients)? };
-    let post = Post::new();
+    let setup = proxy::Setup {
+        bind,
+        backlog: 511,
+        source: None,
+        clients: client_capacity(options.clients)?,
+    };
+    let post = Mailboxes::new();
     forwarding::start(setup, post.clone(), log()).map_err(|error| error.to_string())?;
-    let scout = Scout::new(Quest {
+    let scout = PrimaryDiscovery::new(DiscoveryConfig {
         sentinels: targets(&options.sentinel, options)?,
         credentials: credentials(options)?,
         master: options.master.clone(),
         port: options.port,
         forwarder: FORWARDER,
     });
-    drive(scout, shell::Options { post, address: SENTINEL, ..shell::Options::default() })
+    drive(scout, shell::Options { mailboxes: post, address: SENTINEL, ..shell::Options::default() })
 }
 
 fn drive(machine: impl Machine, options: shell::Options) -> Result<i32, String> {
@@ -177,14 +188,14 @@ fn log() -> LogSink {
 }
 
 /// How many forwarded clients there can be. Each takes two file descriptors.
-fn room(clients: u32) -> Result<usize, String> {
+fn client_capacity(clients: u32) -> Result<usize, String> {
     let wanted = 2 * (u64::from(clients) + SPARE_FILES);
     let limit = shell::raise_open_files(wanted).map_err(|error| error.to_string())?;
     Ok((limit.min(wanted).saturating_sub(2 * SPARE_FILES) / 2) as usize)
 }
 
 /// Builds the frontend for `--cluster`.
-fn cluster(options: &Options) -> Result<Front, String> {
+fn cluster(options: &Options) -> Result<Frontend, String> {
     let place = |address: &String| {
         let (ip, must) = bound(address)?;
         Ok((ListenOn::Tcp(SocketAddr::new(ip, options.port)), must))
@@ -192,34 +203,37 @@ fn cluster(options: &Options) -> Result<Front, String> {
     let seeds =
         Seeds { nodes: targets(&options.cluster, options)?, credentials: credentials(options)? };
     let listen = options.bind.iter().map(place).collect::<Result<_, String>>()?;
-    Ok(Front::new(listen, 511, Servers::Cluster(seeds)))
+    Ok(Frontend::new(listen, 511, BackendConfig::Cluster(seeds)))
 }
 
 /// Reads a nutcracker.yml file.
-pub(crate) fn settings(file: &Path) -> Result<Settings, String> {
+pub(crate) fn settings(file: &Path) -> Result<NutcrackerConfig, String> {
     let said = |why: &dyn Display| format!("{}: {why}", file.display());
     let text = std::fs::read(file).map_err(|error| said(&error))?;
-    Settings::read(&text).map_err(|wrong| said(&wrong))
+    NutcrackerConfig::read(&text).map_err(|wrong| said(&wrong))
 }
 
 /// Builds a frontend for each pool and logs the configuration's warnings.
-pub(crate) fn pools(settings: Settings, log: &mut LogSink) -> Result<Vec<Front>, String> {
-    settings.remarks().for_each(|remark| log(Level::Warning, &remark));
+pub(crate) fn pools(
+    settings: NutcrackerConfig,
+    log: &mut LogSink,
+) -> Result<Vec<Frontend>, String> {
+    settings.warnings().for_each(|remark| log(Level::Warning, &remark));
     settings.pools.into_iter().map(front).collect()
 }
 
 /// Builds the frontend of one pool.
-fn front(pool: Pool) -> Result<Front, String> {
-    let listen = match &pool.listen.place {
-        Place::Unix(path) => {
+fn front(pool: Pool) -> Result<Frontend, String> {
+    let listen = match &pool.listen.endpoint {
+        PoolAddress::Unix(path) => {
             ListenOn::Unix { path: path.clone(), mode: pool.listen.mode.unwrap_or(0) }
         }
-        Place::Tcp(Target { host, port }) => {
+        PoolAddress::Tcp(Target { host, port }) => {
             let why = || format!("{}: cannot resolve listen address '{host}'", pool.name);
-            ListenOn::Tcp(SocketAddr::new(look_up(host).ok_or_else(why)?, *port))
+            ListenOn::Tcp(SocketAddr::new(resolve_host(host).ok_or_else(why)?, *port))
         }
     };
-    Ok(Front::new(vec![(listen, true)], pool.listen.backlog, Servers::Pool(pool)))
+    Ok(Frontend::new(vec![(listen, true)], pool.listen.backlog, BackendConfig::Pool(pool)))
 }
 
 /// Credentials for reading the topology. Clients authenticate with their own.
@@ -244,6 +258,6 @@ fn bound(address: &str) -> Result<(IpAddr, bool), String> {
         Some(host) => (host, false),
         None => (address, true),
     };
-    let ip = look_up(host).ok_or_else(|| format!("cannot resolve listen address '{host}'"))?;
+    let ip = resolve_host(host).ok_or_else(|| format!("cannot resolve listen address '{host}'"))?;
     Ok((ip, must))
 }

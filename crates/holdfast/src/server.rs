@@ -1,8 +1,8 @@
 //! `holdfast server`: parses redis-server's arguments, sets up the process and runs the node.
 
 mod build_flags;
-mod control;
-mod data;
+mod cluster_bus;
+mod data_files;
 mod sentinel;
 mod settings;
 mod supervisor;
@@ -10,11 +10,11 @@ mod syslog;
 
 use crate::process::{self, PidFile, path_of};
 use crate::proxy::embedded;
-use data::Data;
+use data_files::DataFiles;
 use machine::Level;
 use node::config::{self, Config};
 use node::{Node, Setup, Stages};
-use shell::{Driver, LogSink, Options, Post, RedisLog, Role, SPARE_FILES};
+use shell::{Driver, LogSink, Mailboxes, Options, RedisLog, Role, SPARE_FILES};
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
@@ -65,11 +65,11 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
 
 /// Reads the configuration, daemonizes or sets the process title, and runs the server.
 fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
-    let handed_over = process::handed_over();
+    let handed_over = process::inherited_args();
     let settings = settings::read(handed_over.as_deref().unwrap_or(args))?;
     let config = settings.config;
     if handed_over.is_some() {
-        process::settle(&config);
+        process::finish_reexec(&config);
     } else if config.process.daemonize {
         if settings.from_stdin {
             return Err("daemonize cannot be set by standard input".into());
@@ -79,7 +79,7 @@ fn begin(args: &[Vec<u8>]) -> Result<i32, Box<dyn std::error::Error>> {
     } else if !settings.from_stdin && is_called_as_redis() {
         process::retitle(args, &config);
     }
-    let result = match config.process.face.sentinel {
+    let result = match config.process.system.sentinel {
         true => sentinel::run(config, &settings.sentinel),
         false => run(config),
     };
@@ -111,7 +111,7 @@ impl Logs {
     }
 
     /// The minimum level to log (`loglevel`).
-    pub(crate) fn least(&self) -> Level {
+    pub(crate) fn min_level(&self) -> Level {
         match self.process.loglevel.as_str() {
             "debug" => Level::Debug,
             "verbose" => Level::Verbose,
@@ -134,11 +134,9 @@ impl Logs {
                 )
             })?,
         };
-        let face = &self.process.face;
+        let face = &self.process.system;
         Ok(match face.syslog {
-            true => {
-                syslog::beside(own.into_sink(), least, &face.syslog_ident, &face.syslog_facility)
-            }
+            true => syslog::tee(own.into_sink(), least, &face.syslog_ident, &face.syslog_facility),
             false => own.into_sink(),
         })
     }
@@ -146,9 +144,12 @@ impl Logs {
 
 /// Raises the open-file limit to fit `maxclients`, or lowers `maxclients` to fit the limit;
 /// otherwise clients could use up the descriptors needed to save. Returns the descriptor budget.
-pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u64, String> {
+pub(crate) fn adjust_open_files_limit(
+    config: &mut Config,
+    log: &mut LogSink,
+) -> Result<u64, String> {
     let clients = config.admission.max_clients;
-    config.clients.possible = shell::most_open_files().saturating_sub(SPARE_FILES);
+    config.clients.possible = shell::max_open_files().saturating_sub(SPARE_FILES);
     let least = u64::from(clients) + SPARE_FILES;
     // Listeners, files and a cluster's links take some more.
     let wanted = least + 96;
@@ -184,43 +185,43 @@ pub(crate) fn allow_clients(config: &mut Config, log: &mut LogSink) -> Result<u6
 }
 
 /// Changes the working directory to `dir`.
-pub(crate) fn enter_folder(config: &Config) -> Result<(), String> {
+pub(crate) fn enter_dir(config: &Config) -> Result<(), String> {
     let folder = path_of(&config.process.dir);
     std::env::set_current_dir(folder)
         .map_err(|error| format!("can't change to directory '{}': {error}", folder.display()))
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
-    enter_folder(&config)?;
+    enter_dir(&config)?;
     if let Ok(folder) = std::env::current_dir() {
         config.process.dir = folder.into_os_string().into_vec();
     }
     let logs = Logs::new(&config, 'M');
-    let log = || logs.sink(logs.least());
+    let log = || logs.sink(logs.min_level());
     shell::crash::log_at(logs.file())?;
     shell::crash::report(config.process.crash_log)?;
     let warn = |why: &String| log().into_iter().for_each(|mut log| log(Level::Warning, why));
     for notice in build_flags::notices() {
         log()?(Level::Notice, &notice);
     }
-    let mut data = Data::hold(&mut config, &mut log()?).inspect_err(warn)?;
+    let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
     let _pid_file = PidFile::write(&config);
-    let files = allow_clients(&mut config, &mut log()?)?;
+    let files = adjust_open_files_limit(&mut config, &mut log()?)?;
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
     // Otherwise the kernel grows the descriptor table later, which stalls clients.
-    let _ = shell::make_room_for_files(files + proxy_files.unwrap_or(0));
-    let (secret, seed) = (random_bytes()?, random_bytes()?);
+    let _ = shell::preallocate_fd_table(files + proxy_files.unwrap_or(0));
+    let (secret, seed) = (random_bytes()?, u64::from_le_bytes(random_bytes()?));
     let run_id = random_bytes::<20>()?.iter().map(|byte| format!("{byte:02x}")).collect();
     let stages = match std::env::var("HOLDFAST_BENCH_WITHOUT") {
         Ok(name) => Stages::without(&name).ok_or_else(|| format!("no such stage: {name}"))?,
         Err(_) => Stages::ALL,
     };
-    let post = Post::new();
-    let control = config.cluster.enabled.then(|| control::setup(&config, u64::from_le_bytes(seed)));
+    let post = Mailboxes::new();
+    let control = config.cluster.enabled.then(|| cluster_bus::setup(&config, seed));
     // Otherwise page faults limit how fast the dataset can grow.
-    shell::allocator::keep_memory_ready();
+    shell::allocator::start_prefaulting();
     if let Some(setup) = &control {
-        control::await_port(setup, &config, &mut log()?)?;
+        cluster_bus::await_port(setup, &config, &mut log()?)?;
     }
     if config.port == 0 && config.process.unixsocket.is_empty() {
         log()?(Level::Warning, "Configured to not listen anywhere, exiting.");
@@ -233,26 +234,26 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     };
     let proxy = proxy.inspect_err(warn)?;
     let node =
-        Node::new(Setup { config, secret, run_id, control: control::CONTROL, proxy, stages });
+        Node::new(Setup { config, secret, run_id, control: cluster_bus::CONTROL, proxy, stages });
     let options = Options {
         keepalive: (keepalive > 0).then(|| Duration::from_secs(keepalive)),
         // The node filters by level itself, because `loglevel` can change at run time.
         log: logs.sink(Level::Debug)?,
         role: Some(logs.role.clone()),
-        ready: supervisor::teller(&logs.process.face.supervised),
-        post: post.clone(),
-        address: control::NODE,
+        ready: supervisor::ready_notifier(&logs.process.system.supervised),
+        mailboxes: post.clone(),
+        address: cluster_bus::NODE,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
         ..Options::default()
     };
     let mut driver = Driver::new(node, options)?;
     if let Some(setup) = control {
-        control::start(setup, post, log()?)?;
+        cluster_bus::start(setup, post, log()?)?;
     }
     let status = driver.run()?;
-    data.say_end();
-    shell::hang_up();
+    data.mark_exiting();
+    shell::shutdown_sockets();
     Ok(status)
 }
 

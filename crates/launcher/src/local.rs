@@ -13,9 +13,9 @@ use tool_client::reply::info_field;
 use tool_client::{ConnectionOptions, Connector, Credentials, Error, wait_until};
 
 /// Offset from a node's client port to its cluster bus port.
-const BUS: u16 = 10_000;
+const BUS_PORT_OFFSET: u16 = 10_000;
 /// A larger node count is treated as a configuration error.
-const MOST_NODES: u16 = 100;
+const MAX_NODES: u16 = 100;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may take to answer.
 const START: Duration = Duration::from_secs(20);
@@ -143,10 +143,11 @@ impl Settings {
             let wrong = |why: &str| format!("{}, line {}: {why}", path.display(), index + 1);
             settings.take(line).map_err(|why| wrong(&why))?;
         }
-        let highest = u32::from(settings.port) + u32::from(settings.nodes) + u32::from(BUS);
-        if settings.nodes == 0 || settings.nodes > MOST_NODES || highest > 65_535 {
+        let highest =
+            u32::from(settings.port) + u32::from(settings.nodes) + u32::from(BUS_PORT_OFFSET);
+        if settings.nodes == 0 || settings.nodes > MAX_NODES || highest > 65_535 {
             return Err(format!(
-                "{} servers after port {} are not possible: the maximum is {MOST_NODES}, and each \
+                "{} servers after port {} are not possible: the maximum is {MAX_NODES}, and each \
                  needs a cluster bus port 10000 higher",
                 settings.nodes, settings.port
             ));
@@ -192,7 +193,7 @@ impl Settings {
         for port in self.ports() {
             println!("Starting {port}");
             let advice: String =
-                [port, port + BUS].iter().filter_map(|p| self.advice(*p)).collect();
+                [port, port + BUS_PORT_OFFSET].iter().filter_map(|p| self.advice(*p)).collect();
             if !advice.is_empty() {
                 failed.push(port.to_string());
                 taken += &advice;
@@ -224,7 +225,7 @@ impl Settings {
         }
         // Wait for all nodes, so that a following `create` can reach them.
         let answers = |port: &u16| {
-            self.say(*port, &["PING"]).map_or_else(|error| error.is_authentication(), |_| true)
+            self.query(*port, &["PING"]).map_or_else(|error| error.is_authentication(), |_| true)
         };
         wait_until(START, || started.iter().all(answers));
         failed.extend(started.iter().filter(|port| !answers(port)).map(u16::to_string));
@@ -243,12 +244,13 @@ impl Settings {
     /// Advice for the user if `port` is in use.
     fn advice(&self, port: u16) -> Option<String> {
         let error = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).err()?;
-        let bus = port.checked_sub(BUS).filter(|clients| self.ports().any(|p| p == *clients));
+        let bus =
+            port.checked_sub(BUS_PORT_OFFSET).filter(|clients| self.ports().any(|p| p == *clients));
         let use_of = bus.map_or(String::new(), |clients| format!(" (the bus port of {clients})"));
-        let outgoing = match outgoing_ports() {
+        let outgoing = match ephemeral_ports() {
             Some(range) if range.contains(&port) => {
                 // With this base port, the highest bus port is below the range.
-                let most = range.start().saturating_sub(BUS + self.nodes + 1);
+                let most = range.start().saturating_sub(BUS_PORT_OFFSET + self.nodes + 1);
                 format!(
                     "; an outgoing connection may hold it, since {} to {} are ephemeral ports: \
                      set PORT={most} or less in {SETTINGS} to avoid them",
@@ -284,7 +286,7 @@ impl Settings {
         options
     }
 
-    fn say(&self, port: u16, words: &[&str]) -> Result<String, Error> {
+    fn query(&self, port: u16, words: &[&str]) -> Result<String, Error> {
         Connector::new(self.credentials.clone(), TIMEOUT).query_text((&*self.host, port), words)
     }
 
@@ -293,7 +295,7 @@ impl Settings {
         let (mut ending, mut refused) = (Vec::new(), Vec::new());
         for port in self.ports() {
             println!("Stopping {port}");
-            let info = match self.say(port, &["INFO", "server"]) {
+            let info = match self.query(port, &["INFO", "server"]) {
                 Ok(info) => info,
                 Err(error) => {
                     eprintln!("{}", error.with_advice("-a"));
@@ -303,7 +305,7 @@ impl Settings {
             };
             let pid = info_field(&info, "process_id");
             // SHUTDOWN replies by closing the connection. NOW skips waiting for replicas.
-            let _ = self.say(port, &["SHUTDOWN", "SAVE", "NOW"]);
+            let _ = self.query(port, &["SHUTDOWN", "SAVE", "NOW"]);
             ending.extend(pid.map(|pid| (port, format!("/proc/{}", pid.trim()))));
         }
         wait_until(STOP, || !ending.iter().any(|(_, path)| Path::new(path).exists()));
@@ -322,7 +324,7 @@ impl Settings {
     fn watch(&self) -> Result<(), String> {
         loop {
             let text =
-                self.say(self.port + 1, &["CLUSTER", "NODES"]).unwrap_or_else(|e| e.to_string());
+                self.query(self.port + 1, &["CLUSTER", "NODES"]).unwrap_or_else(|e| e.to_string());
             let lines: Vec<&str> = text.lines().take(30).collect();
             // Move the cursor home and clear the screen.
             println!("\x1b[H\x1b[2J{}\n{}", date(), lines.join("\n"));
@@ -355,7 +357,7 @@ impl Settings {
         let running: Vec<String> = self
             .ports()
             // A server that is loading, or refuses the password, runs too.
-            .filter(|port| !matches!(self.say(*port, &["PING"]), Err(Error::Connect(..))))
+            .filter(|port| !matches!(self.query(*port, &["PING"]), Err(Error::Connect(..))))
             .map(|port| port.to_string())
             .collect();
         if !running.is_empty() && !only_logs {
@@ -404,7 +406,7 @@ fn remove(begin: &str, end: &str) -> Result<(), String> {
 }
 
 /// The kernel's ephemeral port range.
-fn outgoing_ports() -> Option<RangeInclusive<u16>> {
+fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?;
     let mut words = text.split_whitespace().map_while(|word| word.parse().ok());
     Some(words.next()?..=words.next()?)

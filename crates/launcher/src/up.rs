@@ -1,9 +1,9 @@
 //! `holdfast up`: runs and supervises a local cluster in the foreground. The Sentinel variant is in
 //! [`group`].
 
-mod folder;
-mod group;
+mod data_dir;
 mod process;
+mod sentinel_group;
 
 use admin::Node;
 use admin::create::Plan;
@@ -21,17 +21,17 @@ use tool_client::reply::info_field;
 use tool_client::{ConnectionOptions, Connector, Credentials, cluster_nodes, wait_until};
 
 /// A larger node count is treated as a usage error.
-const MOST_NODES: u16 = 100;
+const MAX_NODES: u16 = 100;
 /// Offset from a node's client port to its `cluster-proxy-port`.
-const PROXIES: u16 = 500;
+const PROXY_PORT_OFFSET: u16 = 500;
 const HOST: &str = "127.0.0.1";
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the cluster may take until all slots are served.
 const START: Duration = Duration::from_secs(60);
 /// How long to retry a bus port that has a listener, and one that does not: a closed connection
 /// holds its port in TIME_WAIT for a minute.
-const BUS_PATIENCE: Duration = Duration::from_millis(1500);
-const LEFTOVER: Duration = Duration::from_secs(65);
+const BUS_BIND_TIMEOUT: Duration = Duration::from_millis(1500);
+const TIME_WAIT_TIMEOUT: Duration = Duration::from_secs(65);
 /// The first and the longest retry delay; the delay doubles each time.
 const BUS_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_BUS_PAUSE: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ pub fn run(options: &Options) -> Result<(), String> {
         return Err(format!("put {option} before the server directives"));
     }
     if options.sentinel {
-        return group::run(options);
+        return sentinel_group::run(options);
     }
     let nodes = u32::from(options.primaries) * (u32::from(options.replicas) + 1);
     if options.primaries < 3 {
@@ -93,17 +93,17 @@ pub fn run(options: &Options) -> Result<(), String> {
              of them",
         ));
     }
-    let count = u16::try_from(nodes).ok().filter(|count| *count <= MOST_NODES);
+    let count = u16::try_from(nodes).ok().filter(|count| *count <= MAX_NODES);
     let Some(count) = count else {
-        return Err(format!("{nodes} nodes are too many for one host; at most {MOST_NODES}"));
+        return Err(format!("{nodes} nodes are too many for one host; at most {MAX_NODES}"));
     };
     let highest = 65_535 - 10_000 - count + 1;
     if options.port == 0 || options.port > highest {
         return Err(format!("--port must be between 1 and {highest} for {count} nodes"));
     }
     let _lock = lock(&options.dir)?;
-    folder::check_left_over(&options.dir)?;
-    folder::check_shape(&options.dir, options.port, options.primaries, count)?;
+    data_dir::check_left_over(&options.dir)?;
+    data_dir::check_shape(&options.dir, options.port, options.primaries, count)?;
     check_ports(options.port, count)?;
     let stop = stop_at_signals()?;
     let mut cluster = Cluster::start(options, count)?;
@@ -113,7 +113,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     });
     process::stop(&mut cluster.nodes);
     if result.is_ok() {
-        say_end(&options.dir);
+        print_stopped(&options.dir);
     }
     if result.is_err() && cluster.unfinished {
         cluster.undo();
@@ -148,7 +148,7 @@ fn stop_at_signals() -> Result<Arc<AtomicBool>, String> {
     Ok(stop)
 }
 
-fn say_end(dir: &Path) {
+fn print_stopped(dir: &Path) {
     let dir = dir.display();
     // Standard output may be closed.
     let _ = writeln!(io::stdout(), "All nodes have stopped. Run `up` again to resume from {dir}.");
@@ -177,9 +177,9 @@ fn check_ports(first: u16, count: u16) -> Result<(), String> {
         let (began, mut pause) = (Instant::now(), BUS_PAUSE);
         while let Err(error) = TcpListener::bind((HOST, port)) {
             let patience = match port >= first + 10_000 {
-                true if TcpStream::connect((HOST, port)).is_ok() => BUS_PATIENCE,
+                true if TcpStream::connect((HOST, port)).is_ok() => BUS_BIND_TIMEOUT,
                 // No listener: the port is held by a closed connection.
-                true => LEFTOVER,
+                true => TIME_WAIT_TIMEOUT,
                 false => Duration::ZERO,
             };
             if began.elapsed() >= patience {
@@ -205,7 +205,7 @@ struct Cluster {
 
 impl Cluster {
     fn start(options: &Options, count: u16) -> Result<Self, String> {
-        let ports = options.port + PROXIES..options.port + PROXIES + count;
+        let ports = options.port + PROXY_PORT_OFFSET..options.port + PROXY_PORT_OFFSET + count;
         // Proxy ports are optional: skip them if any is in use.
         let proxies = ports.clone().all(|port| TcpListener::bind((HOST, port)).is_ok());
         let proxy = proxies.then_some(ports.start);
@@ -230,7 +230,10 @@ impl Cluster {
                 args.extend([name.to_string(), value]);
             }
             if proxies {
-                args.extend(["--cluster-proxy-port".into(), (port + PROXIES).to_string()]);
+                args.extend([
+                    "--cluster-proxy-port".into(),
+                    (port + PROXY_PORT_OFFSET).to_string(),
+                ]);
             }
             args.extend(options.directives.iter().cloned());
             let mut process = Process::new("node", (port, dir), args, FIRST_PAUSE)?
@@ -250,7 +253,7 @@ impl Cluster {
         let stopped = || stop.load(Ordering::Relaxed);
         let mut dead = None;
         wait_until(START, || {
-            dead = self.nodes.iter_mut().find_map(Process::death);
+            dead = self.nodes.iter_mut().find_map(Process::exit_reason);
             dead.is_some() || stopped() || self.answering() == self.nodes.len()
         });
         if let Some(why) = dead {
@@ -393,7 +396,7 @@ impl Cluster {
         let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
         while !stop.load(Ordering::Relaxed) {
             for node in &mut self.nodes {
-                if let Some(text) = node.tend(!options.no_restart) {
+                if let Some(text) = node.supervise(!options.no_restart) {
                     say(text);
                 }
             }

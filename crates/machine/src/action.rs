@@ -38,7 +38,7 @@ pub struct FileId(pub u32);
 pub struct Address(pub u32);
 
 /// A message between state machines. The receiver downcasts it to the type it expects.
-pub type Letter = Box<dyn Any + Send>;
+pub type AnyMessage = Box<dyn Any + Send>;
 
 /// A pure computation to run on another thread; its result arrives as [`Event::JobDone`].
 pub struct Job {
@@ -46,12 +46,12 @@ pub struct Job {
     awaited: bool,
 }
 
-type Work = dyn FnOnce(&mut dyn FnMut()) -> Letter + Send;
+type Work = dyn FnOnce(&mut dyn FnMut()) -> AnyMessage + Send;
 
 impl Job {
     /// Creates a job. `work` receives a callback to call at each point where it can yield, because
     /// it may share a CPU with the event loop.
-    pub fn new(work: impl FnOnce(&mut dyn FnMut()) -> Letter + Send + 'static) -> Self {
+    pub fn new(work: impl FnOnce(&mut dyn FnMut()) -> AnyMessage + Send + 'static) -> Self {
         Job { work: Box::new(work), awaited: false }
     }
 
@@ -66,7 +66,7 @@ impl Job {
     }
 
     /// Runs the job. A long job calls `pause` often.
-    pub fn run(self, pause: &mut dyn FnMut()) -> Letter {
+    pub fn run(self, pause: &mut dyn FnMut()) -> AnyMessage {
         (self.work)(pause)
     }
 }
@@ -208,12 +208,12 @@ pub enum FileOp {
         path: String,
     },
     /// Creates a directory if it does not exist.
-    MakeFolder {
+    CreateDir {
         /// Path.
         path: String,
     },
     /// Changes the working directory of the whole process.
-    EnterFolder {
+    ChangeDir {
         /// Path.
         path: String,
     },
@@ -308,7 +308,7 @@ pub enum Action {
         conn: ConnId,
     },
     /// Enables or disables Nagle's algorithm on a connection. It is off by default.
-    GatherOutput {
+    SetNagle {
         /// The connection.
         conn: ConnId,
         /// Whether the kernel may delay small writes.
@@ -330,7 +330,7 @@ pub enum Action {
     },
     /// Spawns a child process that inherits standard output and error; answered by
     /// [`Event::Program`].
-    Run {
+    Spawn {
         /// Identifies the child process.
         ticket: Ticket,
         /// Its path, and its arguments.
@@ -355,11 +355,11 @@ pub enum Action {
         role: char,
     },
     /// Sends a message to another state machine.
-    Mail {
+    Message {
         /// Recipient.
         to: Address,
         /// Content.
-        letter: Letter,
+        letter: AnyMessage,
     },
     /// A line for the log.
     Log {
@@ -368,7 +368,7 @@ pub enum Action {
         /// Text, one line.
         text: String,
     },
-    /// Resets [`Vitals::max_turn_us`](crate::Vitals::max_turn_us).
+    /// Resets [`ProcessMetrics::max_turn_us`](crate::Vitals::max_turn_us).
     ResetMaxTurn,
     /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,
@@ -409,9 +409,9 @@ impl fmt::Debug for FileOp {
             }
             FileOp::Rename { from, to } => write!(f, "rename {from:?} to {to:?}"),
             FileOp::Remove { path } => write!(f, "remove {path:?}"),
-            FileOp::MakeFolder { path } => write!(f, "make folder {path:?}"),
+            FileOp::CreateDir { path } => write!(f, "make folder {path:?}"),
             FileOp::Stat { path } => write!(f, "stat {path:?}"),
-            FileOp::EnterFolder { path } => write!(f, "enter folder {path:?}"),
+            FileOp::ChangeDir { path } => write!(f, "enter folder {path:?}"),
             FileOp::Copy { from, to } => write!(f, "copy {from:?} to {to:?}"),
             FileOp::Link { from, to } => write!(f, "link {from:?} to {to:?}"),
         }

@@ -1,6 +1,6 @@
 //! The events that a driver delivers to a state machine.
 
-use crate::{Address, Letter, Ticket, Token};
+use crate::{Address, AnyMessage, Ticket, Token};
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
@@ -71,7 +71,7 @@ pub enum Signal {
 
 /// A state change of a child process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Course {
+pub enum ChildStatus {
     /// The process has started.
     Begun {
         /// Process id.
@@ -149,7 +149,7 @@ impl Capacity {
 
 /// Process and host statistics, delivered at startup and ten times a second.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Vitals {
+pub struct ProcessMetrics {
     /// Bytes the allocator has handed out.
     pub memory_allocated: u64,
     /// Bytes in the allocator's active pages.
@@ -258,7 +258,7 @@ pub enum Event<'a> {
     /// [`Out::keep_half_open`](crate::Out::keep_half_open); otherwise EOF closes the connection.
     /// The state machine closes it, or resumes reads to receive this event again. It never arrives
     /// between `ResumeReads` and the redelivery of unconsumed bytes.
-    Finished {
+    HalfClosed {
         /// The connection.
         conn: ConnId,
     },
@@ -281,24 +281,24 @@ pub enum Event<'a> {
         /// Identifies the job.
         ticket: Ticket,
         /// Its result.
-        result: Letter,
+        result: AnyMessage,
     },
     /// A child process started or exited.
     Program {
         /// Identifies the child process.
         ticket: Ticket,
         /// Its new state.
-        course: Course,
+        course: ChildStatus,
     },
     /// A message from another machine.
-    Mail {
+    Message {
         /// Sender.
         from: Address,
         /// Content.
-        letter: Letter,
+        letter: AnyMessage,
     },
     /// Updated process statistics.
-    Vitals(&'a Vitals),
+    ProcessMetrics(&'a ProcessMetrics),
     /// A signal was received.
     Signal(Signal),
     /// The deadline has passed.

@@ -13,8 +13,8 @@
 //! after the call, unless [`Out::hold_writes`] is on. Then it is written at the end of the
 //! iteration, starting with the connections marked by [`Out::set_first`] (replica links).
 //!
-//! The driver may read up to [`ROUND`] connections before it delivers their input. The state
-//! machine previews the batch ([`Machine::expect`]) and flags slow inputs, so that earlier replies
+//! The driver may read up to [`READ_BATCH`] connections before it delivers their input. The state
+//! machine previews the batch ([`Machine::prefetch`]) and flags slow inputs, so that earlier replies
 //! do not wait for them.
 //!
 //! # Driver guarantees
@@ -42,31 +42,32 @@
 extern crate alloc;
 
 mod action;
-mod chance;
 #[cfg(feature = "conformance")]
 pub mod conformance;
 mod event;
 mod out;
 mod output;
+mod rng;
 mod time;
 
 pub use action::{
-    Action, Address, Crash, FileId, FileOp, Job, Letter, Level, ListenOn, OpenMode, Ticket, Token,
+    Action, Address, AnyMessage, Crash, FileId, FileOp, Job, Level, ListenOn, OpenMode, Ticket,
+    Token,
 };
-pub use chance::Chance;
 pub use event::{
-    Capacity, CloseReason, ConnId, Course, Event, FileError, FileErrorKind, FileOutput, NetError,
-    Peer, Signal, Vitals,
+    Capacity, ChildStatus, CloseReason, ConnId, Event, FileError, FileErrorKind, FileOutput,
+    NetError, Peer, ProcessMetrics, Signal,
 };
 pub use out::{HostSettings, MemoryGauge, Out, Splice, Stopwatch};
-pub use output::{Gate, Opened, Output};
+pub use output::{OpenBarriers, Output, OutputBarrier};
+pub use rng::Rng;
 pub use time::{Instant, Now, Span, UnixMicros};
 
 /// Maximum input delivered per connection and iteration, in bytes.
 pub const TURN_INPUT: usize = 64 * 1024;
 
 /// Maximum number of connections that are read and delivered as one batch.
-pub const ROUND: usize = 16;
+pub const READ_BATCH: usize = 16;
 
 /// Maximum accepts per listener, and maximum closes, in one iteration. Each costs several system
 /// calls.
@@ -80,7 +81,7 @@ pub trait Machine {
     /// Previews the input of the next calls so that memory can be prefetched. The preview may be
     /// skipped or inaccurate and must have no visible effect. Returns a bit mask (lowest bit first)
     /// of the inputs that may be slow; replies to earlier inputs are written before them.
-    fn expect(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
+    fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         let _ = inputs;
         0
     }
@@ -95,8 +96,8 @@ impl<M: Machine + ?Sized> Machine for alloc::boxed::Box<M> {
         (**self).handle(now, event, out);
     }
 
-    fn expect(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
-        (**self).expect(inputs)
+    fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
+        (**self).prefetch(inputs)
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -1,7 +1,8 @@
 //! The output and actions that a state machine passes to its driver.
 
 use crate::{
-    Action, Address, ConnId, FileOp, Gate, Job, Letter, Level, Opened, Output, Span, Ticket,
+    Action, Address, AnyMessage, ConnId, FileOp, Job, Level, OpenBarriers, Output, OutputBarrier,
+    Span, Ticket,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::fmt::Write;
@@ -42,7 +43,7 @@ pub struct Out {
     hold: bool,
     more_work: Option<u8>,
     tickets: u64,
-    opened: Opened,
+    opened: OpenBarriers,
     stopwatch: Stopwatch,
     memory: Option<MemoryGauge>,
     settings: Settings,
@@ -100,7 +101,7 @@ impl Out {
         conn: ConnId,
         mut buffer: Vec<u8>,
         before: usize,
-        gate: Gate,
+        gate: OutputBarrier,
     ) -> Vec<u8> {
         let output = self.output(conn);
         if before > 0 {
@@ -158,28 +159,28 @@ impl Out {
     }
 
     /// Queues `bytes` without copying them.
-    pub fn hand_over(&mut self, conn: ConnId, bytes: Vec<u8>) {
+    pub fn queue_owned(&mut self, conn: ConnId, bytes: Vec<u8>) {
         self.output(conn).append(bytes);
         self.touched.push(conn);
     }
 
     /// Queues shared bytes without copying them.
-    pub fn chunk(&mut self, conn: ConnId, bytes: Arc<[u8]>, range: Range<usize>) {
+    pub fn queue_shared(&mut self, conn: ConnId, bytes: Arc<[u8]>, range: Range<usize>) {
         self.output(conn).share(bytes, range);
         self.touched.push(conn);
     }
 
     /// Holds back whatever is queued for `conn` after this, until `gate` opens.
-    pub fn gate(&mut self, conn: ConnId, gate: Gate) {
+    pub fn gate(&mut self, conn: ConnId, gate: OutputBarrier) {
         self.output(conn).gate(gate);
     }
 
-    /// Opens every [`Gate::Offset`] up to `offset`.
+    /// Opens every [`OutputBarrier::Offset`] up to `offset`.
     pub fn acknowledged(&mut self, offset: u64) {
         self.opened.offset = self.opened.offset.max(offset);
     }
 
-    /// Opens every [`Gate::Replicated`] up to `number`.
+    /// Opens every [`OutputBarrier::Replicated`] up to `number`.
     pub fn replicated(&mut self, number: u64) {
         self.opened.replicated = self.opened.replicated.max(number);
     }
@@ -205,7 +206,7 @@ impl Out {
     }
 
     /// Requests one [`Event::Drained`](crate::Event::Drained) once all output of `conn` is written.
-    pub fn tell_drained(&mut self, conn: ConnId) {
+    pub fn notify_when_drained(&mut self, conn: ConnId) {
         self.drained.push(conn);
     }
 
@@ -225,7 +226,7 @@ impl Out {
     }
 
     /// Requests the `len` bytes after the consumed ones as one [`Event::Body`](crate::Event::Body).
-    pub fn want(&mut self, len: usize) {
+    pub fn request_body(&mut self, len: usize) {
         self.want = Some(len);
     }
 
@@ -235,7 +236,7 @@ impl Out {
     }
 
     /// Keeps connections open after the peer half-closes them; see
-    /// [`Event::Finished`](crate::Event::Finished).
+    /// [`Event::HalfClosed`](crate::Event::Finished).
     pub fn keep_half_open(&mut self) {
         self.settings.half_open = true;
     }
@@ -308,7 +309,7 @@ impl Out {
     /// Runs `work` on another thread; see [`Job::new`] for its argument.
     pub fn offload(
         &mut self,
-        work: impl FnOnce(&mut dyn FnMut()) -> Letter + Send + 'static,
+        work: impl FnOnce(&mut dyn FnMut()) -> AnyMessage + Send + 'static,
     ) -> Ticket {
         self.offload_job(Job::new(work))
     }
@@ -321,8 +322,8 @@ impl Out {
     }
 
     /// Sends a message to another machine.
-    pub fn mail(&mut self, to: Address, letter: Letter) {
-        self.act(Action::Mail { to, letter });
+    pub fn send_message(&mut self, to: Address, letter: AnyMessage) {
+        self.act(Action::Message { to, letter });
     }
 
     /// Closes a connection once its queued output is written.
@@ -376,7 +377,7 @@ impl Out {
             hold: false,
             more_work: None,
             tickets: 0,
-            opened: Opened::default(),
+            opened: OpenBarriers::default(),
             stopwatch,
             memory: None,
             settings: Settings { least: Some(Level::Debug), host: None, half_open: false },
@@ -394,7 +395,7 @@ impl Out {
     }
 
     /// The length announced with [`Out::want`], if any; resets it.
-    pub fn take_want(&mut self) -> Option<usize> {
+    pub fn take_body_request(&mut self) -> Option<usize> {
         self.want.take()
     }
 
@@ -413,7 +414,7 @@ impl Out {
         into.append(&mut self.touched);
     }
 
-    /// Moves the connections passed to [`Out::tell_drained`] to the end of `into`.
+    /// Moves the connections passed to [`Out::notify_when_drained`] to the end of `into`.
     pub fn take_drained(&mut self, into: &mut Vec<ConnId>) {
         into.append(&mut self.drained);
     }
@@ -439,7 +440,7 @@ impl Out {
     }
 
     /// The values up to which numbered barriers are open.
-    pub fn opened(&self) -> Opened {
+    pub fn opened(&self) -> OpenBarriers {
         self.opened
     }
 

@@ -6,7 +6,7 @@ use core::ops::Range;
 
 /// An output barrier: bytes queued after it are held until its condition is met.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Gate {
+pub enum OutputBarrier {
     /// A file operation, such as an fsync, has succeeded.
     Ticket(Ticket),
     /// The machine has called [`Out::acknowledged`](crate::Out::acknowledged) with at least this.
@@ -17,7 +17,7 @@ pub enum Gate {
 
 /// The values up to which numbered barriers are open.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Opened {
+pub struct OpenBarriers {
     /// For [`Gate::Offset`].
     pub offset: u64,
     /// For [`Gate::Replicated`].
@@ -27,7 +27,7 @@ pub struct Opened {
 enum Segment {
     Own(Vec<u8>),
     Shared(Arc<[u8]>, Range<usize>),
-    Gate(Gate),
+    Gate(OutputBarrier),
 }
 
 /// The output queue of one connection: owned bytes, shared bytes and barriers, in order.
@@ -72,10 +72,10 @@ impl Output {
     }
 
     pub(crate) fn take_tail(&mut self) -> Vec<u8> {
-        if self.tail.len() >= PIECE - PIECE / 8 {
+        if self.tail.len() >= SEGMENT_SIZE - SEGMENT_SIZE / 8 {
             self.tail.shrink_to_fit();
             self.close_tail();
-            self.tail.reserve_exact(PIECE);
+            self.tail.reserve_exact(SEGMENT_SIZE);
         }
         core::mem::take(&mut self.tail)
     }
@@ -104,7 +104,7 @@ impl Output {
         self.segments.push_back(Segment::Shared(bytes, range));
     }
 
-    pub(crate) fn gate(&mut self, gate: Gate) {
+    pub(crate) fn gate(&mut self, gate: OutputBarrier) {
         self.close_tail();
         self.segments.push_back(Segment::Gate(gate));
     }
@@ -118,7 +118,7 @@ impl Output {
 
     /// Removes the leading barriers for which `is_open` is true. Returns whether bytes are
     /// writable.
-    pub fn open_gates(&mut self, mut is_open: impl FnMut(Gate) -> bool) -> bool {
+    pub fn open_gates(&mut self, mut is_open: impl FnMut(OutputBarrier) -> bool) -> bool {
         while let Some(Segment::Gate(gate)) = self.segments.front() {
             if !is_open(*gate) {
                 return false;
@@ -207,7 +207,7 @@ impl Output {
 
 /// A slow reader's output is kept in pieces of about this size. One growing buffer would take up to
 /// three times its content while it is reallocated.
-const PIECE: usize = 1 << 20;
+const SEGMENT_SIZE: usize = 1 << 20;
 
 /// Written bytes from which the unwritten ones are moved to the front of the buffer.
 const COMPACT: usize = 64 * 1024;
@@ -291,14 +291,14 @@ mod tests {
     fn a_gate_holds_back_only_what_follows() {
         let (mut output, mut pool) = (Output::default(), vec![]);
         own(&mut output, b"free");
-        output.gate(Gate::Offset(7));
+        output.gate(OutputBarrier::Offset(7));
         own(&mut output, b"held");
         assert_eq!(text(&output), b"free");
         assert!(output.plain().is_none());
         output.advance(4, &mut pool);
-        assert!(!output.open_gates(|g| g == Gate::Offset(6)));
+        assert!(!output.open_gates(|g| g == OutputBarrier::Offset(6)));
         assert_eq!(text(&output), b"");
-        assert!(output.open_gates(|g| g == Gate::Offset(7)));
+        assert!(output.open_gates(|g| g == OutputBarrier::Offset(7)));
         assert_eq!(text(&output), b"held");
     }
 }

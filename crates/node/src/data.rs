@@ -1,12 +1,12 @@
 //! The keyspace and the state that commands need to modify it.
 
-use crate::own_keys::OwnKeys;
+use crate::replica_local_keys::LocalKeys;
 use machine::{Now, Splice};
-use store::access::{Frequency, Stamp};
+use store::access::{AccessClock, LfuPolicy};
 use store::command::{Block, Counters, Data, Expired};
 use store::effects::Effects;
-use store::events::Happenings;
-use store::keyspace::{Keyspace, Place};
+use store::events::KeyEvents;
+use store::keyspace::{DbSlot, Keyspace};
 use store::thresholds::Thresholds;
 use wire::slot::slot;
 
@@ -25,15 +25,15 @@ pub(crate) struct Store {
     /// The reply to a command of the replication stream or the AOF, which no client gets.
     pub(crate) reply: Vec<u8>,
     /// Buffer for key events while they are dispatched.
-    pub(crate) happenings: Happenings,
+    pub(crate) key_events: KeyEvents,
     /// How client commands treat expired keys.
     pub(crate) expired: Expired,
     /// Keys with a TTL that clients wrote to this writable replica.
-    pub(crate) own_keys: OwnKeys,
+    pub(crate) local_keys: LocalKeys,
 }
 
 impl Store {
-    pub(crate) fn new(keyspace: Keyspace, frequency: Frequency) -> Self {
+    pub(crate) fn new(keyspace: Keyspace, frequency: LfuPolicy) -> Self {
         Store {
             keyspace,
             effects: Effects::default(),
@@ -43,9 +43,9 @@ impl Store {
             changes: 0,
             encoded: Vec::new(),
             reply: Vec::new(),
-            happenings: Happenings::default(),
+            key_events: KeyEvents::default(),
             expired: Expired::Delete,
-            own_keys: OwnKeys::default(),
+            local_keys: LocalKeys::default(),
         }
     }
 
@@ -55,20 +55,20 @@ impl Store {
     }
 
     /// Returns the database and slot of a key.
-    pub(crate) fn place(&self, db: u32, key: &[u8]) -> Place {
-        Place::new(db, self.slot(key))
+    pub(crate) fn db_slot(&self, db: u32, key: &[u8]) -> DbSlot {
+        DbSlot::new(db, self.slot(key))
     }
 
     /// Returns the view of the data that a client command runs on.
     pub(crate) fn at<'n>(
         &'n mut self,
-        place: Place,
-        (now, access): (Now, Stamp),
+        place: DbSlot,
+        (now, access): (Now, AccessClock),
         thresholds: &'n Thresholds,
     ) -> Data<'n> {
         Data {
             keyspace: &mut self.keyspace,
-            place,
+            db_slot: place,
             now: now.wall.millis(),
             access,
             expired: self.expired,

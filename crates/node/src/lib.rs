@@ -8,34 +8,34 @@
 //! and `changes` the flows that involve several components.
 #![forbid(unsafe_code)]
 
-mod asides;
 mod backpressure;
-mod changes;
+mod blocked;
 mod clients;
 mod clustering;
 mod command;
 pub mod config;
 mod data;
-mod ending;
+mod debug_switches;
+mod failover;
 mod file_owner;
-mod files;
-mod following;
-mod handover;
-mod listening;
+mod flows;
+mod listeners;
 mod memory;
 mod migrate;
 mod node;
-mod own_keys;
+mod persistence;
+mod primary;
+mod pubsub_ranges;
 mod recovery;
+mod replica;
+mod replica_local_keys;
+mod replication_stream;
 mod request;
 mod scripting;
-mod serving;
+mod shutdown;
 mod snapshot;
 mod stages;
 mod statistics;
-mod stream;
-mod switches;
-mod waiting;
 
 pub use node::{Node, Setup};
 pub use stages::Stages;

@@ -1,35 +1,35 @@
 //! The server's state machine: its components, and the dispatch of events to them.
 
-use crate::clients::{Limits, Listings, Monitors};
-use crate::clustering::Clustering;
-use crate::config::{Allowed, Config, Rewriting};
+use crate::blocked::{BlockedClients, Pause, Waits};
+use crate::clients::{ClientLimits, ClientLists, Monitors};
+use crate::clustering::ClusterState;
+use crate::config::{Allowed, Config, ConfigRewriter};
 use crate::data::Store;
-use crate::ending::Ending;
+use crate::debug_switches::DebugSwitches;
+use crate::failover::Failover;
 use crate::file_owner::FileOwner;
-use crate::files::{FileIds, Files};
-use crate::following::Following;
-use crate::handover::Handover;
-use crate::listening::Listeners;
-use crate::memory::{Memory, Oom};
+use crate::listeners::Listeners;
+use crate::memory::{Memory, OomScore};
 use crate::migrate::Migrations;
-use crate::recovery::{Recovery, Rescue};
-use crate::request::{Spec, specs};
+use crate::persistence::{FileIds, Persistence};
+use crate::primary::ReplicaLinks;
+use crate::recovery::{Recovery, SafetyCopy};
+use crate::replica::PrimaryLink;
+use crate::replication_stream::{ReplicationStream, new_id};
+use crate::request::{CommandDispatch, specs};
 use crate::scripting::Scripting;
-use crate::serving::Serving;
+use crate::shutdown::Shutdown;
 use crate::snapshot::Snapshot;
 use crate::stages::Stages;
 use crate::statistics::{Slowlog, Statistics, Traffic};
-use crate::stream::{Stream, new_id};
-use crate::switches::Switches;
-use crate::waiting::{Blocking, Pause, Waits};
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
-    Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out, Span,
-    Ticket, Vitals,
+    Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out,
+    ProcessMetrics, Span, Ticket,
 };
 use replication::Target;
 use restart::Mode;
-use store::access::Frequency;
+use store::access::LfuPolicy;
 use store::command::Expired;
 use store::keyspace::Keyspace;
 use store::random::Random;
@@ -59,19 +59,19 @@ pub struct Node {
     pub(crate) run_id: String,
     pub(crate) random: Random,
     pub(crate) started: Instant,
-    pub(crate) vitals: Vitals,
+    pub(crate) vitals: ProcessMetrics,
     /// When the current event-loop iteration began.
     pub(crate) turn_began: Instant,
     pub(crate) next_cron: Instant,
 
     // Requests.
     pub(crate) stages: Stages,
-    pub(crate) specs: Vec<Spec>,
+    pub(crate) specs: Vec<CommandDispatch>,
     pub(crate) sessions: Sessions,
     /// The admission checks that are active for every session, as `gate` bits.
-    pub(crate) closed: u32,
+    pub(crate) active_gates: u32,
     /// Moving average of the reply size in bytes. It decides how much of an entry to prefetch.
-    pub(crate) usual_reply: usize,
+    pub(crate) average_reply_len: usize,
     pub(crate) statistics: Statistics,
     pub(crate) slowlog: Slowlog,
 
@@ -79,37 +79,37 @@ pub struct Node {
     pub(crate) listeners: Listeners,
     pub(crate) pause: Pause,
     pub(crate) waits: Waits,
-    pub(crate) blocking: Blocking,
-    pub(crate) limits: Limits,
-    pub(crate) listings: Listings,
+    pub(crate) blocking: BlockedClients,
+    pub(crate) limits: ClientLimits,
+    pub(crate) listings: ClientLists,
     pub(crate) monitors: Monitors,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) tracking: Tracking,
     /// The ID of the client whose request runs or ran last; 0 during background work.
-    pub(crate) acting: u64,
-    pub(crate) switches: Switches,
-    pub(crate) rewriting: Rewriting,
+    pub(crate) current_client: u64,
+    pub(crate) switches: DebugSwitches,
+    pub(crate) rewriting: ConfigRewriter,
     pub(crate) scripting: Scripting,
 
     // Data.
     pub(crate) data: Store,
     pub(crate) memory: Memory,
-    pub(crate) oom: Oom,
+    pub(crate) oom: OomScore,
     pub(crate) snapshot: Snapshot,
-    pub(crate) files: Files,
+    pub(crate) files: Persistence,
     pub(crate) file_ids: FileIds,
-    pub(crate) ending: Ending,
+    pub(crate) shutdown: Shutdown,
 
     // Replication and cluster.
-    pub(crate) stream: Stream,
-    pub(crate) serving: Serving,
-    pub(crate) following: Following,
-    pub(crate) handover: Handover,
+    pub(crate) stream: ReplicationStream,
+    pub(crate) replica_links: ReplicaLinks,
+    pub(crate) primary_link: PrimaryLink,
+    pub(crate) failover: Failover,
     pub(crate) recovery: Recovery,
-    pub(crate) rescue: Rescue,
+    pub(crate) rescue: SafetyCopy,
     pub(crate) migrations: Migrations,
     /// In cluster mode only.
-    pub(crate) clustering: Option<Clustering>,
+    pub(crate) clustering: Option<ClusterState>,
 }
 
 /// The most units of active expiry per cycle. One unit examines twenty keys.
@@ -127,51 +127,51 @@ impl Node {
         let databases = if clustered { 1 } else { setup.config.databases };
         let keyspace = Keyspace::new(databases, clustered, setup.secret);
         let seed = seed(&setup.run_id);
-        let (mut random, frequency) = (Random::new(seed), Frequency::new(!seed));
-        let stream = Stream::new(new_id(&mut random));
+        let (mut random, frequency) = (Random::new(seed), LfuPolicy::new(!seed));
+        let stream = ReplicationStream::new(new_id(&mut random));
         Node {
             config: setup.config,
             run_id: setup.run_id,
             random,
             started: Instant::default(),
-            vitals: Vitals::default(),
+            vitals: ProcessMetrics::default(),
             turn_began: Instant::default(),
             next_cron: Instant::default(),
             stages: setup.stages,
             specs: specs(),
             sessions: Sessions::default(),
-            closed: 0,
-            usual_reply: 0,
+            active_gates: 0,
+            average_reply_len: 0,
             statistics: Statistics::new(1),
             slowlog: Slowlog::default(),
             listeners: Listeners::default(),
             pause: Pause::default(),
             waits: Waits::default(),
-            blocking: Blocking::default(),
-            limits: Limits::default(),
-            listings: Listings::default(),
+            blocking: BlockedClients::default(),
+            limits: ClientLimits::default(),
+            listings: ClientLists::default(),
             monitors: Monitors::default(),
             subscriptions: Subscriptions::default(),
             tracking: Tracking::default(),
-            acting: 0,
-            switches: Switches::default(),
-            rewriting: Rewriting::default(),
+            current_client: 0,
+            switches: DebugSwitches::default(),
+            rewriting: ConfigRewriter::default(),
             scripting: Scripting::default(),
             data: Store::new(keyspace, frequency),
             memory: Memory::default(),
-            oom: Oom::default(),
+            oom: OomScore::default(),
             snapshot: Snapshot::default(),
-            files: Files::default(),
+            files: Persistence::default(),
             file_ids: FileIds::default(),
-            ending: Ending::default(),
+            shutdown: Shutdown::default(),
             stream,
-            serving: Serving::default(),
-            following: Following::default(),
-            handover: Handover::default(),
+            replica_links: ReplicaLinks::default(),
+            primary_link: PrimaryLink::default(),
+            failover: Failover::default(),
             recovery: Recovery::new(if clustered { Mode::Cluster } else { Mode::Standalone }),
-            rescue: Rescue::default(),
+            rescue: SafetyCopy::default(),
             migrations: Migrations::default(),
-            clustering: clustered.then(|| Clustering::new(setup.control, setup.proxy)),
+            clustering: clustered.then(|| ClusterState::new(setup.control, setup.proxy)),
         }
     }
 
@@ -181,16 +181,16 @@ impl Node {
         self.statistics.set_rate(out.ticks_per_second());
         self.set_slow_ticks();
         self.memory.start(Memory::used(&self.data.keyspace, out));
-        self.obey_memory(true, out);
+        self.apply_memory_config(true, out);
         // Replies are held until the end of the iteration, when the lease is checked again.
         out.hold_writes(self.clustering.is_some());
-        self.warn_of_periods(out);
+        self.warn_about_repl_timeout(out);
         self.recovery.begin(self.file_ids.next(), &self.config, out);
         self.load_saved(now, out);
         if let Some((host, port)) = self.config.replicaof.clone().rsplit_once(' ') {
             let target = Target { host: host.into(), port: port.parse().unwrap_or(0) };
             self.recovery.start_as_replica();
-            self.follow(target, now, out);
+            self.replicate_from(target, now, out);
         }
         for name in self.config.without_effect() {
             out.log(
@@ -206,7 +206,7 @@ impl Node {
     }
 
     /// Warns if `repl-timeout` would expire between two replication PINGs.
-    fn warn_of_periods(&self, out: &mut Out) {
+    fn warn_about_repl_timeout(&self, out: &mut Out) {
         let (timeout, period) = (self.config.repl_timeout, self.config.repl_ping_period);
         if timeout <= period {
             out.log(
@@ -220,7 +220,7 @@ impl Node {
     }
 
     /// Logs the startup banner once the PID is known. Redis's test suite waits for `PID:`.
-    fn introduce(&self, out: &mut Out) {
+    fn log_banner(&self, out: &mut Out) {
         let mode = if self.clustering.is_some() { "cluster" } else { "standalone" };
         out.log(
             Level::Notice,
@@ -235,7 +235,7 @@ impl Node {
     }
 
     /// Reports readiness once, when the server is listening and has finished loading.
-    pub(crate) fn serves_if_loaded(&mut self, out: &mut Out) {
+    pub(crate) fn announce_if_ready(&mut self, out: &mut Out) {
         let whole = !self.files.is_loading() && !self.recovery.blocks_clients();
         if whole && self.listeners.announce() {
             out.act(Action::Ready);
@@ -243,8 +243,8 @@ impl Node {
     }
 
     fn turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
-        self.acting = 0;
-        self.settle_arrivals(now, out);
+        self.current_client = 0;
+        self.finish_migrations(now, out);
         if self.advance_script(now, out) {
             return self.busy_turn_end(units, now, out);
         }
@@ -256,10 +256,10 @@ impl Node {
         self.start_sync(now, out);
         self.advance_files(now, out);
         self.advance_snapshot(units, now, out);
-        if units > 0 && !self.snapshot.is_on() {
+        if units > 0 && !self.snapshot.is_running() {
             self.expire(units.min(EXPIRE_UNITS), now, out);
         }
-        self.keep_limit(units, now, out);
+        self.enforce_maxmemory(units, now, out);
         if self.blocking.is_ready() && !self.files.is_loading() {
             // Keys changed without a command: through expiry, MIGRATE or a full sync.
             self.serve_waiters(now, out);
@@ -270,20 +270,20 @@ impl Node {
         }
         self.advance_notes(now, out);
         self.advance_recovery(now, out);
-        if self.serving.take_attached() {
+        if self.replica_links.take_attached() {
             self.update_record(now, out);
         }
-        self.tell_listeners(out);
+        self.send_push_messages(out);
         self.write_aof(now, out);
         self.emit_stream(now, out);
-        self.check_handover(now, out);
-        self.check_ending(now, out);
-        if self.config.repl.good_least > 0 {
-            self.serving.count_good(&self.config.repl, now.mono);
+        self.check_failover(now, out);
+        self.check_shutdown(now, out);
+        if self.config.repl.min_replicas > 0 {
+            self.replica_links.count_good(&self.config.repl, now.mono);
         }
-        self.serving.log_shortage(!self.following.is_on(), &self.config.repl, out);
-        if self.clustering.as_mut().is_some_and(Clustering::take_tell_soon) {
-            self.tell_state(now, out);
+        self.replica_links.log_shortage(!self.primary_link.is_replica(), &self.config.repl, out);
+        if self.clustering.as_mut().is_some_and(ClusterState::take_report_due) {
+            self.report_replication_state(now, out);
         }
         self.memory.free(&mut self.data.keyspace, out);
     }
@@ -292,10 +292,10 @@ impl Node {
     fn wake(&mut self, now: Now, out: &mut Out) {
         self.tick_link(now, out);
         self.files.tick(&self.config, now.mono, out);
-        self.following.tick_snapshot(&self.config.rdb, now.mono, out);
+        self.primary_link.tick_snapshot(&self.config.rdb, now.mono, out);
         self.pause.tick(now.mono);
         let answering = (&mut self.sessions, &mut self.statistics);
-        self.blocking.end_due(now.mono, answering, out);
+        self.blocking.unblock_timed_out(now.mono, answering, out);
         self.migrations.tick(&self.data.keyspace, now, out);
         if self.next_cron <= now.mono && !self.switches.no_cron && self.scripting.paused().is_none()
         {
@@ -304,7 +304,7 @@ impl Node {
     }
 
     fn closed(&mut self, conn: ConnId, now: Now, out: &mut Out) {
-        if self.following.is_link(conn) {
+        if self.primary_link.is_link(conn) {
             return self.link_closed(now, out);
         }
         if self.migrations.owns(conn) {
@@ -316,22 +316,22 @@ impl Node {
     /// Recomputes the active admission checks from the node's state, so code that changes the state
     /// need not update them. Runs after every event except client input, after every server
     /// command, and before a postponed request.
-    pub(crate) fn derive_gates(&mut self) {
-        let replica = self.following.is_on();
+    pub(crate) fn update_gates(&mut self) {
+        let replica = self.primary_link.is_replica();
         let misconf =
-            self.files.is_misconfigured(&self.config) || self.files.aof().broken().is_some();
-        let lonely = !replica && self.serving.lacks_replicas(&self.config.repl);
+            self.files.is_misconfigured(&self.config) || self.files.aof().write_error().is_some();
+        let lonely = !replica && self.replica_links.lacks_replicas(&self.config.repl);
         let unsound = match (misconf, lonely) {
-            (true, _) => gate::WRITE | gate::SOUND,
+            (true, _) => gate::WRITE | gate::HEALTHY,
             (false, true) => gate::WRITE,
             (false, false) => 0,
         };
         let paused = self.pause.is_on();
-        let special = paused || self.migrations.holds_back() || !self.monitors.is_empty();
+        let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
-        self.closed = protected
+        self.active_gates = protected
             | self.loading_gates()
             | unsound
             | self.role_gates()
@@ -343,41 +343,41 @@ impl Node {
         }
         let hides = self.pause.stops_stream() || replica;
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
-        self.derive_listening();
+        self.update_key_event_filter();
     }
 
     /// Returns the admission checks that apply while loading.
     fn loading_gates(&self) -> u32 {
-        let settled = if self.is_unsettled() { gate::SETTLED } else { 0 };
+        let settled = if self.may_replace_dataset() { gate::SETTLED } else { 0 };
         settled | if self.is_loading() { gate::LOADED } else { 0 }
     }
 
     /// Whether clients have to wait for data.
     pub(crate) fn is_loading(&self) -> bool {
-        let aside = self.following.reads_aside() == Some(false);
+        let aside = self.primary_link.diskless_load_state() == Some(false);
         self.files.is_loading() || aside || self.recovery.blocks_clients()
     }
 
     /// Whether the dataset may be replaced soon.
-    pub(crate) fn is_unsettled(&self) -> bool {
-        self.is_loading() || self.following.reads_aside().is_some()
+    pub(crate) fn may_replace_dataset(&self) -> bool {
+        self.is_loading() || self.primary_link.diskless_load_state().is_some()
     }
 
     /// Returns the admission checks that apply on a replica.
     fn role_gates(&self) -> u32 {
         // To clients, a primary that is copying back lost writes is loading, not a replica.
-        if !self.following.is_on() || self.recovery.is_copying() {
+        if !self.primary_link.is_replica() || self.recovery.is_copying() {
             return 0;
         }
         let readonly = if self.config.replica_read_only { gate::WRITE } else { 0 };
-        let stale = !self.following.is_up() && !self.config.replica_serve_stale_data;
+        let stale = !self.primary_link.is_up() && !self.config.replica_serve_stale_data;
         let stale = stale || self.stream.has_diverged();
         readonly | if stale { gate::FRESH } else { 0 }
     }
 
     /// Returns the admission check for `maxmemory`, if it applies.
     fn memory_gate(&self) -> u32 {
-        let copying = self.following.is_on() && self.config.memory.replica_ignores;
+        let copying = self.primary_link.is_replica() && self.config.memory.replica_ignores;
         let idle = self.config.memory.limit == 0 || self.files.is_loading() || copying;
         if idle { 0 } else { gate::MEMORY }
     }
@@ -388,9 +388,9 @@ impl Node {
         self.check_save_points(now, out);
         self.check_aof_size(now, out);
         self.expire(EXPIRE_UNITS, now, out);
-        self.expire_own_keys(now);
+        self.expire_local_keys(now);
         self.shrink_tables();
-        self.serving.check(&self.config, &self.sessions, now.mono, out);
+        self.replica_links.check(&self.config, &self.sessions, now.mono, out);
         self.check_backlog(now, out);
         self.heartbeat(now);
         self.recovery.allow_retry();
@@ -402,7 +402,7 @@ impl Node {
         let totals = [self.statistics.processed, input, output, repl_input, repl_output];
         self.statistics.rates.sample(now.mono, totals);
         if let Some(clustering) = &mut self.clustering {
-            clustering.tell_soon();
+            clustering.request_report();
         }
     }
 
@@ -421,14 +421,14 @@ impl Node {
             FileOwner::OomScore => self.oom_step(ticket, result, out),
             FileOwner::DirectoryTrial => self.trial_step(ticket, result, out),
             FileOwner::Loading => self.load_step(ticket, result, now, out),
-            FileOwner::Aof => self.aof_step(ticket, result, now, out),
+            FileOwner::Aof => self.on_aof_file_done(ticket, result, now, out),
             FileOwner::Recovery => self.recovery_step(ticket, result, now, out),
             FileOwner::Rescue => self.rescue.step(ticket, result, out),
-            FileOwner::EmptyDump => self.emptied_step(ticket, result, now, out),
+            FileOwner::EmptyDump => self.on_empty_dump_done(ticket, result, now, out),
             FileOwner::Snapshot => self.save_step(ticket, result, now, out),
             FileOwner::IncomingSync => self.incoming_step(ticket, result, now, out),
             FileOwner::OutgoingSync => {
-                if let Some(bytes) = self.serving.file_step(ticket, result, out) {
+                if let Some(bytes) = self.replica_links.file_step(ticket, result, out) {
                     self.statistics.traffic.repl_output += bytes;
                     self.advance_files(now, out);
                 }
@@ -436,27 +436,27 @@ impl Node {
         }
     }
 
-    fn take_vitals(&mut self, vitals: &Vitals, out: &mut Out) {
+    fn take_vitals(&mut self, vitals: &ProcessMetrics, out: &mut Out) {
         let peak = &mut self.statistics.memory_peak;
         *peak = vitals.memory_allocated.max(*peak);
         let first = self.vitals.pid == 0 && vitals.pid != 0;
         self.vitals = vitals.clone();
         self.memory.reported();
         if first {
-            self.introduce(out);
+            self.log_banner(out);
         }
     }
 }
 
 impl Machine for Node {
-    fn expect(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
-        self.expect_requests(inputs)
+    fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
+        self.prefetch_requests(inputs)
     }
 
     #[inline]
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
-            Event::Received { conn, bytes } if self.following.is_link(conn) => {
+            Event::Received { conn, bytes } if self.primary_link.is_link(conn) => {
                 self.statistics.traffic.reads += 1;
                 self.link_received(bytes, now, out);
             }
@@ -470,14 +470,14 @@ impl Machine for Node {
             Event::Closed { conn, .. } => self.closed(conn, now, out),
             Event::Started => self.start(now, out),
             Event::Listening { token, .. } => {
-                let listened = self.listeners.stands(token, &self.config, out);
-                self.listened(listened, out);
+                let listened = self.listeners.on_listening(token, &self.config, out);
+                self.handle_listen_outcome(listened, out);
             }
             Event::ListenFailed { token, why } => {
                 let listened = self.listeners.failed(token, why, &self.config, out);
-                self.listened(listened, out);
+                self.handle_listen_outcome(listened, out);
             }
-            Event::Vitals(vitals) => self.take_vitals(vitals, out),
+            Event::ProcessMetrics(vitals) => self.take_vitals(vitals, out),
             Event::Signal(signal) => self.signal(signal, now, out),
             Event::FileDone { ticket, result } => self.file_done(ticket, result, now, out),
             Event::JobDone { ticket, result } => self.job_done(ticket, result, now, out),
@@ -493,28 +493,28 @@ impl Machine for Node {
             }
             Event::Resolved { token, addresses } if self.listeners.owns_token(token) => {
                 let listened = self.listeners.resolved(token, addresses, &self.config, out);
-                self.listened(listened, out);
+                self.handle_listen_outcome(listened, out);
             }
             Event::Connected { conn, token, .. } => {
-                self.following.connected(token, conn, now.mono, out);
+                self.primary_link.connected(token, conn, now.mono, out);
             }
             Event::ConnectFailed { token, why } => {
-                self.following.connect_failed(token, why, now.mono, out);
+                self.primary_link.connect_failed(token, why, now.mono, out);
             }
             Event::Resolved { token, addresses } => {
-                self.following.resolved(token, addresses, now.mono, out);
+                self.primary_link.resolved(token, addresses, now.mono, out);
             }
             // Other output that waited for buffer space resumes at the end of the iteration.
             Event::Drained { conn } => {
                 self.migrations.drained(conn, &self.data.keyspace, now, out);
             }
             // Sent only on request, and the node never requests it.
-            Event::Finished { .. } => {}
-            Event::Mail { letter, .. } => self.mail(letter, now, out),
+            Event::HalfClosed { .. } => {}
+            Event::Message { letter, .. } => self.on_control_message(letter, now, out),
             // The node runs no external programs.
             Event::Program { .. } => {}
         }
-        self.derive_gates();
+        self.update_gates();
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -2,7 +2,7 @@
 
 use crate::pairs::Pairs;
 use crate::ports::Ports;
-use client::{Reach, Route, Target};
+use client::{ConnectAttempt, Route, Target};
 use core::net::IpAddr;
 use front::admission::TOO_MANY_CLIENTS;
 use machine::{Action, ConnId, Event, Instant, Level, Machine, Now, Out, Peer, Span, Token};
@@ -21,11 +21,11 @@ pub struct Setup {
 }
 
 /// A client whose server has not been reached yet.
-struct Waiting {
+struct WaitingClient {
     route: String,
     since: Instant,
     next: Instant,
-    reach: Option<Reach>,
+    reach: Option<ConnectAttempt>,
     /// For a remote client: the address of this host that it connected to.
     entry: Option<IpAddr>,
     /// The server's name has turned out to be a loopback address.
@@ -36,8 +36,8 @@ struct Waiting {
 pub struct Forwarder {
     ports: Ports,
     source: Option<IpAddr>,
-    most: usize,
-    waiting: BTreeMap<ConnId, Waiting>,
+    max_clients: usize,
+    waiting: BTreeMap<ConnId, WaitingClient>,
     /// The waiting clients, ordered by their next retry or timeout.
     due: BTreeSet<(Instant, ConnId)>,
     pairs: Pairs,
@@ -47,11 +47,11 @@ pub struct Forwarder {
 }
 
 /// How long a client waits for a server; long enough for a failover.
-const PATIENCE: Span = Span::secs(5);
+const CONNECT_TIMEOUT: Span = Span::secs(5);
 /// Delay between connection attempts.
-const PAUSE: Span = Span::millis(50);
+const RETRY_DELAY: Span = Span::millis(50);
 /// Reading from one end pauses while more than this many bytes are queued for the other.
-const MOST_QUEUED: usize = 1 << 20;
+const MAX_QUEUED: usize = 1 << 20;
 
 /// For a remote client that the server would take for a local one.
 const APPEARS_LOCAL: &[u8] =
@@ -63,7 +63,7 @@ fn is_loopback(ip: IpAddr) -> bool {
     ip.to_canonical().is_loopback()
 }
 
-impl Waiting {
+impl WaitingClient {
     /// The address to connect from. A server applies protected mode and its `local` restrictions by
     /// the source address, so a remote client must not reach it from a loopback address.
     fn source(&self, target: &Target, configured: Option<IpAddr>) -> Option<IpAddr> {
@@ -78,7 +78,7 @@ impl Forwarder {
         Forwarder {
             ports: Ports::new(setup.bind, setup.backlog),
             source: setup.source,
-            most: setup.clients,
+            max_clients: setup.clients,
             waiting: BTreeMap::new(),
             due: BTreeSet::new(),
             pairs: Pairs::default(),
@@ -94,7 +94,7 @@ impl Forwarder {
             return;
         }
         for (client, server) in self.pairs.of(&name) {
-            self.pairs.part(client);
+            self.pairs.remove(client);
             out.close(server);
             out.close_after_flush(client);
         }
@@ -114,7 +114,7 @@ impl Forwarder {
         let Some(route) = self.ports.name(listener).map(String::from) else {
             return out.close(conn);
         };
-        if self.pairs.count() + self.waiting.len() >= self.most {
+        if self.pairs.count() + self.waiting.len() >= self.max_clients {
             out.queue(conn, format!("-{TOO_MANY_CLIENTS}\r\n").as_bytes());
             return out.close_after_flush(conn);
         }
@@ -123,13 +123,14 @@ impl Forwarder {
             _ => None,
         };
         let (since, next) = (now, now);
-        let waiting = Waiting { route, since, next, reach: None, entry, over_loopback: false };
+        let waiting =
+            WaitingClient { route, since, next, reach: None, entry, over_loopback: false };
         self.waiting.insert(conn, waiting);
         self.connect(conn, now, out);
     }
 
     /// Reschedules a waiting client.
-    fn plan(&mut self, conn: ConnId, next: Instant) {
+    fn reschedule(&mut self, conn: ConnId, next: Instant) {
         if let Some(waiting) = self.waiting.get_mut(&conn) {
             self.due.remove(&(waiting.next, conn));
             waiting.next = next;
@@ -138,7 +139,7 @@ impl Forwarder {
     }
 
     /// Removes a client from the waiting set.
-    fn forget(&mut self, conn: ConnId) -> Option<Waiting> {
+    fn forget(&mut self, conn: ConnId) -> Option<WaitingClient> {
         let waiting = self.waiting.remove(&conn)?;
         self.due.remove(&(waiting.next, conn));
         Some(waiting)
@@ -150,7 +151,7 @@ impl Forwarder {
         if let Some(old) = waiting.reach.take() {
             self.attempts.remove(&old.token());
         }
-        let late = waiting.since + PATIENCE;
+        let late = waiting.since + CONNECT_TIMEOUT;
         let route = self.ports.route(&waiting.route).filter(|_| now < late);
         let Some(Route { target, .. }) = route else {
             let text = format!("-MASTERDOWN The primary of '{}' is not there\r\n", waiting.route);
@@ -161,8 +162,9 @@ impl Forwarder {
         self.count += 1;
         let token = Token(self.count);
         self.attempts.insert(token, conn);
-        waiting.reach = Some(Reach::begin(target, waiting.source(target, self.source), token, out));
-        self.plan(conn, late);
+        waiting.reach =
+            Some(ConnectAttempt::begin(target, waiting.source(target, self.source), token, out));
+        self.reschedule(conn, late);
     }
 
     fn failed(&mut self, token: Token, now: Instant) {
@@ -170,7 +172,7 @@ impl Forwarder {
         if let Some(waiting) = self.waiting.get_mut(&conn) {
             waiting.reach = None;
         }
-        self.plan(conn, now + PAUSE);
+        self.reschedule(conn, now + RETRY_DELAY);
     }
 
     fn connected(&mut self, (server, peer): (ConnId, &Peer), token: Token, out: &mut Out) {
@@ -186,8 +188,9 @@ impl Forwarder {
                 return out.close_after_flush(client);
             }
             let since = waiting.since;
-            self.waiting.insert(client, Waiting { over_loopback: true, reach: None, ..waiting });
-            return self.plan(client, since);
+            self.waiting
+                .insert(client, WaitingClient { over_loopback: true, reach: None, ..waiting });
+            return self.reschedule(client, since);
         }
         let port = self.ports.route(&waiting.route).map(|route| route.port);
         if let Peer::Tcp { local, remote } = peer
@@ -204,7 +207,7 @@ impl Forwarder {
             self.ports.drop_listeners(&waiting.route, out);
             return out.close(client);
         }
-        self.pairs.join(client, server, &waiting.route);
+        self.pairs.insert(client, server, &waiting.route);
         // Input that arrived while connecting is still buffered.
         out.act(Action::ResumeReads { conn: client });
     }
@@ -225,9 +228,9 @@ impl Forwarder {
         };
         out.queue(other, bytes);
         out.consumed(bytes.len());
-        if out.queued(other) > MOST_QUEUED {
+        if out.queued(other) > MAX_QUEUED {
             out.act(Action::PauseReads { conn });
-            out.tell_drained(other);
+            out.notify_when_drained(other);
         }
     }
 
@@ -238,20 +241,20 @@ impl Forwarder {
             return out.close(conn);
         };
         client.finished = true;
-        out.tell_drained(client.other);
+        out.notify_when_drained(client.other);
     }
 
     fn drained(&mut self, conn: ConnId, out: &mut Out) {
         let Some(sender) = self.pairs.other(conn) else { return };
         match self.pairs.end_mut(sender).is_some_and(|end| end.finished) {
-            true if out.queued(conn) > 0 => out.tell_drained(conn),
+            true if out.queued(conn) > 0 => out.notify_when_drained(conn),
             true => out.act(Action::HalfClose { conn }),
             false => out.act(Action::ResumeReads { conn: sender }),
         }
     }
 
     fn closed(&mut self, conn: ConnId, out: &mut Out) {
-        if let Some(other) = self.pairs.part(conn) {
+        if let Some(other) = self.pairs.remove(conn) {
             return out.close_after_flush(other);
         }
         if let Some(reach) = self.forget(conn).and_then(|waiting| waiting.reach) {
@@ -266,7 +269,7 @@ impl Forwarder {
             self.due.pop_first();
             self.connect(conn, now, out);
         }
-        self.ports.try_again(now, out);
+        self.ports.retry_failed(now, out);
     }
 }
 
@@ -277,7 +280,7 @@ impl Machine for Forwarder {
             Event::Received { conn, bytes } => self.received(conn, bytes, out),
             Event::Started => out.keep_half_open(),
             Event::Drained { conn } => self.drained(conn, out),
-            Event::Finished { conn } => self.finished(conn, out),
+            Event::HalfClosed { conn } => self.finished(conn, out),
             Event::Accepted { conn, listener, peer } => {
                 self.accepted((conn, peer), listener, mono, out);
             }
@@ -285,7 +288,7 @@ impl Machine for Forwarder {
             Event::ConnectFailed { token, .. } => self.failed(token, mono),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
             Event::Closed { conn, .. } => self.closed(conn, out),
-            Event::Mail { letter, .. } => {
+            Event::Message { letter, .. } => {
                 if let Ok(route) = letter.downcast::<Route>() {
                     self.change(*route, mono, out);
                 }

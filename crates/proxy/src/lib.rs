@@ -2,22 +2,22 @@
 //!
 //! A [`Forwarder`] is a TCP proxy: it forwards each connection to the current target of its port.
 //! It receives the targets as [`Route`](client::Route) messages from a Sentinel in the same
-//! process, or from a [`Scout`] that polls Sentinels.
+//! process, or from a [`PrimaryDiscovery`] that polls Sentinels.
 //!
 //! A [`Relay`] is a request-level proxy: it routes each request by key to a server of a cluster or
 //! a twemproxy pool, over connections that clients share. Replies keep the order of the requests.
 #![forbid(unsafe_code)]
 
+mod discovery;
 mod forwarder;
-mod marks;
+mod migration_markers;
 mod pairs;
 mod poller;
 pub mod pools;
 mod ports;
 mod relay;
-mod scout;
 
+pub use discovery::{DiscoveryConfig, PrimaryDiscovery};
 pub use forwarder::{Forwarder, Setup};
-pub use marks::Marks;
-pub use relay::{Front, Relay, Seeds, Servers, Setup as RelaySetup};
-pub use scout::{Quest, Scout};
+pub use migration_markers::MigrationMarkers;
+pub use relay::{BackendConfig, Frontend, Relay, Seeds, Setup as RelaySetup};

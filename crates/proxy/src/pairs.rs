@@ -35,7 +35,7 @@ impl Pairs {
         self.ends.get_mut(conn.0 as usize)?.as_mut()
     }
 
-    pub(crate) fn join(&mut self, client: ConnId, server: ConnId, route: &str) {
+    pub(crate) fn insert(&mut self, client: ConnId, server: ConnId, route: &str) {
         for (conn, other) in [(client, server), (server, client)] {
             let at = conn.0 as usize;
             if self.ends.len() <= at {
@@ -49,7 +49,7 @@ impl Pairs {
     }
 
     /// Removes the pair that contains `conn`, and returns the opposite end.
-    pub(crate) fn part(&mut self, conn: ConnId) -> Option<ConnId> {
+    pub(crate) fn remove(&mut self, conn: ConnId) -> Option<ConnId> {
         let other = self.ends.get_mut(conn.0 as usize)?.take()?.other;
         self.ends[other.0 as usize] = None;
         self.count -= 1;

@@ -1,6 +1,6 @@
 //! Polls one server with one request and keeps the last reply.
 
-use client::{Credentials, Reach, Target, line};
+use client::{ConnectAttempt, Credentials, Target, line};
 use machine::{ConnId, Event, Instant, Out, Span, Token};
 use wire::value::{Value, decode};
 
@@ -25,7 +25,7 @@ pub(crate) struct Poller {
 
 enum Link {
     None,
-    Connecting(Reach),
+    Connecting(ConnectAttempt),
     /// Connected, with the number of outstanding replies.
     Open(ConnId, u32),
 }
@@ -47,7 +47,12 @@ impl Poller {
         match self.link {
             Link::None => {
                 *tokens += 1;
-                self.link = Link::Connecting(Reach::begin(&self.target, None, Token(*tokens), out));
+                self.link = Link::Connecting(ConnectAttempt::begin(
+                    &self.target,
+                    None,
+                    Token(*tokens),
+                    out,
+                ));
             }
             Link::Open(conn, 0) => {
                 out.queue(conn, &self.request);

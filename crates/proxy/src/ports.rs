@@ -17,12 +17,12 @@ pub(crate) struct Ports {
     missing: Vec<(String, IpAddr, bool)>,
     again: Option<Instant>,
     /// Routes whose listen failure has already been logged.
-    told: BTreeSet<String>,
+    warned: BTreeSet<String>,
     count: u64,
 }
 
 /// Delay before a failed listen is retried.
-const PAUSE: Span = Span::secs(1);
+const RETRY_DELAY: Span = Span::secs(1);
 
 /// Tokens of listeners are at least this.
 const LISTENERS: u64 = 1 << 60;
@@ -36,7 +36,7 @@ impl Ports {
             listeners: BTreeMap::new(),
             missing: Vec::new(),
             again: None,
-            told: BTreeSet::new(),
+            warned: BTreeSet::new(),
             count: LISTENERS,
         }
     }
@@ -90,13 +90,13 @@ impl Ports {
     }
 
     /// Retries the failed listeners if they are due.
-    pub(crate) fn try_again(&mut self, now: Instant, out: &mut Out) {
+    pub(crate) fn retry_failed(&mut self, now: Instant, out: &mut Out) {
         if self.again.take_if(|again| *again <= now).is_none() {
             return;
         }
         for (name, ip, must) in std::mem::take(&mut self.missing) {
             if let Some(route) = self.routes.get(&name).cloned() {
-                self.told.insert(name);
+                self.warned.insert(name);
                 self.listen(&route, (ip, must), out);
             }
         }
@@ -111,8 +111,8 @@ impl Ports {
             return None;
         }
         self.missing.push((name.clone(), ip, must));
-        self.again = Some(now + PAUSE);
-        (!self.told.remove(&name)).then(|| {
+        self.again = Some(now + RETRY_DELAY);
+        (!self.warned.remove(&name)).then(|| {
             format!(
                 "Failed listening on port {port} (tcp): {why}. Clients are not forwarded to the \
                  primary of '{name}'. Free the port, or choose another one with SENTINEL SET \

@@ -1,59 +1,61 @@
 //! The request-level proxy: routes each request to the server that holds its keys.
 
 mod accept;
-mod behind;
+mod auth;
+mod backend;
 mod cluster;
+mod dedicated;
 mod defer;
 mod dispatch;
-mod elsewhere;
-mod everywhere;
-mod foreign;
-mod fronts;
-mod greet;
-mod intake;
-mod join;
-mod kept;
+mod frontends;
+mod keyless;
 mod large;
-mod line;
 mod link;
 mod links;
 mod login;
-mod moving;
-mod own;
+mod merge;
+mod migration;
 mod parse;
-mod pen;
 mod probe;
-mod queue;
+mod pubsub;
+mod redirect;
 mod replies;
+mod reply_queue;
+mod reply_writer;
+mod requests;
+mod resend_buffer;
 mod retry;
-mod silence;
 mod split;
 mod statistics;
-mod streams;
+mod timeouts;
+mod transaction;
+mod unknown_commands;
 
 use crate::pools::Pool;
-use behind::Behind;
+use backend::Backend;
 use client::{SlotMap, Target};
 use defer::Deferred;
-use foreign::Foreign;
 use front::{Admission, Allowed, Renames, Session, Sessions};
-use fronts::Listener;
-use line::Line;
+use frontends::Listener;
 use links::{LinkId, Links};
 use login::{LoginId, Logins};
-use machine::{CloseReason, ConnId, Event, Instant, Letter, ListenOn, Machine, Now, Out, Token};
-use moving::Move;
-use pen::Pen;
+use machine::{
+    AnyMessage, CloseReason, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Token,
+};
+use migration::Migration;
+use reply_queue::ReplyQueue;
+use reply_writer::ReplyWriter;
 use retry::Retries;
-use statistics::Counted;
+use statistics::ProcessCounters;
 use std::collections::BTreeMap;
+use unknown_commands::UnknownCommand;
 
 pub use cluster::Seeds;
 
 /// Configuration of a [`Relay`].
 pub struct Setup {
     /// The frontends that accept clients.
-    pub fronts: Vec<Front>,
+    pub frontends: Vec<Frontend>,
     /// Maximum number of connections, client and server connections combined.
     pub files: usize,
     /// The version reported to clients.
@@ -66,7 +68,7 @@ pub struct Setup {
 
 /// A frontend: a set of listening addresses and the backend that serves them.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Front {
+pub struct Frontend {
     /// Addresses to listen on, and whether each is required to exist on this host.
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
@@ -76,15 +78,15 @@ pub struct Front {
     /// Rejects the commands that nutcracker rejects.
     pub filters_commands: bool,
     /// The backend.
-    pub servers: Servers,
+    pub servers: BackendConfig,
 }
 
-impl Front {
+impl Frontend {
     /// Creates a frontend of a standalone proxy, which does not know the servers' configuration.
-    pub fn new(listen: Vec<(ListenOn, bool)>, backlog: u32, servers: Servers) -> Self {
+    pub fn new(listen: Vec<(ListenOn, bool)>, backlog: u32, servers: BackendConfig) -> Self {
         let password = match &servers {
-            Servers::Pool(pool) => pool.redis_auth.clone().unwrap_or_default(),
-            Servers::Cluster(_) => Vec::new(),
+            BackendConfig::Pool(pool) => pool.redis_auth.clone().unwrap_or_default(),
+            BackendConfig::Cluster(_) => Vec::new(),
         };
         let admission = Admission {
             password,
@@ -95,14 +97,14 @@ impl Front {
             ..Admission::default()
         };
         let filters_commands =
-            matches!(&servers, Servers::Pool(pool) if pool.listen.filter_commands);
-        Front { listen, backlog, admission, filters_commands, servers }
+            matches!(&servers, BackendConfig::Pool(pool) if pool.listen.filter_commands);
+        Frontend { listen, backlog, admission, filters_commands, servers }
     }
 }
 
 /// Configuration of a frontend's backend.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Servers {
+pub enum BackendConfig {
     /// A twemproxy pool of independent servers.
     Pool(Pool),
     /// A cluster.
@@ -111,16 +113,16 @@ pub enum Servers {
 
 /// State machine that routes requests to backend servers and returns replies in request order.
 ///
-/// A message of type `Result<Vec<Front>, String>` replaces the [`Front`]s without disconnecting
+/// A message of type `Result<Vec<Front>, String>` replaces the [`Frontend`]s without disconnecting
 /// clients; an `Err` is logged. A node with an embedded relay sends it its [`Admission`] and
 /// [`SlotMap`] whenever they change.
 pub struct Relay {
     setup: Setup,
     /// The backend of each frontend, by frontend index.
-    behind: Vec<Behind>,
+    backends: Vec<Backend>,
     listeners: BTreeMap<Token, Listener>,
     /// Migration state of the pools that name a cluster, by frontend index.
-    moves: BTreeMap<u16, Move>,
+    migrations: BTreeMap<u16, Migration>,
     sessions: Sessions,
     clients: Vec<Option<Box<Client>>>,
     /// Address and frontend of every server seen so far, by server index.
@@ -129,17 +131,17 @@ pub struct Relay {
     logins: Logins,
     retries: Retries,
     /// Cached COMMAND INFO results for commands not in the table, by frontend and name.
-    foreign: BTreeMap<(u16, Vec<u8>), Foreign>,
+    foreign: BTreeMap<(u16, Vec<u8>), UnknownCommand>,
     deferred: Deferred,
     /// Time of the last timeout check.
-    looked: Instant,
-    pen: Pen,
-    counted: Counted,
+    last_timeout_check: Instant,
+    reply_writer: ReplyWriter,
+    counters: ProcessCounters,
 }
 
 /// The proxy's per-client state, in addition to the [`Session`].
 struct Client {
-    line: Line,
+    replies: ReplyQueue,
     front: u16,
     login: LoginId,
     /// Further requests wait until all pending ones are answered.
@@ -151,40 +153,40 @@ struct Client {
     /// The cluster's nodes have been asked whether it needs a password.
     probed: bool,
     /// It has caused a protocol error.
-    garbled: bool,
+    protocol_error: bool,
     /// Maximum number of unanswered requests.
     window: u16,
     /// A request to dispatch when the client resumes: a large one, or one that may be retried.
     held: Option<Vec<std::sync::Arc<[u8]>>>,
     /// The commands queued since MULTI.
-    queue: Option<Box<queue::Queue>>,
+    transaction: Option<Box<transaction::Transaction>>,
     /// Its dedicated server connection, and the keys watched on it.
-    own: Option<LinkId>,
-    watched: Option<queue::Watched>,
+    dedicated: Option<LinkId>,
+    watched: Option<transaction::Watched>,
     /// Its pub/sub connections to servers.
-    streams: Vec<LinkId>,
-    trial: Option<Box<greet::Trial>>,
+    pubsub_links: Vec<LinkId>,
+    pending_auth: Option<Box<auth::PendingAuth>>,
 }
 
 /// The context in which one client's requests are dispatched.
-struct Visit<'v> {
+struct ClientContext<'v> {
     session: &'v mut Session,
     client: &'v mut Client,
     now: Now,
     out: &'v mut Out,
 }
 
-impl Visit<'_> {
+impl ClientContext<'_> {
     /// Whether all earlier requests are answered. If not, the client waits until they are.
     fn is_answered(&mut self) -> bool {
-        self.client.waits |= !self.client.line.is_empty();
-        self.client.line.is_empty()
+        self.client.waits |= !self.client.replies.is_empty();
+        self.client.replies.is_empty()
     }
 
     /// Whether a request for these slots may follow the earlier ones. If not, the client waits.
     #[inline]
     fn may_follow(&mut self, slots: &[u16]) -> bool {
-        let line = &mut self.client.line;
+        let line = &mut self.client.replies;
         if line.fenced.is_empty() {
             return true;
         }
@@ -200,15 +202,15 @@ impl Visit<'_> {
     }
 
     /// Answers a request with a reply from the proxy itself.
-    fn say(&mut self, reply: &[u8]) {
-        self.client.line.say(self.session.conn, reply, self.out);
+    fn reply(&mut self, reply: &[u8]) {
+        self.client.replies.push_local(self.session.conn, reply, self.out);
     }
 
     /// Answers with an error.
-    fn refuse(&mut self, text: &str) {
+    fn reply_error(&mut self, text: &str) {
         let mut reply = Vec::new();
         wire::reply::Reply::new(&mut reply, self.session.protocol).error(text);
-        self.say(&reply);
+        self.reply(&reply);
     }
 }
 
@@ -216,9 +218,9 @@ impl Relay {
     /// Creates a relay, which starts listening on [`Event::Started`].
     pub fn new(setup: Setup) -> Self {
         Relay {
-            behind: Vec::new(),
+            backends: Vec::new(),
             listeners: BTreeMap::new(),
-            moves: BTreeMap::new(),
+            migrations: BTreeMap::new(),
             sessions: Sessions::default(),
             clients: Vec::new(),
             servers: Vec::new(),
@@ -227,15 +229,15 @@ impl Relay {
             retries: Retries::default(),
             foreign: BTreeMap::new(),
             deferred: Deferred::default(),
-            looked: Instant(0),
-            pen: Pen::default(),
-            counted: Counted::default(),
+            last_timeout_check: Instant(0),
+            reply_writer: ReplyWriter::default(),
+            counters: ProcessCounters::default(),
             setup,
         }
     }
 
     fn admission(&self, front: u16) -> &Admission {
-        &self.setup.fronts[usize::from(front)].admission
+        &self.setup.frontends[usize::from(front)].admission
     }
 
     /// Returns the `rename-command` table that applies to a server.
@@ -248,27 +250,27 @@ impl Relay {
         self.sessions.len() + self.links.len() < self.setup.files
     }
 
-    fn mail(&mut self, from: machine::Address, letter: Letter, now: Instant, out: &mut Out) {
+    fn mail(&mut self, from: machine::Address, letter: AnyMessage, now: Instant, out: &mut Out) {
         if let Some(admission) = letter.downcast_ref::<Admission>() {
-            self.setup.fronts[0].admission = admission.clone();
+            self.setup.frontends[0].admission = admission.clone();
         } else if let Some(SlotMap(map)) = letter.downcast_ref() {
-            if let Behind::Cluster(cluster) = &mut self.behind[0] {
+            if let Backend::Cluster(cluster) = &mut self.backends[0] {
                 cluster.own_map = Some(map.clone());
             }
-            self.question(0, now, out);
+            self.refresh_slots(0, now, out);
         } else {
-            if let Ok(settings) = letter.downcast::<Result<Vec<Front>, String>>() {
-                self.change(*settings, out);
+            if let Ok(settings) = letter.downcast::<Result<Vec<Frontend>, String>>() {
+                self.reload(*settings, out);
             }
             return;
         }
         // The node frees what it has allocated, because `used_memory` is counted by thread.
-        out.mail(from, letter);
+        out.send_message(from, letter);
     }
 
     /// Returns the client, unless its connection ID has been reused.
     fn client_of(&mut self, conn: ConnId, birth: u32) -> Option<&mut Client> {
-        self.client_mut(conn).filter(|client| client.line.birth == birth)
+        self.client_mut(conn).filter(|client| client.replies.generation == birth)
     }
 
     fn client_mut(&mut self, conn: ConnId) -> Option<&mut Client> {
@@ -292,7 +294,7 @@ impl Machine for Relay {
                 }
             }
             Event::Started => {
-                self.counted.began = Some(mono);
+                self.counters.began = Some(mono);
                 self.begin(out);
             }
             Event::Accepted { conn, listener, peer } => {
@@ -310,16 +312,16 @@ impl Machine for Relay {
                     let why = if let CloseReason::Error(why) = why { Some(why) } else { None };
                     self.lost(link, why, now, out);
                 }
-                None => self.departed(conn, why, mono, out),
+                None => self.client_closed(conn, why, mono, out),
             },
-            Event::Finished { conn } => self.finished(conn, out),
+            Event::HalfClosed { conn } => self.finished(conn, out),
             Event::Drained { conn } => self.drained(conn, out),
-            Event::ListenFailed { token, why } => self.not_listening(token, why, out),
-            Event::Mail { from, letter } => self.mail(from, letter, mono, out),
+            Event::ListenFailed { token, why } => self.listen_failed(token, why, out),
+            Event::Message { from, letter } => self.mail(from, letter, mono, out),
             Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
-                self.go_on_moving(now, out);
+                self.advance_migrations(now, out);
                 self.links.send(out);
             }
             _ => {}
@@ -327,13 +329,18 @@ impl Machine for Relay {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let questions = self.behind.iter().filter_map(|behind| match behind {
-            Behind::Cluster(cluster) => Some(cluster.deadline()),
-            Behind::Pool(members) => members.again,
+        let questions = self.backends.iter().filter_map(|behind| match behind {
+            Backend::Cluster(cluster) => Some(cluster.deadline()),
+            Backend::Pool(members) => members.next_restore,
         });
-        let own = [self.retries.next(), self.deferred.next(), self.links.sweep, self.next_look()];
+        let own = [
+            self.retries.next(),
+            self.deferred.next(),
+            self.links.sweep,
+            self.next_timeout_check(),
+        ];
         questions
-            .chain(self.moves.values().filter_map(Move::deadline))
+            .chain(self.migrations.values().filter_map(Migration::deadline))
             .chain(own.into_iter().flatten())
             .min()
     }

@@ -41,7 +41,7 @@ impl Bench {
     fn route(&mut self, port: u16, to: u16) {
         let target = Target { host: "10.0.0.1".into(), port: to };
         let letter = Box::new(Route { name: "db".into(), port, target });
-        self.call(Event::Mail { from: Address(0), letter });
+        self.call(Event::Message { from: Address(0), letter });
     }
 
     /// The newest listener.
@@ -212,7 +212,7 @@ fn a_remote_client_never_reaches_its_server_from_a_loopback_address() {
     let mut bench = Bench::new();
     let target = Target { host: "127.0.0.1".into(), port: 1 };
     let letter = Box::new(Route { name: "db".into(), port: 6380, target });
-    bench.call(Event::Mail { from: Address(0), letter });
+    bench.call(Event::Message { from: Address(0), letter });
     let (listener, local) = (bench.listener(), SocketAddr::from(([10, 0, 0, 1], 6380)));
     let peer = Peer::Tcp { local, remote: SocketAddr::from(([10, 0, 0, 7], 9)) };
     bench.call(Event::Accepted { conn: CLIENT, listener, peer: &peer });
@@ -236,14 +236,14 @@ fn a_half_close_is_forwarded_after_the_requests_and_replies_still_arrive() {
     bench.accept(CLIENT);
     bench.connect(SERVER);
     bench.call(Event::Received { conn: CLIENT, bytes: b"PING" });
-    bench.call(Event::Finished { conn: CLIENT });
+    bench.call(Event::HalfClosed { conn: CLIENT });
     assert_eq!(bench.sent_to(SERVER), "PING");
     bench.call(Event::Drained { conn: SERVER });
     assert!(matches!(bench.actions.last(), Some(Action::HalfClose { conn: SERVER })));
     bench.call(Event::Received { conn: SERVER, bytes: b"+PONG" });
     assert_eq!(bench.sent_to(CLIENT), "+PONG");
     assert!(!bench.closes(CLIENT) && !bench.closes(SERVER));
-    bench.call(Event::Finished { conn: SERVER });
+    bench.call(Event::HalfClosed { conn: SERVER });
     bench.call(Event::Closed { conn: SERVER, why: CloseReason::Local });
     assert!(bench.closes(CLIENT) && bench.closes(SERVER));
 }

@@ -31,19 +31,19 @@ pub struct Backlog {
 
 /// A contiguous part of the backlog.
 #[derive(Debug)]
-pub enum Piece<'b> {
+pub enum BacklogSlice<'b> {
     /// In a full chunk, to be shared.
     Shared(Arc<[u8]>, Range<usize>),
     /// In the chunk being filled, to be copied.
     Fresh(&'b [u8]),
 }
 
-impl Piece<'_> {
+impl BacklogSlice<'_> {
     /// Its length in bytes.
     pub fn len(&self) -> usize {
         match self {
-            Piece::Shared(_, range) => range.len(),
-            Piece::Fresh(bytes) => bytes.len(),
+            BacklogSlice::Shared(_, range) => range.len(),
+            BacklogSlice::Fresh(bytes) => bytes.len(),
         }
     }
 
@@ -109,19 +109,19 @@ impl Backlog {
     }
 
     /// Whether a partial resync can start at this offset.
-    pub fn holds(&self, position: u64) -> bool {
+    pub fn contains(&self, position: u64) -> bool {
         (self.start..=self.end()).contains(&position)
     }
 
     /// Returns the bytes from an offset to the end of its chunk, or `None` if the offset is at the
     /// end of the stream or no longer retained.
-    pub fn at(&self, position: u64) -> Option<Piece<'_>> {
+    pub fn at(&self, position: u64) -> Option<BacklogSlice<'_>> {
         let from = usize::try_from(position.checked_sub(self.base)?).ok()?;
         let (index, within) = (from / self.chunk, from % self.chunk);
         match self.full.get(index) {
-            Some(chunk) => Some(Piece::Shared(Arc::clone(chunk), within..self.chunk)),
+            Some(chunk) => Some(BacklogSlice::Shared(Arc::clone(chunk), within..self.chunk)),
             None if index == self.full.len() && within < self.tail.len() => {
-                Some(Piece::Fresh(&self.tail[within..]))
+                Some(BacklogSlice::Fresh(&self.tail[within..]))
             }
             None => None,
         }
@@ -150,8 +150,8 @@ mod tests {
         while let Some(piece) = backlog.at(position) {
             position += piece.len() as u64;
             match piece {
-                Piece::Shared(bytes, range) => out.extend_from_slice(&bytes[range]),
-                Piece::Fresh(bytes) => out.extend_from_slice(bytes),
+                BacklogSlice::Shared(bytes, range) => out.extend_from_slice(&bytes[range]),
+                BacklogSlice::Fresh(bytes) => out.extend_from_slice(bytes),
             }
         }
         out
@@ -168,11 +168,11 @@ mod tests {
         assert_eq!(backlog.end(), 301_000);
         assert_eq!(backlog.start(), 201_000);
         for position in [201_000, 201_001, 262_144, 300_999, 301_000] {
-            assert!(backlog.holds(position));
+            assert!(backlog.contains(position));
             assert_eq!(read(&backlog, position), stream[position as usize - 1000..]);
         }
-        assert!(!backlog.holds(200_999));
-        assert!(!backlog.holds(301_001));
+        assert!(!backlog.contains(200_999));
+        assert!(!backlog.contains(301_001));
         assert!(backlog.footprint() < 300_000);
     }
 
@@ -182,8 +182,8 @@ mod tests {
         backlog.push(&vec![5; 1_000_000]);
         backlog.trim(Some(10));
         assert_eq!(read(&backlog, 10).len(), 999_990);
-        assert!(backlog.holds(10));
-        assert!(!backlog.holds(9));
+        assert!(backlog.contains(10));
+        assert!(!backlog.contains(9));
         backlog.trim(Some(900_000));
         assert!(backlog.at(10).is_none());
         assert_eq!(read(&backlog, 900_000).len(), 100_000);

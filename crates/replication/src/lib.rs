@@ -2,7 +2,7 @@
 //!
 //! The replication stream is the byte sequence of write commands. An offset is the number of bytes
 //! that precede a point in it; on the wire, PSYNC requests offset + 1. Offsets are relative to a
-//! replication ID ([`Identity`]). [`Backlog`] retains the most recent bytes, [`Replicas`] is the
+//! replication ID ([`ReplicationIds`]). [`Backlog`] retains the most recent bytes, [`Replicas`] is the
 //! primary's side, and [`Link`] is the replica's side.
 //!
 //! This crate does not deal with keys, data commands or files: the caller produces and loads
@@ -13,21 +13,21 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod ack;
 mod backlog;
-mod claim;
-mod identity;
+mod data_report;
 mod link;
-mod reached;
-mod receive;
+mod rdb_framing;
 mod replicas;
+mod replication_id;
 
-pub use backlog::{Backlog, Piece};
-pub use claim::{Claim, loss_error};
+pub use ack::AckOffsets;
+pub use backlog::{Backlog, BacklogSlice};
 pub use client::Target;
-pub use identity::{Identity, ReplicationId};
-pub use link::{Link, Notice, Offer, Progress, Terms};
-pub use reached::Reached;
-pub use replicas::{Answer, Introduction, Replica, Replicas, Stage, Verdict};
+pub use data_report::{Claim, loss_error};
+pub use link::{FullResync, Link, LinkEvent, LinkOptions, TransferProgress};
+pub use replicas::{Handshake, PsyncDecision, ReplconfReply, Replica, ReplicaState, Replicas};
+pub use replication_id::{ReplicationId, ReplicationIds};
 
 /// The first command of a replica's handshake.
 pub const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";

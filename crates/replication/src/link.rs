@@ -6,18 +6,18 @@
 //!    └──────────────────────── any failure ────────────────────────────────────────────┘
 //! ```
 //!
-//! The caller passes the connection's input to [`Link::received`] until it returns [`Notice::More`]
+//! The caller passes the connection's input to [`Link::received`] until it returns [`Notice::NeedMore`]
 //! and acts on each [`Notice`]. Once the link is streaming, the caller applies the replication
 //! stream itself.
 
-use crate::claim::{Claim, parse_loss};
-use crate::identity::ReplicationId;
-use crate::reached::{Owed, Reached};
-use crate::receive::{Part, Receive};
+use crate::ack::{AckOffsets, PendingFack};
+use crate::data_report::{Claim, parse_loss};
+use crate::rdb_framing::{RdbFraming, RdbPart};
+use crate::replication_id::ReplicationId;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use client::{Credentials, Endless, Reach, Target};
+use client::{ConnectAttempt, Credentials, LineTooLong, Target};
 use core::net::IpAddr;
 use machine::{Action, ConnId, Instant, Level, NetError, Out, Span, Token};
 use restart::Loss;
@@ -25,7 +25,7 @@ use wire::request::encode;
 
 /// The replica's handshake parameters and timeout.
 #[derive(Clone, Debug, Default)]
-pub struct Terms {
+pub struct LinkOptions {
     /// The port announced with `REPLCONF listening-port`.
     pub port: u16,
     /// `bind-source-addr`, if it is an address.
@@ -41,20 +41,20 @@ pub struct Terms {
     /// Send `PSYNC ... FAILOVER`, which promotes the peer.
     pub failover: bool,
     /// This node is a restarted primary that copies lost writes from its own replica.
-    pub returned: bool,
+    pub recovering: bool,
     /// What the replica reports about its data.
     pub claim: Option<Claim>,
 }
 
 /// The result of processing input, which the caller must act on.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Notice<'b> {
+pub enum LinkEvent<'b> {
     /// More input is needed.
-    More,
+    NeedMore,
     /// Call again with the remaining input.
     Again,
     /// A full resync begins.
-    Full(Offer),
+    Full(FullResync),
     /// Bytes of the snapshot.
     Snapshot(&'b [u8]),
     /// The last bytes of the snapshot. Load it, then call [`Link::loaded`].
@@ -73,23 +73,23 @@ pub enum Notice<'b> {
 
 /// The contents of a `+FULLRESYNC` reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Offer {
+pub struct FullResync {
     /// The replication ID of the snapshot.
     pub id: ReplicationId,
     /// The replication offset of the snapshot.
-    pub position: u64,
+    pub offset: u64,
     /// The peer is a Holdfast primary, so its offset reveals writes lost under an earlier ID. False
     /// for an intermediate replica, which was told which primary to replicate from.
     pub holdfast: bool,
     /// The offset at which the replication ID began, if reported.
-    pub began: Option<u64>,
+    pub start_offset: Option<u64>,
     /// The primary has checked the replica's [`Claim`]: nothing that it lost is discarded.
     pub checked: bool,
 }
 
 /// The progress of a snapshot transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Progress {
+pub struct TransferProgress {
     /// The total length in bytes, if announced.
     pub total: Option<u64>,
     /// Bytes received.
@@ -102,45 +102,45 @@ pub struct Link {
     target: Target,
     state: State,
     /// When the state was entered or the last byte was received.
-    heard: Instant,
+    last_io: Instant,
     /// When it went down, if it was up.
     down_since: Option<Instant>,
     /// When the last keepalive newline was sent while receiving or loading.
     newline: Instant,
     /// When the last `REPLCONF ACK` was sent.
     acked: Instant,
-    owed: Owed,
+    owed: PendingFack,
     /// Since when a Redis or Valkey primary may have missed the ACK for its snapshot.
     unseen: Option<Instant>,
     tokens: u64,
     /// This process has replicated from this primary.
-    met: bool,
-    progress: Progress,
+    has_synced: bool,
+    progress: TransferProgress,
     /// The snapshot comes from a Holdfast primary.
     holdfast: bool,
     /// The retry delay after declining a full resync.
-    reserve: Span,
+    decline_delay: Span,
     /// The retry delay after a failure.
-    pause: Span,
+    retry_delay: Span,
     /// The primary has answered `-LOADING` since it last refused a connection.
     loading: bool,
 }
 
 #[derive(Debug)]
 enum State {
-    Resting { until: Instant },
-    Reaching(Reach),
-    Greeting(ConnId),
-    Introducing { conn: ConnId, awaited: Vec<Line> },
-    Asking(ConnId),
-    Receiving(ConnId, Receive),
+    Backoff { until: Instant },
+    Connecting(ConnectAttempt),
+    AwaitPong(ConnId),
+    AwaitReplconf { conn: ConnId, awaited: Vec<PendingReply> },
+    AwaitPsync(ConnId),
+    Receiving(ConnId, RdbFraming),
     Loading(ConnId),
-    Following(ConnId),
+    Streaming(ConnId),
 }
 
 /// A handshake command whose reply is outstanding.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Line {
+enum PendingReply {
     Auth,
     Replconf,
 }
@@ -149,21 +149,21 @@ enum Line {
 const RETRY: Span = Span::secs(1);
 /// The first retry delay after an established link drops: a killed primary may have restarted
 /// immediately. The delay doubles up to [`RETRY`].
-const SOON: Span = Span::millis(100);
+const FIRST_RETRY: Span = Span::millis(100);
 /// The maximum retry delay while full resyncs are declined.
-const LONGEST: Span = Span::secs(16);
+const MAX_DECLINE_DELAY: Span = Span::secs(16);
 /// The interval between keepalives (ACKs or newlines).
-const ALIVE: Span = Span::secs(1);
+const KEEPALIVE_PERIOD: Span = Span::secs(1);
 /// The ACK interval after a snapshot, until the stream starts. Redis starts the stream on an ACK
 /// but ignores ACKs until its RDB child has exited. Until then, the writes that it acknowledges to
 /// clients are not replicated.
-const INSIST: Span = Span::millis(50);
+const FAST_ACK_PERIOD: Span = Span::millis(50);
 /// How long the short ACK interval lasts: the primary may have nothing to send.
-const INSIST_FOR: Span = Span::secs(3);
+const FAST_ACK_DURATION: Span = Span::secs(3);
 /// The word that a Holdfast primary appends to `+FULLRESYNC` for a Holdfast replica.
-const OURS: &[u8] = b"holdfast";
+const HOLDFAST_MARKER: &[u8] = b"holdfast";
 /// Prefix of the capability that reports the replica's replication ID and offset before PSYNC.
-const PLACE: &str = "at:";
+const OFFSET_CAPA_PREFIX: &str = "at:";
 /// The length limit of a handshake line.
 const LINE_MAX: usize = 1024;
 
@@ -172,26 +172,26 @@ impl Link {
     pub fn new(target: Target, now: Instant, tokens: u64) -> Self {
         Link {
             target,
-            state: State::Resting { until: now },
-            heard: now,
+            state: State::Backoff { until: now },
+            last_io: now,
             down_since: Some(now),
             newline: now,
             acked: now,
-            owed: Owed::default(),
+            owed: PendingFack::default(),
             unseen: None,
             tokens,
-            met: false,
-            progress: Progress::default(),
+            has_synced: false,
+            progress: TransferProgress::default(),
             holdfast: false,
-            reserve: RETRY,
-            pause: RETRY,
+            decline_delay: RETRY,
+            retry_delay: RETRY,
             loading: false,
         }
     }
 
     /// Treats the primary as a new one, whose data replaces the replica's.
     pub fn forget_primary(&mut self) {
-        self.met = false;
+        self.has_synced = false;
     }
 
     /// Returns the primary's address.
@@ -202,19 +202,19 @@ impl Link {
     /// The connection, if there is one.
     pub fn conn(&self) -> Option<ConnId> {
         match &self.state {
-            State::Resting { .. } | State::Reaching(_) => None,
-            State::Greeting(conn)
-            | State::Introducing { conn, .. }
-            | State::Asking(conn)
+            State::Backoff { .. } | State::Connecting(_) => None,
+            State::AwaitPong(conn)
+            | State::AwaitReplconf { conn, .. }
+            | State::AwaitPsync(conn)
             | State::Receiving(conn, _)
             | State::Loading(conn)
-            | State::Following(conn) => Some(*conn),
+            | State::Streaming(conn) => Some(*conn),
         }
     }
 
     /// Whether the stream is being applied.
-    pub fn is_following(&self) -> bool {
-        matches!(self.state, State::Following(_))
+    pub fn is_streaming(&self) -> bool {
+        matches!(self.state, State::Streaming(_))
     }
 
     /// Whether a snapshot is being received or loaded.
@@ -223,41 +223,41 @@ impl Link {
     }
 
     /// Returns the progress of the snapshot transfer, if one is running.
-    pub fn progress(&self) -> Option<Progress> {
+    pub fn progress(&self) -> Option<TransferProgress> {
         matches!(self.state, State::Receiving(..)).then_some(self.progress)
     }
 
     /// Whether this process has replicated from this primary.
-    pub fn has_met(&self) -> bool {
-        self.met
+    pub fn has_synced(&self) -> bool {
+        self.has_synced
     }
 
     /// Whether the reply to PSYNC is outstanding.
-    pub fn is_asking(&self) -> bool {
-        matches!(self.state, State::Asking(_))
+    pub fn awaits_psync_reply(&self) -> bool {
+        matches!(self.state, State::AwaitPsync(_))
     }
 
     /// Returns the state as ROLE reports it.
     pub fn state_name(&self) -> &'static str {
         match &self.state {
-            State::Resting { .. } => "connect",
-            State::Reaching(reach) if reach.is_resolving() => "connect",
-            State::Reaching(_) => "connecting",
-            State::Greeting(_) | State::Introducing { .. } | State::Asking(_) => "handshake",
+            State::Backoff { .. } => "connect",
+            State::Connecting(reach) if reach.is_resolving() => "connect",
+            State::Connecting(_) => "connecting",
+            State::AwaitPong(_) | State::AwaitReplconf { .. } | State::AwaitPsync(_) => "handshake",
             State::Receiving(..) | State::Loading(_) => "sync",
-            State::Following(_) => "connected",
+            State::Streaming(_) => "connected",
         }
     }
 
     /// Records that bytes of the replication stream were received.
-    pub fn hear(&mut self, now: Instant) {
-        self.heard = now;
+    pub fn record_io(&mut self, now: Instant) {
+        self.last_io = now;
         self.unseen = None;
     }
 
     /// Returns when the last byte was received.
-    pub fn heard(&self) -> Instant {
-        self.heard
+    pub fn last_io(&self) -> Instant {
+        self.last_io
     }
 
     /// Since when it has been down, if it is.
@@ -266,26 +266,32 @@ impl Link {
     }
 
     /// Returns the time by which [`Link::tick`] must be called.
-    pub fn deadline(&self, terms: &Terms) -> Instant {
+    pub fn deadline(&self, terms: &LinkOptions) -> Instant {
         match self.state {
-            State::Resting { until } => until,
-            State::Receiving(..) | State::Loading(_) => self.newline + ALIVE,
-            State::Following(_) => (self.heard + terms.timeout).min(self.acked + self.period()),
-            _ => self.heard + terms.timeout,
+            State::Backoff { until } => until,
+            State::Receiving(..) | State::Loading(_) => self.newline + KEEPALIVE_PERIOD,
+            State::Streaming(_) => (self.last_io + terms.timeout).min(self.acked + self.period()),
+            _ => self.last_io + terms.timeout,
         }
     }
 
     /// Runs the timers: reconnection, keepalives and `repl-timeout`. Returns true if the link timed
     /// out.
-    pub fn tick(&mut self, terms: &Terms, reached: Reached, now: Instant, out: &mut Out) -> bool {
-        if let State::Resting { until } = self.state {
+    pub fn tick(
+        &mut self,
+        terms: &LinkOptions,
+        reached: AckOffsets,
+        now: Instant,
+        out: &mut Out,
+    ) -> bool {
+        if let State::Backoff { until } = self.state {
             if until <= now {
                 self.attempt(terms.source, now, out);
             }
             return false;
         }
         if let State::Receiving(conn, _) | State::Loading(conn) = self.state
-            && now.since(self.newline) >= ALIVE
+            && now.since(self.newline) >= KEEPALIVE_PERIOD
         {
             self.newline = now;
             out.queue(conn, b"\n");
@@ -294,9 +300,9 @@ impl Link {
             self.acknowledge(reached, now, out);
         }
         // Time spent loading does not count against the primary.
-        let silent = now.since(self.heard) > terms.timeout;
+        let silent = now.since(self.last_io) > terms.timeout;
         if silent && !matches!(self.state, State::Loading(_)) {
-            let what = if self.is_following() {
+            let what = if self.is_streaming() {
                 "MASTER timeout: no data nor PING received..."
             } else {
                 "Timeout connecting to the MASTER..."
@@ -310,23 +316,23 @@ impl Link {
 
     /// The ACK interval on an idle link.
     fn period(&self) -> Span {
-        let insists = |since: Instant| self.acked.since(since) < INSIST_FOR;
-        if self.unseen.is_some_and(insists) { INSIST } else { ALIVE }
+        let insists = |since: Instant| self.acked.since(since) < FAST_ACK_DURATION;
+        if self.unseen.is_some_and(insists) { FAST_ACK_PERIOD } else { KEEPALIVE_PERIOD }
     }
 
     fn attempt(&mut self, source: Option<IpAddr>, now: Instant, out: &mut Out) {
         let Target { host, port } = &self.target;
         out.log(Level::Notice, format_args!("Connecting to MASTER {host}:{port}"));
-        self.heard = now;
+        self.last_io = now;
         self.tokens += 1;
-        let reach = Reach::begin(&self.target, source, Token(self.tokens), out);
-        self.state = State::Reaching(reach);
+        let reach = ConnectAttempt::begin(&self.target, source, Token(self.tokens), out);
+        self.state = State::Connecting(reach);
     }
 
     /// Returns the connection attempt in progress, if it has this token.
-    fn reaching(&mut self, token: Token) -> Option<&mut Reach> {
+    fn reaching(&mut self, token: Token) -> Option<&mut ConnectAttempt> {
         match &mut self.state {
-            State::Reaching(reach) if reach.token() == token => Some(reach),
+            State::Connecting(reach) if reach.token() == token => Some(reach),
             _ => None,
         }
     }
@@ -337,7 +343,7 @@ impl Link {
         if reach.resolved(addresses, out).is_err() {
             let host = &self.target.host;
             out.log(Level::Warning, format_args!("Unable to resolve MASTER '{host}'"));
-            self.rest(now);
+            self.schedule_retry(now);
         }
     }
 
@@ -346,7 +352,7 @@ impl Link {
         if self.reaching(token).is_some() {
             out.log(Level::Warning, format_args!("Error condition on socket for SYNC: {why}"));
             self.loading = false;
-            self.rest(now);
+            self.schedule_retry(now);
         }
     }
 
@@ -357,17 +363,17 @@ impl Link {
         }
         out.log(Level::Notice, format_args!("Non blocking connect for SYNC fired the event."));
         out.queue(conn, crate::PING);
-        self.heard = now;
-        self.state = State::Greeting(conn);
+        self.last_io = now;
+        self.state = State::AwaitPong(conn);
         true
     }
 
     /// Handles the end of the link's connection.
     pub fn closed(&mut self, now: Instant, out: &mut Out) {
-        if matches!(self.state, State::Following(_)) {
+        if matches!(self.state, State::Streaming(_)) {
             out.log(Level::Notice, format_args!("Connection with master lost."));
         }
-        self.rest(now);
+        self.schedule_retry(now);
     }
 
     /// Ends the connection and tries again later.
@@ -375,32 +381,32 @@ impl Link {
         if let Some(conn) = self.conn() {
             out.close(conn);
         }
-        self.rest(now);
+        self.schedule_retry(now);
     }
 
     /// Like [`Link::drop_link`], after declining a full resync. Backs off exponentially, because a
     /// retry is unlikely to differ and each one is costly for the primary.
     pub fn decline(&mut self, now: Instant, out: &mut Out) {
-        self.drop_for(self.reserve, now, out);
-        self.reserve = Span(self.reserve.0 * 2).min(LONGEST);
+        self.drop_for(self.decline_delay, now, out);
+        self.decline_delay = Span(self.decline_delay.0 * 2).min(MAX_DECLINE_DELAY);
     }
 
     /// As [`Link::drop_link`], with the next attempt after `pause`.
     pub fn drop_for(&mut self, pause: Span, now: Instant, out: &mut Out) {
         self.drop_link(now, out);
-        self.state = State::Resting { until: now + pause };
+        self.state = State::Backoff { until: now + pause };
     }
 
-    fn rest(&mut self, now: Instant) {
+    fn schedule_retry(&mut self, now: Instant) {
         self.down_since.get_or_insert(now);
-        self.state = State::Resting { until: now + self.pause };
-        self.pause = Span(self.pause.0 * 2).min(RETRY);
+        self.state = State::Backoff { until: now + self.retry_delay };
+        self.retry_delay = Span(self.retry_delay.0 * 2).min(RETRY);
     }
 
     /// Retries immediately and resets the backoff, in case that attempt is slightly too early.
-    pub fn hurry(&mut self, now: Instant) {
-        self.pause = SOON;
-        if let State::Resting { until } = &mut self.state {
+    pub fn retry_now(&mut self, now: Instant) {
+        self.retry_delay = FIRST_RETRY;
+        if let State::Backoff { until } = &mut self.state {
             *until = now;
         }
     }
@@ -408,42 +414,42 @@ impl Link {
     /// Starts streaming after the snapshot has been loaded.
     pub fn loaded(&mut self, position: u64, now: Instant, out: &mut Out) {
         if let State::Loading(conn) = self.state {
-            self.follow(conn, now);
+            self.start_streaming(conn, now);
             self.unseen = Some(now).filter(|_| !self.holdfast);
             // The AOF does not contain this dataset yet.
-            self.acknowledge(Reached { applied: position, synced: None }, now, out);
+            self.acknowledge(AckOffsets { applied: position, fsynced: None }, now, out);
             out.act(Action::ResumeReads { conn });
         }
     }
 
-    fn follow(&mut self, conn: ConnId, now: Instant) {
-        self.heard = now;
+    fn start_streaming(&mut self, conn: ConnId, now: Instant) {
+        self.last_io = now;
         self.down_since = None;
-        self.met = true;
+        self.has_synced = true;
         self.loading = false;
-        self.reserve = RETRY;
-        self.pause = SOON;
-        self.owed = Owed::default();
-        self.state = State::Following(conn);
+        self.decline_delay = RETRY;
+        self.retry_delay = FIRST_RETRY;
+        self.owed = PendingFack::default();
+        self.state = State::Streaming(conn);
     }
 
     /// Records a `REPLCONF GETACK` from the primary.
-    pub fn asked(&mut self) {
-        self.owed.ask();
+    pub fn on_getack(&mut self) {
+        self.owed.on_getack();
     }
 
     /// At the end of an event-loop iteration, sends an ACK if commands were `applied`, or if the
     /// primary sent GETACK and the fsynced offset has advanced.
-    pub fn report(&mut self, reached: Reached, applied: bool, now: Instant, out: &mut Out) {
+    pub fn report(&mut self, reached: AckOffsets, applied: bool, now: Instant, out: &mut Out) {
         if applied || self.owed.is_due(reached) {
             self.acknowledge(reached, now, out);
         }
     }
 
-    fn acknowledge(&mut self, reached: Reached, now: Instant, out: &mut Out) {
-        if let State::Following(conn) = self.state {
+    fn acknowledge(&mut self, reached: AckOffsets, now: Instant, out: &mut Out) {
+        if let State::Streaming(conn) = self.state {
             self.acked = now;
-            self.owed.tell(reached);
+            self.owed.record_sent(reached);
             out.queue(conn, &reached.acknowledgement());
         }
     }
@@ -453,55 +459,55 @@ impl Link {
     pub fn received<'b>(
         &mut self,
         bytes: &'b [u8],
-        terms: &Terms,
+        terms: &LinkOptions,
         at: Option<(ReplicationId, u64)>,
         now: Instant,
         out: &mut Out,
-    ) -> (usize, Notice<'b>) {
-        self.heard = now;
+    ) -> (usize, LinkEvent<'b>) {
+        self.last_io = now;
         if let State::Receiving(conn, receive) = &mut self.state {
             let (taken, part) = receive.step(bytes);
             match (&part, &*receive) {
-                (Part::Begun, Receive::Length(len)) => self.progress.total = Some(*len),
-                (Part::Bytes(bytes) | Part::Last(bytes), _) => {
+                (RdbPart::Begun, RdbFraming::Length(len)) => self.progress.total = Some(*len),
+                (RdbPart::Bytes(bytes) | RdbPart::Last(bytes), _) => {
                     self.progress.read += bytes.len() as u64;
                 }
                 _ => {}
             }
             let notice = match part {
-                Part::None => Notice::More,
-                Part::Begun => Notice::Again,
-                Part::Bytes(bytes) => Notice::Snapshot(bytes),
-                Part::Last(bytes) => {
+                RdbPart::None => LinkEvent::NeedMore,
+                RdbPart::Begun => LinkEvent::Again,
+                RdbPart::Bytes(bytes) => LinkEvent::Snapshot(bytes),
+                RdbPart::Last(bytes) => {
                     // The replication stream follows; leave it unread until the snapshot is loaded.
                     out.act(Action::PauseReads { conn: *conn });
                     self.state = State::Loading(*conn);
-                    Notice::SnapshotEnd(bytes)
+                    LinkEvent::SnapshotEnd(bytes)
                 }
-                Part::Bad => self.bad("Bad protocol from MASTER, no bulk header", now, out),
+                RdbPart::Bad => self.bad("Bad protocol from MASTER, no bulk header", now, out),
             };
             return (taken, notice);
         }
         if matches!(self.state, State::Loading(_)) {
-            return (0, Notice::More);
+            return (0, LinkEvent::NeedMore);
         }
         match client::line(bytes, LINE_MAX) {
             Ok(Some((line, taken))) => (taken, self.line(line, terms, at, now, out)),
-            Ok(None) => (0, Notice::More),
-            Err(Endless) => (0, self.bad("MASTER sent an overlong handshake line", now, out)),
+            Ok(None) => (0, LinkEvent::NeedMore),
+            Err(LineTooLong) => (0, self.bad("MASTER sent an overlong handshake line", now, out)),
         }
     }
 
     fn line<'b>(
         &mut self,
         line: &[u8],
-        terms: &Terms,
+        terms: &LinkOptions,
         at: Option<(ReplicationId, u64)>,
         now: Instant,
         out: &mut Out,
-    ) -> Notice<'b> {
+    ) -> LinkEvent<'b> {
         match &mut self.state {
-            State::Greeting(conn) => {
+            State::AwaitPong(conn) => {
                 let conn = *conn;
                 // A primary that is still loading needs the replica's offset from the handshake
                 // too.
@@ -520,38 +526,44 @@ impl Link {
                     Level::Notice,
                     format_args!("Master replied to PING, replication can continue..."),
                 );
-                let awaited = introduce(conn, terms, at, out);
-                self.state = State::Introducing { conn, awaited };
-                Notice::Again
+                let awaited = send_handshake(conn, terms, at, out);
+                self.state = State::AwaitReplconf { conn, awaited };
+                LinkEvent::Again
             }
-            State::Introducing { conn, awaited } => {
+            State::AwaitReplconf { conn, awaited } => {
                 let conn = *conn;
                 // A recovering primary only guesses that its replica has a password.
-                let required = awaited.first() == Some(&Line::Auth) && !terms.returned;
+                let required = awaited.first() == Some(&PendingReply::Auth) && !terms.recovering;
                 if line.first() == Some(&b'-') && required {
                     return self.refused("Unable to AUTH to MASTER", line, now, out);
                 }
                 // An old primary may not know a REPLCONF; it still can replicate.
                 awaited.remove(0);
                 if awaited.is_empty() {
-                    ask(conn, at, terms.failover, out);
-                    self.state = State::Asking(conn);
+                    send_psync(conn, at, terms.failover, out);
+                    self.state = State::AwaitPsync(conn);
                 }
-                Notice::Again
+                LinkEvent::Again
             }
-            State::Asking(_) if line.is_empty() => Notice::Again,
-            State::Asking(conn) => {
+            State::AwaitPsync(_) if line.is_empty() => LinkEvent::Again,
+            State::AwaitPsync(conn) => {
                 let conn = *conn;
                 self.answer(conn, line, now, out)
             }
-            _ => Notice::More,
+            _ => LinkEvent::NeedMore,
         }
     }
 
     /// Handles the primary's reply to PSYNC.
-    fn answer<'b>(&mut self, conn: ConnId, line: &[u8], now: Instant, out: &mut Out) -> Notice<'b> {
+    fn answer<'b>(
+        &mut self,
+        conn: ConnId,
+        line: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> LinkEvent<'b> {
         if let Some(loss) = parse_loss(line) {
-            return Notice::Lost(loss);
+            return LinkEvent::Lost(loss);
         }
         let mut words = line.split(|byte| *byte == b' ');
         match words.next() {
@@ -562,14 +574,20 @@ impl Link {
                     return self.refused("Master replied with wrong +FULLRESYNC", line, now, out);
                 };
                 out.log(Level::Notice, format_args!("Full resync from master: {id}:{position}"));
-                let holdfast = words.next() == Some(OURS);
+                let holdfast = words.next() == Some(HOLDFAST_MARKER);
                 let began = words.next().and_then(wire::number::parse_u64);
                 let checked = words.next() == Some(b"checked");
                 self.holdfast = holdfast;
                 self.newline = now;
-                self.progress = Progress::default();
-                self.state = State::Receiving(conn, Receive::Header);
-                Notice::Full(Offer { id, position, holdfast, began, checked })
+                self.progress = TransferProgress::default();
+                self.state = State::Receiving(conn, RdbFraming::Header);
+                LinkEvent::Full(FullResync {
+                    id,
+                    offset: position,
+                    holdfast,
+                    start_offset: began,
+                    checked,
+                })
             }
             Some(b"+CONTINUE") => {
                 out.log(
@@ -578,78 +596,84 @@ impl Link {
                         "Successful partial resynchronization with master; no dataset reload needed"
                     ),
                 );
-                self.follow(conn, now);
-                Notice::Continue(words.next().and_then(ReplicationId::parse))
+                self.start_streaming(conn, now);
+                LinkEvent::Continue(words.next().and_then(ReplicationId::parse))
             }
             _ => {
                 // A restarted primary may have waited only for this handshake, and holds back its
                 // writes until a replica has reconnected.
                 if line.starts_with(b"-LOADING") && !core::mem::replace(&mut self.loading, true) {
-                    self.pause = SOON;
+                    self.retry_delay = FIRST_RETRY;
                 }
                 let primary = line.starts_with(b"-ERR PSYNC FAILOVER can't be sent to a master");
                 self.refused("Master is currently unable to PSYNC", line, now, out);
-                Notice::Rejected(primary)
+                LinkEvent::Rejected(primary)
             }
         }
     }
 
-    fn refused<'b>(&mut self, what: &str, line: &[u8], now: Instant, out: &mut Out) -> Notice<'b> {
+    fn refused<'b>(
+        &mut self,
+        what: &str,
+        line: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) -> LinkEvent<'b> {
         let line = String::from_utf8_lossy(line).to_string();
         self.bad(&format!("{what}: {line}"), now, out)
     }
 
-    fn bad<'b>(&mut self, what: &str, now: Instant, out: &mut Out) -> Notice<'b> {
+    fn bad<'b>(&mut self, what: &str, now: Instant, out: &mut Out) -> LinkEvent<'b> {
         out.log(Level::Warning, format_args!("{what}"));
         self.drop_link(now, out);
-        Notice::Down
+        LinkEvent::Down
     }
 }
 
 /// Parses the capability in which a Holdfast replica reports its replication ID and offset.
-pub(crate) fn read_place(word: &[u8]) -> Option<(ReplicationId, u64)> {
-    let (id, position) = word.strip_prefix(PLACE.as_bytes())?.split_at_checked(40)?;
+pub(crate) fn parse_offset_capa(word: &[u8]) -> Option<(ReplicationId, u64)> {
+    let (id, position) = word.strip_prefix(OFFSET_CAPA_PREFIX.as_bytes())?.split_at_checked(40)?;
     let position = wire::number::parse_u64(position.strip_prefix(b":")?)?;
     Some((ReplicationId::parse(id)?, position))
 }
 
 /// Sends AUTH and REPLCONF. Returns the replies to expect.
-fn introduce(
+fn send_handshake(
     conn: ConnId,
-    terms: &Terms,
+    terms: &LinkOptions,
     at: Option<(ReplicationId, u64)>,
     out: &mut Out,
-) -> Vec<Line> {
+) -> Vec<PendingReply> {
     let (mut request, mut awaited) = (Vec::new(), Vec::new());
     if let Some(password) = &terms.password {
         let credentials = Credentials { user: terms.user.clone(), password: password.clone() };
         credentials.encode(&mut request);
-        awaited.push(Line::Auth);
+        awaited.push(PendingReply::Auth);
     }
     encode(&["REPLCONF", "listening-port", &terms.port.to_string()], &mut request);
-    awaited.push(Line::Replconf);
+    awaited.push(PendingReply::Replconf);
     if let Some(ip) = &terms.announce_ip {
         encode(&["REPLCONF", "ip-address", ip], &mut request);
-        awaited.push(Line::Replconf);
+        awaited.push(PendingReply::Replconf);
     }
     // In a request of its own: a server closes the connection of an unauthenticated client that
     // sends more than ten words, and the replica would never read NOAUTH.
     if let Some(claim) = terms.claim {
         encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
-        awaited.push(Line::Replconf);
+        awaited.push(PendingReply::Replconf);
     }
     // Servers ignore capabilities that they do not know.
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
-    let place = at.map(|(id, position)| format!("{PLACE}{id}:{position}"));
+    let place = at.map(|(id, position)| format!("{OFFSET_CAPA_PREFIX}{id}:{position}"));
     words.extend(place.iter().flat_map(|place| ["capa", place.as_str()]));
-    words.extend(terms.returned.then_some(["capa", "returned"]).into_iter().flatten());
+    words.extend(terms.recovering.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
-    awaited.push(Line::Replconf);
+    awaited.push(PendingReply::Replconf);
     out.queue(conn, &request);
     awaited
 }
 
-fn ask(conn: ConnId, at: Option<(ReplicationId, u64)>, failover: bool, out: &mut Out) {
+fn send_psync(conn: ConnId, at: Option<(ReplicationId, u64)>, failover: bool, out: &mut Out) {
     let mut request = Vec::new();
     match at {
         Some((id, position)) => {

@@ -1,9 +1,9 @@
 //! The primary's side of replication: the state and offsets of each replica, and sending the
 //! replication stream to them.
 
-use crate::backlog::{Backlog, Piece};
-use crate::claim::Claim;
-use crate::identity::{Identity, ReplicationId};
+use crate::backlog::{Backlog, BacklogSlice};
+use crate::data_report::Claim;
+use crate::replication_id::{ReplicationId, ReplicationIds};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -12,18 +12,18 @@ use machine::{ConnId, Instant, Out, Span};
 use wire::number;
 
 /// The limit on bytes queued on a replica's connection.
-const AHEAD: usize = 1 << 20;
+const MAX_QUEUED: usize = 1 << 20;
 
 /// The maximum length of a host name in bytes.
-const LONGEST_NAME: usize = 255;
+const MAX_HOST_LEN: usize = 255;
 
 /// What a primary knows of one replica.
 #[derive(Clone, Debug)]
 pub struct Replica {
     /// Its synchronization state.
-    pub stage: Stage,
+    pub stage: ReplicaState,
     /// What it reported in the handshake.
-    pub says: Introduction,
+    pub handshake: Handshake,
     /// It can be sent a snapshot of unknown length, ended by a mark.
     pub eof: bool,
     /// It understands a changed replication id in `+CONTINUE`.
@@ -31,21 +31,21 @@ pub struct Replica {
     /// It is a Holdfast node.
     pub holdfast: bool,
     /// The offset of the next byte to send.
-    pub position: u64,
+    pub offset: u64,
     /// The offset that it has acknowledged as applied.
     pub acked: u64,
     /// The offset that it has acknowledged as fsynced, or `None` if it has no AOF.
-    pub synced: Option<u64>,
+    pub fsynced: Option<u64>,
     /// When it last sent an ACK or consumed part of its snapshot.
-    pub heard: Instant,
+    pub last_seen: Instant,
     /// When it sent PSYNC or SYNC.
-    pub asked: Instant,
+    pub sync_requested_at: Instant,
     /// It wants a snapshot and no stream.
     pub snapshot_only: bool,
     /// It wants a snapshot without keys: for the functions, or for the stream alone.
     pub keyless: bool,
     /// It used SYNC, so it never sends ACKs.
-    pub mute: bool,
+    pub pre_psync: bool,
     /// It sent no claim, and may hold writes that this primary lost in a restart.
     pub ahead: bool,
     /// Snapshot bytes queued on its connection at the last check.
@@ -54,56 +54,59 @@ pub struct Replica {
 
 /// What a replica reports with REPLCONF before PSYNC.
 #[derive(Clone, Debug, Default)]
-pub struct Introduction {
+pub struct Handshake {
     /// The port it listens on.
     pub port: u16,
     /// The address that it announced, if any.
     pub ip: Option<String>,
     /// The replication ID and offset of its data.
-    pub place: Option<(ReplicationId, u64)>,
+    pub data_offset: Option<(ReplicationId, u64)>,
     /// It is a restarted primary that copies lost writes from this node.
-    pub returned: bool,
+    pub recovering: bool,
     /// What a Holdfast replica reports about its data; older versions report only `place`.
     pub claim: Option<Claim>,
 }
 
 /// The synchronization state of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Stage {
+pub enum ReplicaState {
     /// It has sent REPLCONF but not PSYNC.
-    Introduced,
+    Handshake,
     /// It waits for a snapshot to begin.
-    Waiting,
+    WaitBgsaveStart,
     /// Its snapshot is being written to a file.
-    Promised,
+    WaitBgsaveEnd,
     /// It is being sent a file.
-    File,
+    SendFile,
     /// It is receiving a diskless transfer.
-    Snapshot,
+    SendDiskless,
     /// The snapshot has been sent; its first acknowledgement starts the stream.
     Loading,
     /// It receives the replication stream.
     Online,
 }
 
-impl Stage {
+impl ReplicaState {
     /// Returns the state as INFO reports it.
     pub const fn name(self) -> &'static str {
         match self {
-            Stage::Introduced | Stage::Waiting | Stage::Promised | Stage::Snapshot => "wait_bgsave",
-            Stage::File => "send_bulk",
-            Stage::Loading | Stage::Online => "online",
+            ReplicaState::Handshake
+            | ReplicaState::WaitBgsaveStart
+            | ReplicaState::WaitBgsaveEnd
+            | ReplicaState::SendDiskless => "wait_bgsave",
+            ReplicaState::SendFile => "send_bulk",
+            ReplicaState::Loading | ReplicaState::Online => "online",
         }
     }
 }
 
 /// The reply to REPLCONF.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum ReplconfReply {
     /// `+OK`.
     Ok,
     /// Nothing is sent back.
-    Silence,
+    NoReply,
     /// Reply to GETACK with `REPLCONF ACK`.
     Acknowledge,
     /// An error of this text.
@@ -112,7 +115,7 @@ pub enum Answer {
 
 /// The outcome of PSYNC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum PsyncDecision {
     /// Partial resync.
     Continue,
     /// Full resync.
@@ -130,29 +133,29 @@ pub struct Replicas {
 impl Replicas {
     /// Handles the arguments of REPLCONF. Unknown capabilities are ignored, because they may come
     /// from a newer replica.
-    pub fn replconf(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) -> Answer {
+    pub fn replconf(&mut self, conn: ConnId, words: &[&[u8]], now: Instant) -> ReplconfReply {
         if !words.len().is_multiple_of(2) {
-            return Answer::Error("ERR syntax error".into());
+            return ReplconfReply::Error("ERR syntax error".into());
         }
         for (at, pair) in words.chunks_exact(2).enumerate() {
             let (word, value) = (pair[0], pair[1]);
             match word.to_ascii_lowercase().as_slice() {
                 b"ack" => {
                     self.acknowledge(conn, &words[2 * at + 1..], now);
-                    return Answer::Silence;
+                    return ReplconfReply::NoReply;
                 }
-                b"getack" => return Answer::Acknowledge,
+                b"getack" => return ReplconfReply::Acknowledge,
                 word => {
-                    if let Err(error) = self.introduce(conn, word, value, now) {
-                        return Answer::Error(error);
+                    if let Err(error) = self.set_option(conn, word, value, now) {
+                        return ReplconfReply::Error(error);
                     }
                 }
             }
         }
-        Answer::Ok
+        ReplconfReply::Ok
     }
 
-    fn introduce(
+    fn set_option(
         &mut self,
         conn: ConnId,
         word: &[u8],
@@ -163,26 +166,28 @@ impl Replicas {
         let replica = self.by_conn.entry(conn).or_insert_with(|| Replica::new(now));
         match word {
             b"listening-port" => {
-                replica.says.port = number::parse_i64(value)
+                replica.handshake.port = number::parse_i64(value)
                     .and_then(|port| u16::try_from(port).ok())
                     .ok_or(NUMBER)?;
             }
-            b"ip-address" if value.len() > LONGEST_NAME => {
+            b"ip-address" if value.len() > MAX_HOST_LEN => {
                 let len = value.len();
                 return Err(format!(
                     "ERR REPLCONF ip-address provided by replica instance is too long: {len} bytes"
                 ));
             }
-            b"ip-address" => replica.says.ip = Some(String::from_utf8_lossy(value).into_owned()),
+            b"ip-address" => {
+                replica.handshake.ip = Some(String::from_utf8_lossy(value).into_owned())
+            }
             b"capa" => match value.to_ascii_lowercase().as_slice() {
                 b"eof" => replica.eof = true,
                 b"psync2" => replica.psync2 = true,
                 b"holdfast" => replica.holdfast = true,
-                b"returned" => replica.says.returned = true,
+                b"returned" => replica.handshake.recovering = true,
                 word => {
-                    let place = crate::link::read_place(word);
-                    replica.says.place = place.or(replica.says.place);
-                    replica.says.claim = Claim::parse(word).or(replica.says.claim);
+                    let place = crate::link::parse_offset_capa(word);
+                    replica.handshake.data_offset = place.or(replica.handshake.data_offset);
+                    replica.handshake.claim = Claim::parse(word).or(replica.handshake.claim);
                 }
             },
             b"rdb-only" => match number::parse_i64(value).ok_or(NUMBER)? {
@@ -215,17 +220,17 @@ impl Replicas {
         else {
             return;
         };
-        replica.heard = now;
+        replica.last_seen = now;
         replica.acked = replica.acked.max(position);
-        replica.synced = match words {
+        replica.fsynced = match words {
             [_, word, synced, ..] if word.eq_ignore_ascii_case(b"fack") => {
                 // Valkey reports 0 while its AOF does not contain the dataset yet.
                 number::parse_u64(synced).filter(|synced| *synced > 0 || replica.holdfast)
             }
             _ => None,
         };
-        if replica.stage == Stage::Loading {
-            replica.stage = Stage::Online;
+        if replica.stage == ReplicaState::Loading {
+            replica.stage = ReplicaState::Online;
             self.joined |= replica.holdfast;
         }
     }
@@ -236,24 +241,24 @@ impl Replicas {
         &mut self,
         conn: ConnId,
         asked: Option<(ReplicationId, u64)>,
-        identity: &Identity,
+        identity: &ReplicationIds,
         backlog: &Backlog,
         now: Instant,
-    ) -> Verdict {
+    ) -> PsyncDecision {
         let replica = self.by_conn.entry(conn).or_insert_with(|| Replica::new(now));
-        replica.heard = now;
-        replica.asked = now;
+        replica.last_seen = now;
+        replica.sync_requested_at = now;
         match asked {
-            Some((id, position)) if identity.shares(id, position) && backlog.holds(position) => {
-                replica.stage = Stage::Online;
-                replica.position = position;
+            Some((id, position)) if identity.shares(id, position) && backlog.contains(position) => {
+                replica.stage = ReplicaState::Online;
+                replica.offset = position;
                 replica.acked = position;
                 self.joined |= replica.holdfast;
-                Verdict::Continue
+                PsyncDecision::Continue
             }
             _ => {
-                replica.stage = Stage::Waiting;
-                Verdict::Full
+                replica.stage = ReplicaState::WaitBgsaveStart;
+                PsyncDecision::Full
             }
         }
     }
@@ -261,10 +266,10 @@ impl Replicas {
     /// Handles SYNC: the snapshot is sent without `+FULLRESYNC`, and the replica never sends ACKs.
     pub fn sync(&mut self, conn: ConnId, now: Instant) {
         let replica = self.by_conn.entry(conn).or_insert_with(|| Replica::new(now));
-        replica.heard = now;
-        replica.asked = now;
-        replica.mute = true;
-        replica.stage = Stage::Waiting;
+        replica.last_seen = now;
+        replica.sync_requested_at = now;
+        replica.pre_psync = true;
+        replica.stage = ReplicaState::WaitBgsaveStart;
     }
 
     /// Whether a Holdfast replica has come online since the last call.
@@ -281,11 +286,11 @@ impl Replicas {
 
     /// The replicas that wait for a snapshot.
     pub fn waiting(&self) -> Vec<ConnId> {
-        self.at(Stage::Waiting)
+        self.in_state(ReplicaState::WaitBgsaveStart)
     }
 
     /// Returns the replicas in the given state.
-    pub fn at(&self, stage: Stage) -> Vec<ConnId> {
+    pub fn in_state(&self, stage: ReplicaState) -> Vec<ConnId> {
         let of = |(conn, replica): (&ConnId, &Replica)| (replica.stage == stage).then_some(*conn);
         self.by_conn.iter().filter_map(of).collect()
     }
@@ -294,16 +299,17 @@ impl Replicas {
     /// is set and otherwise diskless.
     pub fn snapshot_began(&mut self, conn: ConnId, position: u64, file: bool) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
-            replica.stage = if file { Stage::Promised } else { Stage::Snapshot };
-            replica.position = position;
+            replica.stage =
+                if file { ReplicaState::WaitBgsaveEnd } else { ReplicaState::SendDiskless };
+            replica.offset = position;
         }
     }
 
     /// Records that a replica's RDB file is complete and its transfer has started.
     pub fn file_began(&mut self, conn: ConnId, now: Instant) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
-            replica.stage = Stage::File;
-            replica.heard = now;
+            replica.stage = ReplicaState::SendFile;
+            replica.last_seen = now;
         }
     }
 
@@ -311,8 +317,8 @@ impl Replicas {
     /// mark (`marked`), the stream starts only after the replica's first ACK.
     pub fn snapshot_sent(&mut self, conn: ConnId, marked: bool, now: Instant) {
         if let Some(replica) = self.by_conn.get_mut(&conn) {
-            replica.stage = if marked { Stage::Loading } else { Stage::Online };
-            replica.heard = now;
+            replica.stage = if marked { ReplicaState::Loading } else { ReplicaState::Online };
+            replica.last_seen = now;
             self.joined |= !marked && replica.holdfast;
         }
     }
@@ -320,81 +326,89 @@ impl Replicas {
     /// Queues the replication stream for each online replica, up to the queue limit.
     pub fn feed(&mut self, backlog: &Backlog, out: &mut Out) {
         for (conn, replica) in &mut self.by_conn {
-            if replica.stage != Stage::Online {
+            if replica.stage != ReplicaState::Online {
                 continue;
             }
             // A replica that keeps up gets everything now, before any client gets its reply.
             let is_backed_up = out.queued(*conn) > 0;
-            while out.queued(*conn) < AHEAD
-                && let Some(piece) = backlog.at(replica.position)
+            while out.queued(*conn) < MAX_QUEUED
+                && let Some(piece) = backlog.at(replica.offset)
             {
                 // A copy would only sit in the queue, and a mostly copied chunk would stay alive
                 // for its remainder. Wait until the chunk is full or the queue has drained.
-                if matches!(piece, Piece::Fresh(_)) && is_backed_up {
+                if matches!(piece, BacklogSlice::Fresh(_)) && is_backed_up {
                     break;
                 }
-                replica.position += piece.len() as u64;
+                replica.offset += piece.len() as u64;
                 match piece {
-                    Piece::Shared(bytes, range) => out.chunk(*conn, bytes, range),
-                    Piece::Fresh(bytes) => out.queue(*conn, bytes),
+                    BacklogSlice::Shared(bytes, range) => out.queue_shared(*conn, bytes, range),
+                    BacklogSlice::Fresh(bytes) => out.queue(*conn, bytes),
                 }
             }
-            if replica.position < backlog.end() {
-                out.tell_drained(*conn);
+            if replica.offset < backlog.end() {
+                out.notify_when_drained(*conn);
             }
         }
     }
 
     /// Returns the lowest offset that any replica still needs.
-    pub fn needed(&self) -> Option<u64> {
-        let needs = |stage| !matches!(stage, Stage::Introduced | Stage::Waiting);
-        self.by_conn.values().filter(|r| needs(r.stage)).map(|r| r.position).min()
+    pub fn min_needed_offset(&self) -> Option<u64> {
+        let needs =
+            |stage| !matches!(stage, ReplicaState::Handshake | ReplicaState::WaitBgsaveStart);
+        self.by_conn.values().filter(|r| needs(r.stage)).map(|r| r.offset).min()
     }
 
     /// Counts the replicas that have acknowledged the offset.
-    pub fn acknowledged(&self, position: u64) -> usize {
+    pub fn count_acked(&self, position: u64) -> usize {
         self.online().filter(|replica| replica.acked >= position).count()
     }
 
     /// Counts the online replicas that have fsynced the offset, or all of them for `None`.
-    pub fn synced(&self, position: Option<u64>) -> usize {
-        let has = |replica: &&Replica| position.is_none_or(|at| replica.synced >= Some(at));
+    pub fn count_fsynced(&self, position: Option<u64>) -> usize {
+        let has = |replica: &&Replica| position.is_none_or(|at| replica.fsynced >= Some(at));
         self.online().filter(has).count()
     }
 
     /// Counts the online replicas whose last ACK is at most `lag` seconds old.
-    pub fn good(&self, lag: u64, now: Instant) -> usize {
-        let seconds = |replica: &Replica| now.since(replica.heard).as_millis() / 1000;
+    pub fn count_good(&self, lag: u64, now: Instant) -> usize {
+        let seconds = |replica: &Replica| now.since(replica.last_seen).as_millis() / 1000;
         self.online().filter(|replica| seconds(replica) <= lag).count()
     }
 
     fn online(&self) -> impl Iterator<Item = &Replica> {
-        self.by_conn.values().filter(|replica| replica.stage == Stage::Online)
+        self.by_conn.values().filter(|replica| replica.stage == ReplicaState::Online)
     }
 
     /// Returns the replicas that have neither sent an ACK nor consumed snapshot data within
     /// `timeout`.
-    pub fn silent(&mut self, timeout: Span, now: Instant, out: &Out) -> Vec<ConnId> {
+    pub fn timed_out(&mut self, timeout: Span, now: Instant, out: &Out) -> Vec<ConnId> {
         for (conn, replica) in &mut self.by_conn {
             let queued = out.queued(*conn);
-            let sent = matches!(replica.stage, Stage::Snapshot | Stage::File);
+            let sent = matches!(replica.stage, ReplicaState::SendDiskless | ReplicaState::SendFile);
             if sent && (queued == 0 || queued != replica.queued) {
                 replica.queued = queued;
-                replica.heard = now;
+                replica.last_seen = now;
             }
         }
-        let timed = |stage| !matches!(stage, Stage::Introduced | Stage::Waiting | Stage::Promised);
+        let timed = |stage| {
+            !matches!(
+                stage,
+                ReplicaState::Handshake
+                    | ReplicaState::WaitBgsaveStart
+                    | ReplicaState::WaitBgsaveEnd
+            )
+        };
         self.by_conn
             .iter()
-            .filter(|(_, r)| timed(r.stage) && now.since(r.heard) > timeout)
-            .filter(|(_, r)| !(r.mute && r.stage == Stage::Online))
+            .filter(|(_, r)| timed(r.stage) && now.since(r.last_seen) > timeout)
+            .filter(|(_, r)| !(r.pre_psync && r.stage == ReplicaState::Online))
             .map(|(conn, _)| *conn)
             .collect()
     }
 
     /// Removes a closed connection. Returns whether it had sent PSYNC or SYNC.
     pub fn remove(&mut self, conn: ConnId) -> bool {
-        self.by_conn.remove(&conn).is_some_and(|replica| replica.stage != Stage::Introduced)
+        self.by_conn.remove(&conn).is_some_and(|replica| replica.stage != ReplicaState::Handshake)
     }
 
     /// A replica by its connection.
@@ -406,7 +420,7 @@ impl Replicas {
     pub fn iter(&self) -> impl Iterator<Item = (ConnId, &Replica)> {
         self.by_conn
             .iter()
-            .filter(|(_, replica)| replica.stage != Stage::Introduced)
+            .filter(|(_, replica)| replica.stage != ReplicaState::Handshake)
             .map(|(conn, replica)| (*conn, replica))
     }
 
@@ -419,19 +433,19 @@ impl Replicas {
 impl Replica {
     fn new(now: Instant) -> Self {
         Replica {
-            stage: Stage::Introduced,
-            says: Introduction::default(),
+            stage: ReplicaState::Handshake,
+            handshake: Handshake::default(),
             eof: false,
             psync2: false,
             holdfast: false,
-            position: 0,
+            offset: 0,
             acked: 0,
-            synced: None,
-            heard: now,
-            asked: now,
+            fsynced: None,
+            last_seen: now,
+            sync_requested_at: now,
             snapshot_only: false,
             keyless: false,
-            mute: false,
+            pre_psync: false,
             ahead: false,
             queued: 0,
         }

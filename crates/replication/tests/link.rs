@@ -1,7 +1,7 @@
 //! The replica's link until its primary has answered PSYNC: what it says to whom, and what it logs.
 
 use machine::{Action, ConnId, Instant, NetError, Out, Span, Stopwatch, Token};
-use replication::{Link, Notice, Reached, ReplicationId, Target, Terms};
+use replication::{AckOffsets, Link, LinkEvent, LinkOptions, ReplicationId, Target};
 use std::net::{IpAddr, Ipv4Addr};
 
 const CONN: ConnId = ConnId(7);
@@ -11,17 +11,17 @@ const ID: &str = "0123456789012345678901234567890123456789";
 /// A link, and the world it is in.
 struct Bench {
     link: Link,
-    terms: Terms,
+    terms: LinkOptions,
     at: Option<(ReplicationId, u64)>,
     now: Instant,
     out: Out,
 }
 
 impl Bench {
-    fn new(host: &str, terms: Terms) -> Self {
+    fn new(host: &str, terms: LinkOptions) -> Self {
         let now = Instant::default() + Span::secs(100);
         let target = Target { host: host.into(), port: 6379 };
-        let terms = Terms { port: 7000, timeout: Span::secs(60), ..terms };
+        let terms = LinkOptions { port: 7000, timeout: Span::secs(60), ..terms };
         let out = Out::new(Stopwatch::Virtual(0));
         Bench { link: Link::new(target, now, 40), terms, at: None, now, out }
     }
@@ -29,7 +29,7 @@ impl Bench {
     /// Time passes; whether the link was given up.
     fn pass(&mut self, span: Span) -> bool {
         self.now = self.now + span;
-        self.link.tick(&self.terms, Reached::default(), self.now, &mut self.out)
+        self.link.tick(&self.terms, AckOffsets::default(), self.now, &mut self.out)
     }
 
     fn connect(&mut self, token: u64) -> bool {
@@ -52,8 +52,8 @@ impl Bench {
             let (taken, notice) =
                 self.link.received(rest, &self.terms, self.at, self.now, &mut self.out);
             done += taken;
-            if notice != Notice::Again {
-                return (done, notice != Notice::Down);
+            if notice != LinkEvent::Again {
+                return (done, notice != LinkEvent::Down);
             }
         }
     }
@@ -96,14 +96,14 @@ fn show(action: &Action) -> String {
 
 #[test]
 fn a_primary_is_looked_up_greeted_and_asked() {
-    let terms = Terms {
+    let terms = LinkOptions {
         source: Some(PRIMARY),
         announce_ip: Some("10.0.0.9".into()),
         user: Some(b"joe".to_vec()),
         password: Some(b"secret".to_vec()),
-        returned: true,
+        recovering: true,
         failover: true,
-        ..Terms::default()
+        ..LinkOptions::default()
     };
     let mut b = Bench::new("db.example", terms);
     b.at = ReplicationId::parse(ID.as_bytes()).map(|id| (id, 41));
@@ -130,23 +130,25 @@ fn a_primary_is_looked_up_greeted_and_asked() {
     ];
     assert_eq!(b.told(), introduction);
     assert_eq!(b.hear(b"+OK\r\n-ERR what?\r\n+OK\n"), (21, true));
-    assert!(b.told().is_empty() && !b.link.is_asking());
+    assert!(b.told().is_empty() && !b.link.awaits_psync_reply());
     assert_eq!(b.hear(b"+OK\r\n"), (5, true));
     let question = [
         format!("Trying a partial resynchronization (request {ID}:42)."),
         format!("> PSYNC {ID} 42 FAILOVER"),
     ];
     assert_eq!(b.told(), question);
-    assert!(b.link.is_asking());
+    assert!(b.link.awaits_psync_reply());
     assert_eq!(b.hear(b"\n\n+CONTINUE\r\n*1"), (13, true));
-    assert!(b.link.is_following());
+    assert!(b.link.is_streaming());
 }
 
 #[test]
 fn an_address_needs_no_look_up_and_a_password_no_name() {
     for (host, to) in [("10.0.0.1", "10.0.0.1:6379"), ("::1", "[::1]:6379")] {
-        let mut b =
-            Bench::new(host, Terms { password: Some(b"secret".to_vec()), ..Terms::default() });
+        let mut b = Bench::new(
+            host,
+            LinkOptions { password: Some(b"secret".to_vec()), ..LinkOptions::default() },
+        );
         b.pass(Span::millis(0));
         let connects = format!("41: connect {to} from None");
         assert_eq!(b.told(), [format!("Connecting to MASTER {host}:6379"), connects]);
@@ -158,7 +160,7 @@ fn an_address_needs_no_look_up_and_a_password_no_name() {
 
 #[test]
 fn who_cannot_be_reached_is_tried_again() {
-    let mut b = Bench::new("db.example", Terms::default());
+    let mut b = Bench::new("db.example", LinkOptions::default());
     b.pass(Span::millis(0));
     b.told();
     b.resolve(41, &[]);
@@ -194,8 +196,10 @@ fn who_answers_nonsense_is_left() {
         ),
     ];
     for (answers, complaint) in answers {
-        let mut b =
-            Bench::new("10.0.0.1", Terms { password: Some(b"x".to_vec()), ..Terms::default() });
+        let mut b = Bench::new(
+            "10.0.0.1",
+            LinkOptions { password: Some(b"x".to_vec()), ..LinkOptions::default() },
+        );
         b.pass(Span::millis(0));
         b.connect(41);
         for answer in answers {
@@ -206,7 +210,7 @@ fn who_answers_nonsense_is_left() {
         assert_eq!((b.link.state_name(), b.link.conn()), ("connect", None));
     }
     // As long as a line may be, and the beginning of the next.
-    let mut b = Bench::new("10.0.0.1", Terms::default());
+    let mut b = Bench::new("10.0.0.1", LinkOptions::default());
     b.pass(Span::millis(0));
     b.connect(41);
     assert_eq!(b.hear(&[b'+'; 1024]), (0, true));

@@ -13,13 +13,15 @@
 #![no_std]
 #![forbid(unsafe_code)]
 
+mod recovery;
 mod replica;
-mod start;
-mod wait;
+mod startup;
 
-pub use replica::{Holding, Late, Loss, Relation, Retained, is_source, late_replica, loss};
-pub use start::{Files, Shutdown, Start, classify};
-pub use wait::{STANDALONE_WAIT_MS, Situation, Step, next_step};
+pub use recovery::{RecoveryState, STANDALONE_WAIT_MS, Step, next_step};
+pub use replica::{
+    LateReplicaAction, Loss, Relation, ReplicaData, Retained, is_source, late_replica, loss,
+};
+pub use startup::{Files, Shutdown, StartupData, classify};
 
 /// How a node is deployed. A server does not know whether Sentinels monitor it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

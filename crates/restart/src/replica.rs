@@ -22,7 +22,7 @@ pub enum Relation {
 
 /// A summary of a replica's data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Holding {
+pub struct ReplicaData {
     /// How it is related to the primary.
     pub relation: Relation,
     /// The replication offset of its last write. Heartbeats move the offset but are no loss.
@@ -73,7 +73,7 @@ impl Loss {
 
 /// The action for a replica that needs a full resync from a primary that is already serving.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Late {
+pub enum LateReplicaAction {
     /// It resyncs.
     Resync,
     /// It saves its data to a separate RDB file, and then resyncs.
@@ -94,7 +94,7 @@ pub fn is_source(relation: Relation, shares_history: Option<bool>) -> bool {
 }
 
 /// Whether a replica holds writes that its primary lost in a restart.
-pub fn loss(retained: Retained, primary_has_keys: bool, replica: Holding) -> Option<Loss> {
+pub fn loss(retained: Retained, primary_has_keys: bool, replica: ReplicaData) -> Option<Loss> {
     let newer = match retained {
         Retained::Nothing | Retained::Unknown => replica.has_keys,
         Retained::UpTo(offset) => replica.last_write > offset,
@@ -105,20 +105,20 @@ pub fn loss(retained: Retained, primary_has_keys: bool, replica: Holding) -> Opt
 
 /// Decides for a replica that holds lost writes and arrives after the primary's recovery. No
 /// outcome rolls the primary back.
-pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> Late {
+pub fn late_replica(mode: Mode, relation: Relation, loss: Loss) -> LateReplicaAction {
     match (relation, mode, loss) {
-        (Relation::Accepting | Relation::Leftover | Relation::New, ..) => Late::Resync,
-        (_, Mode::Cluster, _) => Late::SaveAndResync,
-        (Relation::Live, ..) | (_, _, Loss::Empty) => Late::Refuse,
+        (Relation::Accepting | Relation::Leftover | Relation::New, ..) => LateReplicaAction::Resync,
+        (_, Mode::Cluster, _) => LateReplicaAction::SaveAndResync,
+        (Relation::Live, ..) | (_, _, Loss::Empty) => LateReplicaAction::Refuse,
         // Both nodes started from files, and the primary's file is authoritative.
-        (Relation::Unverified | Relation::Stored, _, Loss::Behind) => Late::Resync,
+        (Relation::Unverified | Relation::Stored, _, Loss::Behind) => LateReplicaAction::Resync,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Late::{Refuse, Resync, SaveAndResync};
+    use LateReplicaAction::{Refuse, Resync, SaveAndResync};
     use Relation::{Accepting, Leftover, Live, New, Stored, Unverified};
 
     const RELATIONS: [Relation; 5] = [Accepting, New, Unverified, Stored, Live];
@@ -141,13 +141,13 @@ mod tests {
 
     #[test]
     fn only_writes_beyond_the_primarys_offset_are_lost() {
-        let replica = Holding { relation: Live, last_write: 100, has_keys: true };
+        let replica = ReplicaData { relation: Live, last_write: 100, has_keys: true };
         assert_eq!(loss(Retained::UpTo(100), false, replica), None);
         assert_eq!(loss(Retained::UpTo(99), true, replica), Some(Loss::Behind));
         assert_eq!(loss(Retained::UpTo(99), false, replica), Some(Loss::Empty));
         assert_eq!(loss(Retained::Unknown, true, replica), Some(Loss::Behind));
         assert_eq!(loss(Retained::Nothing, true, replica), Some(Loss::Empty));
-        assert_eq!(loss(Retained::Nothing, true, Holding { has_keys: false, ..replica }), None);
+        assert_eq!(loss(Retained::Nothing, true, ReplicaData { has_keys: false, ..replica }), None);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! The scripting engine: sets up the Luau VM, and compiles and runs scripts.
 
 use crate::Outcome;
-use crate::host::{Host, Passed};
-use crate::library::{self, plain, reword};
-use crate::raw::{self, Ending, Given, Runner, Shared};
+use crate::host::{Host, Propagation};
+use crate::library::{self, error_message, reword};
+use crate::raw::{self, ResultWriter, Runner, ScriptArgs, Shared};
 use crate::source;
 use machine::Level;
 use mlua::chunk::Compiler;
@@ -15,7 +15,7 @@ use std::rc::Rc;
 use wire::reply::{Protocol, Reply};
 
 /// Memory limit of the VM in bytes, shared by all its scripts.
-pub(crate) const MEMORY: usize = 1 << 30;
+pub(crate) const MAX_MEMORY: usize = 1 << 30;
 
 /// A sandboxed Luau VM that runs one script at a time. The field order is the required drop order.
 pub struct Engine {
@@ -23,7 +23,7 @@ pub struct Engine {
     pub(crate) lua: Lua,
     pub(crate) shared: Rc<Shared>,
     /// The protocol that the running script has selected with `redis.setresp`.
-    spoken: Rc<Cell<Protocol>>,
+    protocol: Rc<Cell<Protocol>>,
     pub(crate) compiler: Compiler,
     /// It runs functions, which receive keys and arguments as parameters instead of globals.
     functions: bool,
@@ -83,12 +83,12 @@ impl Engine {
         let metatable = lua.create_table()?;
         metatable.set("__index", missing)?;
         hidden.set_metatable(Some(metatable))?;
-        lock(&globals)?;
+        make_readonly(&globals)?;
         if let Some(strings) = lua.type_metatable::<LuaString>() {
-            lock(&strings)?;
+            make_readonly(&strings)?;
         }
         globals.set_safeenv(true);
-        lua.set_memory_limit(MEMORY)?;
+        lua.set_memory_limit(MAX_MEMORY)?;
         let compiler = Compiler::new()
             .set_optimization_level(1)
             .set_debug_level(1)
@@ -96,7 +96,7 @@ impl Engine {
             .set_disabled_builtins(["string.sub", "string.byte"])
             // Their fields are looked up each time.
             .set_mutable_globals(["KEYS", "ARGV"]);
-        Ok(Engine { runner, lua, shared, spoken, compiler, functions: false })
+        Ok(Engine { runner, lua, shared, protocol: spoken, compiler, functions: false })
     }
 
     /// Compiles a script, or returns the compiler's error message.
@@ -104,12 +104,12 @@ impl Engine {
         let compiler = self.compiler.clone();
         let source = (text, "@user_script");
         let function = source::compile(&self.lua, source, |chunk| chunk.set_compiler(compiler))?;
-        raw::hold(&self.lua, &function).map(Script).map_err(|error| plain(&error))
+        raw::registry_ref(&self.lua, &function).map(Script).map_err(|error| error_message(&error))
     }
 
     /// Frees a compiled script.
     pub fn forget(&mut self, script: Script) {
-        raw::let_go(&self.lua, script.0);
+        raw::registry_unref(&self.lua, script.0);
     }
 
     /// Starts a script. Its reply is written when it finishes.
@@ -120,29 +120,29 @@ impl Engine {
         host: &mut dyn Host,
         reply: &mut Reply<'_>,
     ) -> Outcome {
-        self.spoken.set(Protocol::Resp2);
-        self.shared.pace.set_killed(None);
-        let given = Given { keys: call.keys, args: call.args, global: !self.functions };
+        self.protocol.set(Protocol::Resp2);
+        self.shared.budget.set_killed(None);
+        let given = ScriptArgs { keys: call.keys, args: call.args, global: !self.functions };
         self.run(Some((script.0, given)), call.name, host, reply)
     }
 
     /// Resumes the paused script.
-    pub fn go_on(&mut self, name: &str, host: &mut dyn Host, reply: &mut Reply<'_>) -> Outcome {
+    pub fn resume(&mut self, name: &str, host: &mut dyn Host, reply: &mut Reply<'_>) -> Outcome {
         self.run(None, name, host, reply)
     }
 
     fn run(
         &mut self,
-        begins: Option<(i32, Given<'_>)>,
+        begins: Option<(i32, ScriptArgs<'_>)>,
         name: &str,
         host: &mut dyn Host,
         reply: &mut Reply<'_>,
     ) -> Outcome {
-        self.shared.pace.begin();
-        let Engine { runner, lua, shared, spoken, .. } = self;
-        let mut ending = Ending { name, spoken, reply };
+        self.shared.budget.begin();
+        let Engine { runner, lua, shared, protocol: spoken, .. } = self;
+        let mut ending = ResultWriter { name, protocol: spoken, reply };
         let outcome = shared.lend(host, || runner.run(lua, begins, &mut ending));
-        if outcome != Outcome::Paused && lua.used_memory() > MEMORY / 2 {
+        if outcome != Outcome::Paused && lua.used_memory() > MAX_MEMORY / 2 {
             // Free memory for the next script. Whatever is still referenced stays.
             drop(lua.gc_collect());
         }
@@ -151,7 +151,7 @@ impl Engine {
 
     /// Makes the paused script fail when it is resumed, even if it catches errors.
     pub fn kill(&mut self) {
-        self.shared.pace.set_killed(Some(match self.functions {
+        self.shared.budget.set_killed(Some(match self.functions {
             true => "Script killed by user with FUNCTION KILL...",
             false => "Script killed by user with SCRIPT KILL...",
         }));
@@ -169,7 +169,7 @@ impl Engine {
 }
 
 /// Makes a table, and all tables reachable from it, read-only.
-fn lock(table: &Table) -> Result<()> {
+fn make_readonly(table: &Table) -> Result<()> {
     if table.is_readonly() {
         return Ok(());
     }
@@ -181,10 +181,10 @@ fn lock(table: &Table) -> Result<()> {
         if let Value::Table(inner) = value
             && !given
         {
-            lock(&inner)?;
+            make_readonly(&inner)?;
         }
     }
-    table.metatable().map_or(Ok(()), |metatable| lock(&metatable))
+    table.metatable().map_or(Ok(()), |metatable| make_readonly(&metatable))
 }
 
 /// Builds the `redis` table, without the functions that the prelude adds.
@@ -210,27 +210,28 @@ fn constants(lua: &Lua, version: &str, shared: &Shared) -> Result<Table> {
 /// Builds the table of native helper functions for the prelude.
 fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result<Table> {
     let native = lua.create_table()?;
-    let text = |_: &Lua, error: Value| Ok(error.as_error().map(plain));
+    let text = |_: &Lua, error: Value| Ok(error.as_error().map(error_message));
     native.set("plain", lua.create_function(text)?)?;
     let words = |_: &Lua, text: LuaString| Ok(text.to_str().ok().and_then(|text| reword(&text)));
     native.set("reword", lua.create_function(words)?)?;
     let sha1hex = |_: &Lua, text: LuaString| Ok(digest(&text.as_bytes()));
     native.set("sha1hex", lua.create_function(sha1hex)?)?;
-    let error_text = |lua: &Lua, text: LuaString| lua.create_string(coded(&text.as_bytes()));
+    let error_text =
+        |lua: &Lua, text: LuaString| lua.create_string(with_error_code(&text.as_bytes()));
     native.set("error_text", lua.create_function(error_text)?)?;
     let state = shared.clone();
-    native.set("paused", lua.create_function(move |_, ()| Ok(state.pace.is_paused()))?)?;
+    native.set("paused", lua.create_function(move |_, ()| Ok(state.budget.is_paused()))?)?;
     let state = shared.clone();
     let pin = move |_: &Lua, change: i32| {
-        state.pace.pin(change);
+        state.budget.pin(change);
         Ok(())
     };
     native.set("pin", lua.create_function(pin)?)?;
     let state = shared.clone();
     let log = move |_: &Lua, (level, text): (usize, LuaString)| {
-        state.pace.charge();
+        state.budget.charge();
         let level = [Level::Debug, Level::Verbose, Level::Notice, Level::Warning][level.min(3)];
-        state.ask(|host| host.log(level, &text.as_bytes()));
+        state.with_host(|host| host.log(level, &text.as_bytes()));
         Ok(())
     };
     native.set("log", lua.create_function(log)?)?;
@@ -238,13 +239,13 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
     let setresp = move |_: &Lua, version: u8| {
         let protocol = if version == 3 { Protocol::Resp3 } else { Protocol::Resp2 };
         spoken.set(protocol);
-        state.ask(|host| host.set_protocol(protocol));
+        state.with_host(|host| host.set_protocol(protocol));
         Ok(())
     };
     native.set("setresp", lua.create_function(setresp)?)?;
     let state = shared.clone();
     let set_repl = move |_: &Lua, (file, replicas): (bool, bool)| {
-        state.ask(|host| host.set_passed(Passed { file, replicas }));
+        state.with_host(|host| host.set_propagation(Propagation { aof: file, replicas }));
         Ok(())
     };
     native.set("set_repl", lua.create_function(set_repl)?)?;
@@ -252,7 +253,7 @@ fn native(lua: &Lua, shared: &Rc<Shared>, spoken: &Rc<Cell<Protocol>>) -> Result
     let may_run = move |_: &Lua, words: Vec<LuaString>| {
         let words: Vec<_> = words.iter().map(LuaString::as_bytes).collect();
         let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
-        Ok(state.ask(|host| host.may_run(&words)).flatten())
+        Ok(state.with_host(|host| host.may_run(&words)).flatten())
     };
     native.set("may_run", lua.create_function(may_run)?)?;
     Ok(native)
@@ -269,7 +270,7 @@ pub fn digest(text: &[u8]) -> String {
 }
 
 /// Normalizes an error message: strips a leading `-`, and prefixes `ERR` if it is a single word.
-fn coded(text: &[u8]) -> Vec<u8> {
+fn with_error_code(text: &[u8]) -> Vec<u8> {
     let text = text.strip_prefix(b"-").unwrap_or(text);
     let (code, rest) = match text.iter().position(|byte| *byte == b' ') {
         Some(space) => text.split_at(space + 1),

@@ -6,9 +6,9 @@
 //! fast as scripts.
 
 use crate::engine::{Engine, Script};
-use crate::library::plain;
+use crate::library::error_message;
 use crate::raw::{self, Shared};
-use crate::{Flags, Host, Passed};
+use crate::{Flags, Host, Propagation};
 use machine::Level;
 use mlua::{Function as LuaFunction, Lua, LuaString, Result, Table, Value};
 use std::cell::RefCell;
@@ -18,7 +18,7 @@ use wire::reply::Protocol;
 use wire::words;
 
 /// The members of `redis` available during loading, in addition to `register_function`.
-const OFFERED: [&str; 7] = [
+const LOAD_TIME_MEMBERS: [&str; 7] = [
     "log",
     "LOG_DEBUG",
     "LOG_VERBOSE",
@@ -46,7 +46,7 @@ pub struct Function {
 
 /// A library's shebang line, such as `#!lua name=shop`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Title {
+pub struct LibraryHeader {
     /// The library's name.
     pub name: String,
     /// The line's length without its line break.
@@ -54,7 +54,7 @@ pub struct Title {
 }
 
 /// Parses a library's shebang line.
-pub fn title(text: &[u8]) -> std::result::Result<Title, String> {
+pub fn library_header(text: &[u8]) -> std::result::Result<LibraryHeader, String> {
     if !text.starts_with(b"#!") {
         return Err("Missing library metadata".into());
     }
@@ -79,7 +79,7 @@ pub fn title(text: &[u8]) -> std::result::Result<Title, String> {
     if !engine.eq_ignore_ascii_case(b"lua") {
         return Err(format!("Engine '{}' not found", String::from_utf8_lossy(engine)));
     }
-    Ok(Title { name, len })
+    Ok(LibraryHeader { name, len })
 }
 
 /// Returns the name if it is valid for a library or function.
@@ -111,14 +111,14 @@ impl Engine {
         let loaded = self.run_library(text, &registered, log);
         // Later calls through a saved reference to `register_function` fail.
         let functions = registered.take().unwrap_or_default().functions;
-        loaded.unwrap_or_else(|error| Err(plain(&error)))?;
+        loaded.unwrap_or_else(|error| Err(error_message(&error)))?;
         let mut kept = Vec::with_capacity(functions.len());
         for (mut function, callback) in functions {
-            match raw::hold(&self.lua, &callback) {
+            match raw::registry_ref(&self.lua, &callback) {
                 Ok(number) => function.script = Script(number),
                 Err(error) => {
                     self.unload(kept);
-                    return Err(plain(&error));
+                    return Err(error_message(&error));
                 }
             }
             kept.push(function);
@@ -141,7 +141,7 @@ impl Engine {
         log: &mut dyn FnMut(Level, &[u8]),
     ) -> Result<std::result::Result<(), String>> {
         // The setup code below also counts against the budget.
-        self.shared.pace.begin_loading();
+        self.shared.budget.begin_loading();
         let lua = &self.lua;
         let globals = lua.create_table()?;
         globals.set_metatable(lua.globals().metatable())?;
@@ -156,7 +156,7 @@ impl Engine {
         let source = lua.load(include_str!("register.luau")).set_name("=redis");
         let (register, run): (LuaFunction, LuaFunction) =
             source.call(register(lua, registered, &self.shared)?)?;
-        globals.raw_set("redis", offered(lua, register)?)?;
+        globals.raw_set("redis", load_time_api(lua, register)?)?;
         globals.set_readonly(true);
         let why: Option<LuaString> = self.shared.lend(&mut Log(log), || run.call(library))?;
         if let Some(why) = why {
@@ -174,10 +174,10 @@ impl Engine {
 }
 
 /// Builds the `redis` table that is available during loading.
-fn offered(lua: &Lua, register: LuaFunction) -> Result<Table> {
+fn load_time_api(lua: &Lua, register: LuaFunction) -> Result<Table> {
     let redis = lua.create_table()?;
     let scripts: Table = lua.globals().raw_get("redis")?;
-    for name in OFFERED {
+    for name in LOAD_TIME_MEMBERS {
         redis.raw_set(name, scripts.raw_get::<Value>(name)?)?;
     }
     redis.raw_set("register_function", register)?;
@@ -191,7 +191,7 @@ fn register(lua: &Lua, registered: &Registered, shared: &Rc<Shared>) -> Result<L
     type Given = (LuaString, LuaFunction, Option<LuaString>, Vec<LuaString>);
     let (registered, shared) = (registered.clone(), shared.clone());
     lua.create_function(move |_, (name, callback, description, names): Given| {
-        shared.pace.charge();
+        shared.budget.charge();
         let mut registered = registered.borrow_mut();
         let Some(register) = registered.as_mut() else {
             return Ok(Some("redis.register_function can only be called on FUNCTION LOAD command"));
@@ -221,7 +221,7 @@ impl Host for Log<'_> {
 
     fn set_protocol(&mut self, _: Protocol) {}
 
-    fn set_passed(&mut self, _: Passed) {}
+    fn set_propagation(&mut self, _: Propagation) {}
 
     fn may_run(&mut self, _: &[&[u8]]) -> Option<bool> {
         None

@@ -13,7 +13,7 @@ pub trait Host {
     fn set_protocol(&mut self, protocol: Protocol);
 
     /// Sets where later writes are propagated (`redis.set_repl`).
-    fn set_passed(&mut self, passed: Passed);
+    fn set_propagation(&mut self, passed: Propagation);
 
     /// Returns whether the script's user may run a command, or `None` if the command is unknown.
     fn may_run(&mut self, args: &[&[u8]]) -> Option<bool>;
@@ -24,9 +24,9 @@ pub trait Host {
 
 /// Where a script's writes are propagated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Passed {
+pub struct Propagation {
     /// The append-only file.
-    pub file: bool,
+    pub aof: bool,
     /// Replicas.
     pub replicas: bool,
 }

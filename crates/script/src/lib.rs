@@ -15,7 +15,7 @@ mod source;
 mod translate;
 
 pub use engine::{Call, Engine, Script, digest};
-pub use functions::{Function, Title, title};
-pub use host::{Host, Passed};
+pub use functions::{Function, LibraryHeader, library_header};
+pub use host::{Host, Propagation};
 pub use raw::Outcome;
 pub use shebang::{Flags, Header, header};

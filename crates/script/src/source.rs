@@ -1,6 +1,6 @@
 //! Compiles the text of a script, of a library or of `loadstring`.
 
-use crate::library::plain;
+use crate::library::error_message;
 use crate::translate::{SyntaxError, translate};
 use mlua::chunk::{Chunk, ChunkMode};
 use mlua::{Function, Lua};
@@ -18,7 +18,7 @@ pub(crate) fn compile(
         prepare(lua.load(text).set_name(name).set_mode(ChunkMode::Text)).into_function()
     };
     match translate(text) {
-        Ok(translated) => load(&translated).map_err(|error| plain(&error)),
+        Ok(translated) => load(&translated).map_err(|error| error_message(&error)),
         Err(SyntaxError { line, message }) => {
             // Luau would take a zero byte for the end of the text.
             let function = if text.contains(&0) { None } else { load(text).ok() };

@@ -1,7 +1,7 @@
 //! Libraries load and functions run as on Redis 7.0, whose answers these are.
 
 use machine::Level;
-use script::{Call, Engine, Function, Host, Outcome, Passed, title};
+use script::{Call, Engine, Function, Host, Outcome, Propagation, library_header};
 use wire::reply::{Protocol, Reply};
 
 /// A server whose commands all answer `PONG`.
@@ -14,7 +14,7 @@ impl Host for Pong {
 
     fn set_protocol(&mut self, _: Protocol) {}
 
-    fn set_passed(&mut self, _: Passed) {}
+    fn set_propagation(&mut self, _: Propagation) {}
 
     fn may_run(&mut self, _: &[&[u8]]) -> Option<bool> {
         None
@@ -33,7 +33,7 @@ fn call(engine: &mut Engine, function: &Function, keys: &[&[u8]], args: &[&[u8]]
     let call = Call { name: &function.name, keys, args };
     let mut outcome = engine.start(&function.script, call, &mut Pong, &mut reply);
     while outcome == Outcome::Paused {
-        outcome = engine.go_on(&function.name, &mut Pong, &mut reply);
+        outcome = engine.resume(&function.name, &mut Pong, &mut reply);
     }
     String::from_utf8_lossy(&buffer).replace("\r\n", " ").trim_end().to_owned()
 }
@@ -54,13 +54,13 @@ fn a_first_line_names_the_library() {
         ("#!py name=a\n", "Engine 'py' not found"),
     ];
     for (text, error) in cases {
-        assert_eq!(title(text.as_bytes()).unwrap_err(), error, "{text}");
+        assert_eq!(library_header(text.as_bytes()).unwrap_err(), error, "{text}");
     }
     for name in ["a-b", "", "\"a b\""] {
         let text = format!("#!lua name={name}\n");
-        assert!(title(text.as_bytes()).unwrap_err().starts_with("Library names can only"));
+        assert!(library_header(text.as_bytes()).unwrap_err().starts_with("Library names can only"));
     }
-    let title = title(b"#!LUA NAME=\"shop_1\"\nreturn").unwrap();
+    let title = library_header(b"#!LUA NAME=\"shop_1\"\nreturn").unwrap();
     assert_eq!((title.name.as_str(), title.len), ("shop_1", 19));
 }
 
@@ -212,7 +212,7 @@ fn a_function_is_killed_in_its_own_words() {
     let call = Call { name: "f", keys: &[], args: &[] };
     assert_eq!(engine.start(&function.script, call, &mut Pong, &mut reply), Outcome::Paused);
     engine.kill();
-    assert_ne!(engine.go_on("f", &mut Pong, &mut reply), Outcome::Paused);
+    assert_ne!(engine.resume("f", &mut Pong, &mut reply), Outcome::Paused);
     let text = String::from_utf8(buffer).unwrap();
     assert!(text.starts_with("-ERR Script killed by user with FUNCTION KILL..."), "{text}");
     // Libraries load after it.

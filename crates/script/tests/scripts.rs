@@ -1,7 +1,7 @@
 //! Scripts run as on Redis 7.0, whose replies these are.
 
 use machine::Level;
-use script::{Call, Engine, Host, Outcome, Passed, digest};
+use script::{Call, Engine, Host, Outcome, Propagation, digest};
 use wire::reply::{Protocol, Reply};
 
 /// A server with one command that gives back its arguments, and some with replies of each kind.
@@ -36,7 +36,7 @@ impl Host for Echo {
         self.protocol = protocol;
     }
 
-    fn set_passed(&mut self, _: Passed) {}
+    fn set_propagation(&mut self, _: Propagation) {}
 
     fn may_run(&mut self, args: &[&[u8]]) -> Option<bool> {
         (args[0] == b"echo").then_some(true)
@@ -56,7 +56,7 @@ fn run_for(engine: &mut Engine, text: &str, protocol: Protocol) -> String {
             let (mut host, mut reply) = (Echo::default(), Reply::new(&mut buffer, protocol));
             let mut outcome = engine.start(&script, call, &mut host, &mut reply);
             while outcome == Outcome::Paused {
-                outcome = engine.go_on(&name, &mut host, &mut reply);
+                outcome = engine.resume(&name, &mut host, &mut reply);
             }
             engine.forget(script);
         }
@@ -202,7 +202,7 @@ fn a_script_pauses_and_goes_on() {
         let mut pauses = 0;
         while outcome == Outcome::Paused {
             pauses += 1;
-            outcome = engine.go_on("x", &mut host, &mut reply_to);
+            outcome = engine.resume("x", &mut host, &mut reply_to);
         }
         let given = String::from_utf8(buffer).unwrap().replace("\r\n", " ");
         assert_eq!(given.trim_end(), reply);
@@ -224,9 +224,9 @@ fn a_killed_script_ends_whatever_it_catches() {
         let mut reply = Reply::new(&mut buffer, Protocol::Resp2);
         let call = Call { name: "x", keys: &[], args: &[] };
         assert_eq!(engine.start(&script, call, &mut host, &mut reply), Outcome::Paused);
-        assert_eq!(engine.go_on("x", &mut host, &mut reply), Outcome::Paused);
+        assert_eq!(engine.resume("x", &mut host, &mut reply), Outcome::Paused);
         engine.kill();
-        assert_ne!(engine.go_on("x", &mut host, &mut reply), Outcome::Paused, "{text}");
+        assert_ne!(engine.resume("x", &mut host, &mut reply), Outcome::Paused, "{text}");
         let text = String::from_utf8(buffer).unwrap();
         assert!(text.starts_with("-ERR Script killed by user with SCRIPT KILL..."), "{text}");
         // The next one runs.

@@ -25,13 +25,13 @@ impl Address {
     }
 
     /// Accepts a configured or reported host if it is an IP address, or `names` allows hostnames.
-    pub(crate) fn told(host: &str, port: u16, names: bool) -> Option<Self> {
+    pub(crate) fn accept(host: &str, port: u16, names: bool) -> Option<Self> {
         (names && !host.is_empty() || host.parse::<IpAddr>().is_ok())
             .then(|| Address::new(host, port))
     }
 
     /// Whether its host is a name.
-    pub(crate) fn is_named(&self) -> bool {
+    pub(crate) fn is_hostname(&self) -> bool {
         parse_ip(&self.host).is_none()
     }
 
@@ -47,13 +47,13 @@ impl Address {
     }
 
     /// The host to announce: the hostname if `names` is set or no IP address is known.
-    pub(crate) fn shown(&self, names: bool) -> &str {
+    pub(crate) fn announced_host(&self, names: bool) -> &str {
         if names || self.ip.is_empty() { &self.host } else { &self.ip }
     }
 
     /// Formats it as `host:port`, with brackets around an IPv6 address.
-    pub(crate) fn word(&self, names: bool) -> String {
-        let host = self.shown(names);
+    pub(crate) fn host_port(&self, names: bool) -> String {
+        let host = self.announced_host(names);
         match host.contains(':') {
             true => format!("[{host}]:{}", self.port),
             false => format!("{host}:{}", self.port),
@@ -69,14 +69,14 @@ mod tests {
     fn a_place_is_known_by_name_and_by_address() {
         let mut named = Address::new("db.example", 7000);
         assert_eq!(
-            (named.shown(false), named.word(true).as_str()),
+            (named.announced_host(false), named.host_port(true).as_str()),
             ("db.example", "db.example:7000")
         );
         named.ip = "10.0.0.1".into();
         assert!(named.is("DB.example", 7000) && named.is("10.0.0.1", 7000));
         assert!(!named.is("10.0.0.1", 7001) && !named.is("", 7000));
         assert!(named.is_same(&Address::new("10.0.0.1", 7000)));
-        assert_eq!(named.shown(false), "10.0.0.1");
-        assert_eq!(Address::new("::1", 7000).word(false), "[::1]:7000");
+        assert_eq!(named.announced_host(false), "10.0.0.1");
+        assert_eq!(Address::new("::1", 7000).host_port(false), "[::1]:7000");
     }
 }

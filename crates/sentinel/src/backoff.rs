@@ -5,7 +5,7 @@
 //! middle of a restart, so the wait must not outlast the reason for it: it is cut short when the
 //! primary has recovered, or when a replica becomes eligible after an attempt without one.
 
-use crate::failover::choose;
+use crate::failover::select_replica;
 use crate::group::Group;
 use crate::periods::Periods;
 use machine::{Instant, Level, Out, Span};
@@ -36,9 +36,9 @@ impl Group {
     /// Cuts the wait short if its reason has ended.
     pub(crate) fn review_backoff(&mut self, periods: &Periods, now: Instant) {
         let Some(attempt) = self.attempt.filter(|_| self.failover.is_none()) else { return };
-        let is_same_outage = self.primary.down.now.is_some_and(|since| since <= attempt.began);
-        let recovered = !is_same_outage && self.primary.link.well > attempt.began;
-        let has_replica = || attempt.lacked_replica && choose(self, periods, now).is_some();
+        let is_same_outage = self.primary.sdown.now.is_some_and(|since| since <= attempt.began);
+        let recovered = !is_same_outage && self.primary.link.last_ok_reply > attempt.began;
+        let has_replica = || attempt.lacked_replica && select_replica(self, periods, now).is_some();
         if attempt.released.is_none() && (recovered || has_replica()) {
             self.attempt = Some(Attempt { released: Some(now), ..attempt });
         }
@@ -47,7 +47,7 @@ impl Group {
     /// The earliest time for the next attempt. Logs a long wait once.
     pub(crate) fn next_attempt(&mut self, now: Instant, out: &mut Out) -> Instant {
         let Some(attempt) = &mut self.attempt else { return Instant(0) };
-        let next = attempt.jittered + Span(self.terms.failover_timeout.0.saturating_mul(2));
+        let next = attempt.jittered + Span(self.settings.failover_timeout.0.saturating_mul(2));
         if let Some(released) = attempt.released {
             return next.min(released.max(attempt.began + MIN_WAIT));
         }

@@ -52,7 +52,7 @@ impl Checks {
 
 impl Sentinel {
     /// Handles the result of a script check. Returns false if `ticket` does not belong to one.
-    pub(crate) fn looked(&mut self, ticket: Ticket, found: bool, out: &mut Out) -> bool {
+    pub(crate) fn script_checked(&mut self, ticket: Ticket, found: bool, out: &mut Out) -> bool {
         let all = &mut self.checks.all;
         let Some(index) = all.iter().position(|check| check.ticket == ticket) else { return false };
         let mut check = all.swap_remove(index);
@@ -82,7 +82,7 @@ impl Sentinel {
     /// Replies with an error to a request that waited for a check.
     pub(crate) fn refuse_checked(&mut self, conn: ConnId, error: &str, out: &mut Out) {
         let reply = format!("-{error}\r\n");
-        self.sessions.answer_late(conn, Awaited::Folder, reply.as_bytes(), out);
+        self.sessions.reply_deferred(conn, Awaited::Directory, reply.as_bytes(), out);
     }
 
     /// Replies OK to such a request, once its change is saved.
@@ -91,6 +91,6 @@ impl Sentinel {
             session.waiting.begin(Awaited::Rewrite);
         }
         self.state.hold(conn, b"+OK\r\n".to_vec(), true);
-        self.sessions.end_wait(conn, Awaited::Folder, out);
+        self.sessions.end_wait(conn, Awaited::Directory, out);
     }
 }

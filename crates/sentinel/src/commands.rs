@@ -1,14 +1,14 @@
 //! SENTINEL and its subcommands.
 
+use crate::clients::RequestContext;
 use crate::events::PRIMARY;
-use crate::failover::choose;
+use crate::failover::select_replica;
 use crate::group::{Group, Member};
-use crate::replies::show_periods;
+use crate::instance_fields::show_periods;
 use crate::scripts::State;
 use crate::sentinel::Sentinel;
-use crate::serve::Visit;
 use crate::settings::Simulated;
-use crate::vote::EPOCHS;
+use crate::vote::EPOCH_LIMIT;
 use front::Session;
 use machine::{Instant, Level, Out};
 use wire::command::CommandId;
@@ -29,7 +29,7 @@ impl Sentinel {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let (now, out) = (visit.now.mono, &mut *visit.out);
@@ -39,7 +39,7 @@ impl Sentinel {
             CommandId::SentinelMasters => {
                 reply.array(self.groups.len());
                 for group in self.groups.values() {
-                    self.show(group, &Member::Primary, now, &mut reply);
+                    self.write_server(group, &Member::Primary, now, &mut reply);
                 }
             }
             CommandId::SentinelInfoCache => self.info_cache(words, now, &mut reply),
@@ -51,7 +51,7 @@ impl Sentinel {
                 let names: Vec<String> = self.groups.keys().cloned().collect();
                 let mut reset = 0;
                 for name in names.iter().filter(|name| glob::matches(words[0], name.as_bytes())) {
-                    self.with(name, |sentinel, group| sentinel.reset(group, now, out));
+                    self.with_group(name, |sentinel, group| sentinel.reset(group, now, out));
                     reset += 1;
                 }
                 reply.integer(reset);
@@ -60,7 +60,7 @@ impl Sentinel {
                 Some(group) => {
                     let address = group.address();
                     reply.array(2);
-                    reply.bulk(address.shown(self.settings.announce_names).as_bytes());
+                    reply.bulk(address.announced_host(self.settings.announce_names).as_bytes());
                     reply.bulk(address.port.to_string().as_bytes());
                 }
                 None => reply.null_array(),
@@ -80,12 +80,12 @@ impl Sentinel {
                 Err(text) => reply.error(&text),
             },
             CommandId::SentinelSet => self.set(words, session, visit),
-            _ => self.about_group(id, words, now, &mut reply, out),
+            _ => self.group_subcommand(id, words, now, &mut reply, out),
         }
     }
 
     /// Runs a subcommand whose first argument is a group name.
-    fn about_group(
+    fn group_subcommand(
         &mut self,
         id: CommandId,
         words: &[&[u8]],
@@ -108,19 +108,19 @@ impl Sentinel {
             return reply.error(text);
         };
         match id {
-            CommandId::SentinelMaster => self.show(group, &Member::Primary, now, reply),
+            CommandId::SentinelMaster => self.write_server(group, &Member::Primary, now, reply),
             CommandId::SentinelReplicas | CommandId::SentinelSlaves => {
-                let shown = group.replicas.iter().filter(|(_, server)| server.says.announced);
+                let shown = group.replicas.iter().filter(|(_, server)| server.info.announced);
                 let shown: Vec<&String> = shown.map(|(word, _)| word).collect();
                 reply.array(shown.len());
                 for word in shown {
-                    self.show(group, &Member::Replica(word.clone()), now, reply);
+                    self.write_server(group, &Member::Replica(word.clone()), now, reply);
                 }
             }
             CommandId::SentinelSentinels => {
-                reply.array(group.fellows.len());
-                for (id, fellow) in &group.fellows {
-                    self.show_fellow((id, fellow), group, now, reply);
+                reply.array(group.peers.len());
+                for (id, fellow) in &group.peers {
+                    self.write_peer((id, fellow), group, now, reply);
                 }
             }
             CommandId::SentinelCkquorum => check_quorum(group, reply),
@@ -133,11 +133,11 @@ impl Sentinel {
     }
 
     fn fail_over(&mut self, name: &str, now: Instant, reply: &mut Reply<'_>, out: &mut Out) {
-        self.with(name, |sentinel, group| {
+        self.with_group(name, |sentinel, group| {
             if group.failover.is_some() {
                 return reply.error("INPROG Failover already in progress");
             }
-            if choose(group, &sentinel.periods, now).is_none() {
+            if select_replica(group, &sentinel.periods, now).is_none() {
                 return reply.error("NOGOODSLAVE No suitable replica to promote");
             }
             let text = format_args!("Executing user requested FAILOVER of '{name}'");
@@ -157,8 +157,8 @@ impl Sentinel {
     /// Disconnects from a group's servers, and from peers that share no other group.
     fn leave(&mut self, group: &mut Group, out: &mut Out) {
         self.forget_servers(group, out);
-        let fellows: Vec<String> = std::mem::take(&mut group.fellows).into_keys().collect();
-        self.leave_peers(&fellows, group, out);
+        let fellows: Vec<String> = std::mem::take(&mut group.peers).into_keys().collect();
+        self.drop_unused_peers(&fellows, group, out);
     }
 
     fn reset(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
@@ -179,26 +179,28 @@ impl Sentinel {
         out: &mut Out,
     ) {
         let [host, port, epoch, candidate] = words else { return };
-        let epoch = parse_u64(epoch).filter(|epoch| *epoch < EPOCHS);
+        let epoch = parse_u64(epoch).filter(|epoch| *epoch < EPOCH_LIMIT);
         let (Some(port), Some(epoch)) = (parse_i64(port), epoch) else {
             return reply.error("ERR value is not an integer or out of range");
         };
         let (host, candidate) = (word(host), word(candidate));
         if self.settings.resolve_names {
             // The other Sentinel repeats its question, and the name is known by then.
-            self.wires.names.refresh(&host, now, out);
+            self.connections.names.refresh(&host, now, out);
         }
-        let names = &self.wires.names;
+        let names = &self.connections.names;
         let is_it = |group: &&Group| {
             u16::try_from(port)
                 .is_ok_and(|port| names.refers_to(&host, port, &group.primary.address))
         };
         let group = self.groups.values().find(is_it);
-        let is_down = group.is_some_and(|group| group.primary.down.now.is_some());
-        let is_down = is_down && !self.pulse.is_tilted();
+        let is_down = group.is_some_and(|group| group.primary.sdown.now.is_some());
+        let is_down = is_down && !self.timer.is_tilted();
         let name = group.filter(|_| candidate != "*").map(|group| group.name.clone());
         let vote = name.and_then(|name| {
-            self.with(&name, |sentinel, group| sentinel.vote(group, (epoch, &candidate), now, out))
+            self.with_group(&name, |sentinel, group| {
+                sentinel.vote(group, (epoch, &candidate), now, out)
+            })
         });
         let (leader, epoch) = vote.unwrap_or((None, 0));
         reply.array(3);
@@ -280,7 +282,7 @@ impl Sentinel {
 
 /// SENTINEL CKQUORUM: whether enough Sentinels are up for the quorum and for a majority.
 fn check_quorum(group: &Group, reply: &mut Reply<'_>) {
-    let usable = 1 + group.fellows.values().filter(|fellow| fellow.down.now.is_none()).count();
+    let usable = 1 + group.peers.values().filter(|fellow| fellow.sdown.now.is_none()).count();
     let mut missing = Vec::new();
     if usable < group.quorum {
         missing

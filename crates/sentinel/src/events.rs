@@ -8,27 +8,28 @@ use machine::{Level, Out};
 
 /// The subject of an event.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum About<'a> {
+pub(crate) enum Subject<'a> {
     Server(&'a Member),
     /// Another Sentinel, by its id.
-    Fellow(&'a str, &'a Address),
+    Peer(&'a str, &'a Address),
 }
 
 /// The subject of events about the whole group.
-pub(crate) const PRIMARY: About<'static> = About::Server(&Member::Primary);
+pub(crate) const PRIMARY: Subject<'static> = Subject::Server(&Member::Primary);
 
 impl Group {
     /// Formats an event's subject as Redis's "instance details".
-    fn describe(&self, about: About<'_>, names: bool) -> String {
-        let place = |address: &Address| format!("{} {}", address.shown(names), address.port);
+    fn describe(&self, about: Subject<'_>, names: bool) -> String {
+        let place =
+            |address: &Address| format!("{} {}", address.announced_host(names), address.port);
         let (name, primary) = (&self.name, place(&self.primary.address));
         let (kind, word, address) = match about {
-            About::Server(Member::Primary) => return format!("master {name} {primary}"),
-            About::Server(Member::Replica(key)) => {
+            Subject::Server(Member::Primary) => return format!("master {name} {primary}"),
+            Subject::Server(Member::Replica(key)) => {
                 let address = self.replicas.get(key).map(|server| &server.address);
-                ("slave", address.map_or_else(|| key.clone(), |at| at.word(names)), address)
+                ("slave", address.map_or_else(|| key.clone(), |at| at.host_port(names)), address)
             }
-            About::Fellow(id, address) => ("sentinel", id.into(), Some(address)),
+            Subject::Peer(id, address) => ("sentinel", id.into(), Some(address)),
         };
         let address = address.map(place).unwrap_or_default();
         format!("{kind} {word} {address} @ {name} {primary}")
@@ -37,7 +38,7 @@ impl Group {
 
 impl Sentinel {
     /// Logs an event and publishes it on the channel of its name.
-    pub(crate) fn tell(&mut self, level: Level, event: &str, text: &str, out: &mut Out) {
+    pub(crate) fn publish_event(&mut self, level: Level, event: &str, text: &str, out: &mut Out) {
         out.log(level, format_args!("{event} {text}"));
         if level > Level::Debug {
             let (channel, message) = (event.as_bytes(), text.as_bytes());
@@ -53,8 +54,8 @@ impl Sentinel {
         text: &str,
         out: &mut Out,
     ) {
-        self.tell(level, event, text, out);
-        let script = &group.terms.notification_script;
+        self.publish_event(level, event, text, out);
+        let script = &group.settings.notification_script;
         if level == Level::Warning && !script.is_empty() {
             self.scripts.push([script, event, text].map(String::from).to_vec());
         }
@@ -64,7 +65,7 @@ impl Sentinel {
     pub(crate) fn event(
         &mut self,
         event: (Level, &str),
-        (group, about): (&Group, About<'_>),
+        (group, about): (&Group, Subject<'_>),
         more: &str,
         out: &mut Out,
     ) {

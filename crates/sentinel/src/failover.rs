@@ -8,10 +8,10 @@
 
 use crate::address::Address;
 use crate::backoff::Attempt;
-use crate::events::{About, PRIMARY};
-use crate::group::{Fellow, Group, Member, Terms};
-use crate::handover::Handover;
-use crate::link::Asked;
+use crate::events::{PRIMARY, Subject};
+use crate::group::{Group, GroupSettings, Member, PeerState};
+use crate::link::Request;
+use crate::manual_failover::ManualFailover;
 use crate::pause::Pause;
 use crate::periods::Periods;
 use crate::sentinel::Sentinel;
@@ -21,7 +21,7 @@ use machine::{Instant, Level, Out, Span};
 
 /// The state of a failover.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Stage {
+pub(crate) enum FailoverStage {
     WaitStart,
     SelectReplica,
     Promote,
@@ -33,16 +33,16 @@ pub(crate) enum Stage {
     Over,
 }
 
-impl Stage {
+impl FailoverStage {
     /// The value of `failover-state` in SENTINEL MASTER.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Stage::WaitStart => "wait_start",
-            Stage::SelectReplica => "select_slave",
-            Stage::Promote => "send_slaveof_noone",
-            Stage::WaitPromotion | Stage::Verify => "wait_promotion",
-            Stage::Reconfigure => "reconf_slaves",
-            Stage::Over => "update_config",
+            FailoverStage::WaitStart => "wait_start",
+            FailoverStage::SelectReplica => "select_slave",
+            FailoverStage::Promote => "send_slaveof_noone",
+            FailoverStage::WaitPromotion | FailoverStage::Verify => "wait_promotion",
+            FailoverStage::Reconfigure => "reconf_slaves",
+            FailoverStage::Over => "update_config",
         }
     }
 }
@@ -51,13 +51,13 @@ impl Stage {
 #[derive(Clone, Debug)]
 pub(crate) struct Failover {
     pub(crate) epoch: u64,
-    pub(crate) stage: Stage,
+    pub(crate) stage: FailoverStage,
     /// When the failover started, and when it entered this stage.
     pub(crate) began: Instant,
     pub(crate) since: Instant,
     /// Requested by SENTINEL FAILOVER, so no votes are needed.
     pub(crate) forced: bool,
-    pub(crate) handover: Handover,
+    pub(crate) manual: ManualFailover,
     pub(crate) pause: Pause,
     /// The primary was unreachable when the replica was told to take over, so it may come back.
     pub(crate) primary_unreachable: bool,
@@ -68,10 +68,10 @@ pub(crate) struct Failover {
 impl Failover {
     /// Whether the chosen replica has become the primary.
     pub(crate) fn is_decided(&self) -> bool {
-        matches!(self.stage, Stage::Reconfigure | Stage::Over)
+        matches!(self.stage, FailoverStage::Reconfigure | FailoverStage::Over)
     }
 
-    pub(crate) fn enter(&mut self, stage: Stage, now: Instant) {
+    pub(crate) fn enter(&mut self, stage: FailoverStage, now: Instant) {
         (self.stage, self.since) = (stage, now);
     }
 }
@@ -79,8 +79,8 @@ impl Failover {
 /// Sends REPLICAOF (NO ONE for `None`), rewrites the server's configuration file and disconnects
 /// its clients, so that they ask for the primary again. Returns whether the commands were sent; the
 /// INFO that follows them shows the result.
-pub(crate) fn direct(
-    terms: &Terms,
+pub(crate) fn send_replicaof(
+    terms: &GroupSettings,
     server: &mut Server,
     whom: Option<(&str, u16)>,
     out: &mut Out,
@@ -99,41 +99,42 @@ pub(crate) fn direct(
         &[terms.name("EXEC")],
     ];
     let [first @ .., last] = &steps;
-    first.iter().all(|words| server.link.ask(words, Asked::Nothing, out))
-        && server.link.ask(last, Asked::Directed, out)
-        && server.link.ask(&[terms.name("INFO")], Asked::Info, out)
+    first.iter().all(|words| server.link.send(words, Request::Ignored, out))
+        && server.link.send(last, Request::ReplicaOf, out)
+        && server.link.send(&[terms.name("INFO")], Request::Info, out)
 }
 
 /// Selects the replica to promote among the healthy ones with recent data: lowest priority value,
 /// then highest replication offset, then lowest run ID.
-pub(crate) fn choose(group: &Group, periods: &Periods, now: Instant) -> Option<String> {
-    let down = group.primary.down.now;
+pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> Option<String> {
+    let down = group.primary.sdown.now;
     // If this Sentinel never reached the primary, take the outage's length from the replicas.
     let heard = group.replicas.values().filter(|server| server.refreshed.is_some());
-    let replicas = heard.map(|server| server.says.link_down.0).filter(|down| *down != u64::MAX);
-    let before = if group.primary.link.has_stood() { 0 } else { replicas.min().unwrap_or(0) };
+    let replicas = heard.map(|server| server.info.link_down.0).filter(|down| *down != u64::MAX);
+    let before =
+        if group.primary.link.was_ever_connected() { 0 } else { replicas.min().unwrap_or(0) };
     let known = down.map_or(0, |since| now.since(since).0);
-    let cut_off = Span(known + before + group.terms.down_after.0 * 10);
+    let cut_off = Span(known + before + group.settings.down_after.0 * 10);
     let fresh = if down.is_some() { periods.ping.0 * 5 } else { periods.info.0 * 3 };
     let is_good = |server: &Server| {
-        server.down.now.is_none()
+        server.sdown.now.is_none()
             && !server.link.is_down()
-            && now.since(server.link.well) <= Span(periods.ping.0 * 5)
-            && server.says.priority != 0
+            && now.since(server.link.last_ok_reply) <= Span(periods.ping.0 * 5)
+            && server.info.priority != 0
             && server.refreshed.is_some_and(|at| now.since(at) <= Span(fresh))
-            && server.says.link_down <= cut_off
+            && server.info.link_down <= cut_off
     };
     // While the primary is up, only a connected replica qualifies.
-    let is_good = |server: &Server| is_good(server) && (down.is_some() || server.says.link_up);
+    let is_good = |server: &Server| is_good(server) && (down.is_some() || server.info.link_up);
     // A replica that restarted with old or no data must not win over one that has more.
     let most = group.replicas.values().filter(|server| is_good(server));
-    let most = most.map(|server| server.says.offset).max();
+    let most = most.map(|server| server.info.offset).max();
     let is_good = |server: &Server| {
-        is_good(server) && (!server.says.unlinked || Some(server.says.offset) == most)
+        is_good(server) && (!server.info.never_synced || Some(server.info.offset) == most)
     };
     let good = group.replicas.iter().filter(|(_, server)| is_good(server));
     let best = good.min_by_key(|(_, server)| {
-        let says = &server.says;
+        let says = &server.info;
         // A replica that reports the primary role may have diverged from the others.
         let strayed = server.role == Role::Primary;
         let last_resort = (says.diverged, strayed);
@@ -164,11 +165,11 @@ impl Sentinel {
         group.attempt = Some(Attempt::new(now, self.soon(now)));
         group.failover = Some(Failover {
             epoch,
-            stage: Stage::WaitStart,
+            stage: FailoverStage::WaitStart,
             began: now,
             since: now,
             forced,
-            handover: Handover::No,
+            manual: ManualFailover::No,
             pause: Pause::No,
             primary_unreachable: false,
             promoted: None,
@@ -183,8 +184,8 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) -> bool {
-        let Some(lost) = group.lost.now.filter(|_| group.failover.is_none()) else { return false };
-        if now < lost.max(group.next_attempt(now, out)) + self.turn(group) {
+        let Some(lost) = group.odown.now.filter(|_| group.failover.is_none()) else { return false };
+        if now < lost.max(group.next_attempt(now, out)) + self.start_delay(group) {
             return false;
         }
         self.start_failover(group, false, now, out);
@@ -193,37 +194,37 @@ impl Sentinel {
 
     /// The delay that lets peers with smaller IDs go first. All Sentinels see a process exit at the
     /// same moment, and simultaneous requests would split the vote.
-    fn turn(&self, group: &Group) -> Span {
-        let is_first = |(id, fellow): &(&String, &Fellow)| {
-            fellow.down.now.is_none() && **id < self.settings.id
+    fn start_delay(&self, group: &Group) -> Span {
+        let is_first = |(id, fellow): &(&String, &PeerState)| {
+            fellow.sdown.now.is_none() && **id < self.settings.id
         };
-        Span::millis(200 * group.fellows.iter().filter(is_first).count() as u64)
+        Span::millis(200 * group.peers.iter().filter(is_first).count() as u64)
     }
 
     /// Advances the failover in progress.
     pub(crate) fn advance_failover(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &group.failover else { return };
         match failover.stage {
-            Stage::WaitStart => self.wait_to_lead(group, now, out),
-            Stage::SelectReplica => self.select(group, now, out),
-            Stage::Promote => self.promote(group, now, out),
-            Stage::WaitPromotion => {
-                self.wait_for_handover(group, now, out);
-                self.give_up_late(group, now, out);
+            FailoverStage::WaitStart => self.wait_for_votes(group, now, out),
+            FailoverStage::SelectReplica => self.select(group, now, out),
+            FailoverStage::Promote => self.promote(group, now, out),
+            FailoverStage::WaitPromotion => {
+                self.wait_for_manual_failover(group, now, out);
+                self.abort_on_timeout(group, now, out);
             }
-            Stage::Verify => self.verify_promotion(group, now, out),
-            Stage::Reconfigure => self.reconfigure(group, now, out),
-            Stage::Over => {}
+            FailoverStage::Verify => self.verify_promotion(group, now, out),
+            FailoverStage::Reconfigure => self.reconfigure(group, now, out),
+            FailoverStage::Over => {}
         }
     }
 
-    fn wait_to_lead(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+    fn wait_for_votes(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(Failover { epoch, forced, .. }) = group.failover else { return };
         let leader = self.leader(group, epoch, now, out);
         if leader.as_ref() != Some(&self.settings.id) && !forced {
-            let patience = self.periods.election.min(group.terms.failover_timeout);
+            let patience = self.periods.election.min(group.settings.failover_timeout);
             if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > patience) {
-                self.give_up(group, "-failover-abort-not-elected", out);
+                self.abort_failover(group, "-failover-abort-not-elected", out);
             }
             return;
         }
@@ -231,73 +232,76 @@ impl Sentinel {
         if self.settings.simulated.after_election {
             return self.crash(out);
         }
-        self.enter(group, Stage::SelectReplica, now);
+        self.enter(group, FailoverStage::SelectReplica, now);
         let event = (Level::Warning, "+failover-state-select-slave");
         self.event(event, (group, PRIMARY), "", out);
     }
 
-    fn enter(&self, group: &mut Group, stage: Stage, now: Instant) {
+    fn enter(&self, group: &mut Group, stage: FailoverStage, now: Instant) {
         if let Some(failover) = &mut group.failover {
             failover.enter(stage, now);
         }
     }
 
     fn select(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
-        if group.awaits_news(now) {
+        if group.awaits_replica_info(now) {
             return;
         }
-        let Some(word) = choose(group, &self.periods, now) else {
+        let Some(word) = select_replica(group, &self.periods, now) else {
             if let Some(attempt) = &mut group.attempt {
                 attempt.lacked_replica = true;
             }
-            return self.give_up(group, "-failover-abort-no-good-slave", out);
+            return self.abort_failover(group, "-failover-abort-no-good-slave", out);
         };
         if let Some(failover) = &mut group.failover {
             failover.promoted = Some(word.clone());
-            failover.enter(Stage::Promote, now);
+            failover.enter(FailoverStage::Promote, now);
         }
         let chosen = Member::Replica(word);
-        let about = About::Server(&chosen);
+        let about = Subject::Server(&chosen);
         self.event((Level::Warning, "+selected-slave"), (group, about), "", out);
         self.event((Level::Notice, "+failover-state-send-slaveof-noone"), (group, about), "", out);
     }
 
     pub(crate) fn promote(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(word) = group.failover.as_ref().and_then(|f| f.promoted.clone()) else { return };
-        let is_sent = if group.needs_handover() {
-            self.ask_handover(group, out)
+        let is_sent = if group.needs_failover_command() {
+            self.send_failover_command(group, out)
         } else {
-            let Some((terms, server)) = group.parts(&Member::Replica(word.clone())) else { return };
-            !server.link.is_down() && direct(terms, server, None, out)
+            let Some((terms, server)) = group.settings_and_server(&Member::Replica(word.clone()))
+            else {
+                return;
+            };
+            !server.link.is_down() && send_replicaof(terms, server, None, out)
         };
         if !is_sent {
             let is_drained =
-                group.failover.as_ref().is_some_and(|f| f.handover == Handover::Drained);
+                group.failover.as_ref().is_some_and(|f| f.manual == ManualFailover::Drained);
             // The offsets would be out of date by the time the replica is connected again.
             return match is_drained {
-                true => self.give_up(group, "-failover-abort-slave-timeout", out),
-                false => self.give_up_late(group, now, out),
+                true => self.abort_failover(group, "-failover-abort-slave-timeout", out),
+                false => self.abort_on_timeout(group, now, out),
             };
         }
         if let Some(failover) = &mut group.failover {
             let link = &group.primary.link;
             failover.primary_unreachable =
-                link.has_ended() || link.silence(now) > group.terms.down_after;
-            failover.enter(Stage::WaitPromotion, now);
+                link.has_exited() || link.silence(now) > group.settings.down_after;
+            failover.enter(FailoverStage::WaitPromotion, now);
         }
         let event = (Level::Notice, "+failover-state-wait-promotion");
-        self.event(event, (group, About::Server(&Member::Replica(word))), "", out);
+        self.event(event, (group, Subject::Server(&Member::Replica(word))), "", out);
     }
 
     /// Aborts if the chosen replica is not promoted within `failover-timeout`.
-    fn give_up_late(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+    fn abort_on_timeout(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
-        if now.since(since) > group.terms.failover_timeout {
-            self.give_up(group, "-failover-abort-slave-timeout", out);
+        if now.since(since) > group.settings.failover_timeout {
+            self.abort_failover(group, "-failover-abort-slave-timeout", out);
         }
     }
 
-    pub(crate) fn give_up(&mut self, group: &mut Group, why: &str, out: &mut Out) {
+    pub(crate) fn abort_failover(&mut self, group: &mut Group, why: &str, out: &mut Out) {
         self.event((Level::Warning, why), (group, PRIMARY), "", out);
         group.resume_primary(out);
         if group.failover.take().is_some_and(|failover| failover.forced) {
@@ -309,32 +313,33 @@ impl Sentinel {
     /// Announces the promotion once the chosen replica reports that it is the primary.
     pub(crate) fn promoted(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &mut group.failover else { return };
-        failover.enter(Stage::Reconfigure, now);
+        failover.enter(FailoverStage::Reconfigure, now);
         group.config_epoch = failover.epoch;
         self.state.save();
         let chosen = Member::Replica(failover.promoted.clone().unwrap_or_default());
-        self.event((Level::Warning, "+promoted-slave"), (group, About::Server(&chosen)), "", out);
+        self.event((Level::Warning, "+promoted-slave"), (group, Subject::Server(&chosen)), "", out);
         if self.settings.simulated.after_promotion {
             return self.crash(out);
         }
         let event = (Level::Warning, "+failover-state-reconf-slaves");
         self.event(event, (group, PRIMARY), "", out);
         let (from, to) = (group.primary.address.clone(), group.address().clone());
-        self.send_clients(group, "leader", &from, &to);
+        self.run_reconfig_script(group, "leader", &from, &to);
         group.hurry_hello();
-        self.pulse.wake(now);
+        self.timer.wake(now);
         group.persist_promotion(out);
         self.begin_demotion(group, now, out);
     }
 
     /// Schedules the group's `client-reconfig-script`.
-    fn send_clients(&mut self, group: &Group, role: &str, from: &Address, to: &Address) {
-        let script = &group.terms.reconfig_script;
+    fn run_reconfig_script(&mut self, group: &Group, role: &str, from: &Address, to: &Address) {
+        let script = &group.settings.reconfig_script;
         if script.is_empty() {
             return;
         }
         let names = self.settings.announce_names;
-        let place = |address: &Address| [address.shown(names).into(), address.port.to_string()];
+        let place =
+            |address: &Address| [address.announced_host(names).into(), address.port.to_string()];
         let mut words = [script, &group.name, role, "start"].map(String::from).to_vec();
         words.extend(place(from).into_iter().chain(place(to)));
         self.scripts.push(words);
@@ -343,34 +348,36 @@ impl Sentinel {
     /// Points the other replicas at the new primary, `parallel-syncs` at a time.
     fn reconfigure(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = group.failover.clone() else { return };
-        let late = now.since(failover.since) > group.terms.failover_timeout;
+        let late = now.since(failover.since) > group.settings.failover_timeout;
         let busy = |server: &&Server| matches!(server.reconf, Reconf::Sent(_) | Reconf::InProgress);
-        let mut free =
-            group.terms.parallel_syncs.saturating_sub(group.replicas.values().filter(busy).count());
+        let mut free = group
+            .settings
+            .parallel_syncs
+            .saturating_sub(group.replicas.values().filter(busy).count());
         let names = self.settings.announce_names;
         let primary = group.address().clone();
         let others = group.replicas.keys().filter(|word| Some(*word) != failover.promoted.as_ref());
         for word in others.cloned().collect::<Vec<String>>() {
             let member = Member::Replica(word);
-            let Some((terms, server)) = group.parts(&member) else { continue };
+            let Some((terms, server)) = group.settings_and_server(&member) else { continue };
             if let Reconf::Sent(at) = server.reconf
                 && now.since(at) > self.periods.reconf
             {
                 // Its wrong primary is detected and corrected later.
                 server.reconf = Reconf::Done;
                 let event = (Level::Notice, "-slave-reconf-sent-timeout");
-                self.event(event, (group, About::Server(&member)), "", out);
+                self.event(event, (group, Subject::Server(&member)), "", out);
                 continue;
             }
-            let whom = Some((primary.shown(names), primary.port));
+            let whom = Some((primary.announced_host(names), primary.port));
             // Until its run ID is known, it may be the new primary under another address.
             let is_ready = !server.link.is_down() && server.is_identified();
             let waits = server.reconf == Reconf::No && is_ready;
-            if waits && (free > 0 || late) && direct(terms, server, whom, out) {
+            if waits && (free > 0 || late) && send_replicaof(terms, server, whom, out) {
                 server.reconf = Reconf::Sent(now);
                 free = free.saturating_sub(1);
                 let event = if late { "+slave-reconf-sent-be" } else { "+slave-reconf-sent" };
-                self.event((Level::Notice, event), (group, About::Server(&member)), "", out);
+                self.event((Level::Notice, event), (group, Subject::Server(&member)), "", out);
             }
         }
         self.end_failover(group, late, now, out);
@@ -380,16 +387,16 @@ impl Sentinel {
     fn end_failover(&mut self, group: &mut Group, late: bool, now: Instant, out: &mut Out) {
         let Some(promoted) = group.promoted() else { return };
         // Ending the failover closes all links, with the commands that are queued on them.
-        let is_busy = group.is_releasing_old_primary() || promoted.link.awaits(&Asked::Rewrite);
+        let is_busy = group.is_releasing_old_primary() || promoted.link.awaits(&Request::Rewrite);
         let since = group.failover.as_ref().map_or(now, |failover| failover.since);
         if is_busy && now.since(since) < Span::millis(100) {
             return;
         }
         // If the new primary is down by now, it needs a failover of its own.
-        let late = late || promoted.down.now.is_some();
+        let late = late || promoted.sdown.now.is_some();
         let chosen = group.failover.as_ref().and_then(|failover| failover.promoted.as_ref());
         let is_left = |(word, server): (&String, &Server)| {
-            Some(word) != chosen && server.reconf != Reconf::Done && server.down.now.is_none()
+            Some(word) != chosen && server.reconf != Reconf::Done && server.sdown.now.is_none()
         };
         if !late && group.replicas.iter().any(is_left) {
             return;
@@ -398,12 +405,12 @@ impl Sentinel {
             self.event((Level::Warning, "+failover-end-for-timeout"), (group, PRIMARY), "", out);
         }
         self.event((Level::Warning, "+failover-end"), (group, PRIMARY), "", out);
-        self.enter(group, Stage::Over, now);
+        self.enter(group, FailoverStage::Over, now);
     }
 
     /// Switches the group to the new primary at the end of a failover that this Sentinel led.
-    pub(crate) fn take_over_if_due(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
-        if group.failover.as_ref().is_some_and(|failover| failover.stage == Stage::Over) {
+    pub(crate) fn switch_if_finished(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
+        if group.failover.as_ref().is_some_and(|failover| failover.stage == FailoverStage::Over) {
             let to = group.address().clone();
             self.switch(group, to, now, out);
         }
@@ -420,7 +427,7 @@ impl Sentinel {
         let from = group.primary.address.clone();
         self.switch(group, to, now, out);
         let to = group.primary.address.clone();
-        self.send_clients(group, "observer", &from, &to);
+        self.run_reconfig_script(group, "observer", &from, &to);
     }
 
     /// Switches the group to a new primary. The old one is listed as a replica.
@@ -429,8 +436,9 @@ impl Sentinel {
         let old = group.primary.address.clone();
         // Other Sentinels may announce the IP address of a server whose name is known.
         let mut known = group.replicas.values().map(|server| &server.address);
-        let to = known.find(|at| !to.is_named() && at.is_same(&to)).cloned().unwrap_or(to);
-        let place = |address: &Address| format!("{} {}", address.shown(names), address.port);
+        let to = known.find(|at| !to.is_hostname() && at.is_same(&to)).cloned().unwrap_or(to);
+        let place =
+            |address: &Address| format!("{} {}", address.announced_host(names), address.port);
         let text = format!("{} {} {}", group.name, place(&old), place(&to));
         self.report((Level::Warning, "+switch-master"), group, &text, out);
         let mut replicas: Vec<Address> =
@@ -440,7 +448,7 @@ impl Sentinel {
         // Remember which servers had keys: they may become unreachable before their next INFO.
         let filled = group.replicas.values().chain([&group.primary]);
         let filled: Vec<Address> = filled
-            .filter(|server| server.says.filled)
+            .filter(|server| server.info.has_keys)
             .map(|server| server.address.clone())
             .collect();
         self.forget_servers(group, out);
@@ -448,26 +456,26 @@ impl Sentinel {
         for address in replicas {
             if let Some(word) = group.add_replica(address, now) {
                 let member = Member::Replica(word);
-                self.event((Level::Notice, "+slave"), (group, About::Server(&member)), "", out);
+                self.event((Level::Notice, "+slave"), (group, Subject::Server(&member)), "", out);
             }
         }
         for server in group.replicas.values_mut().chain([&mut group.primary]) {
-            server.says.filled = filled.iter().any(|address| address.is_same(&server.address));
+            server.info.has_keys = filled.iter().any(|address| address.is_same(&server.address));
         }
         self.state.save();
     }
 
     /// Closes the links to a group's servers, and clears its replicas and failover state.
     pub(crate) fn forget_servers(&mut self, group: &mut Group, out: &mut Out) {
-        group.primary.link.close(&mut self.wires, out);
+        group.primary.link.close(&mut self.connections, out);
         for server in group.replicas.values_mut() {
-            server.link.close(&mut self.wires, out);
+            server.link.close(&mut self.connections, out);
         }
         group.replicas.clear();
         group.failover = None;
         // The next failover need not wait.
         group.attempt = None;
         group.vote.0 = None;
-        group.lost.now = None;
+        group.odown.now = None;
     }
 }

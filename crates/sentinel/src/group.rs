@@ -2,17 +2,17 @@
 
 use crate::address::Address;
 use crate::backoff::Attempt;
-use crate::failover::{Failover, Stage};
-use crate::info::Report;
+use crate::failover::{Failover, FailoverStage};
 use crate::old_primary::Replaced;
 use crate::server::{Role, Server, Since};
+use crate::server_info::ServerInfo;
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use wire::request::encode;
 
 /// The settings of a group, from sentinel.conf and SENTINEL SET.
 #[derive(Clone, Debug)]
-pub(crate) struct Terms {
+pub(crate) struct GroupSettings {
     /// `down-after-milliseconds`.
     pub(crate) down_after: Span,
     /// `master-reboot-down-after-period`; zero ignores restarts of the primary.
@@ -24,7 +24,7 @@ pub(crate) struct Terms {
     pub(crate) failover_timeout: Span,
     pub(crate) parallel_syncs: usize,
     /// `auth-user` and `auth-pass`; may be empty.
-    pub(crate) login: Login,
+    pub(crate) login: Credentials,
     /// `rename-command`: new names, keyed by the original name in upper case.
     pub(crate) renamed: BTreeMap<String, String>,
     /// Run for every warning-level event.
@@ -33,16 +33,16 @@ pub(crate) struct Terms {
     pub(crate) reconfig_script: String,
 }
 
-impl Default for Terms {
+impl Default for GroupSettings {
     fn default() -> Self {
-        Terms {
+        GroupSettings {
             down_after: Span::secs(30),
             reboot_down_after: Span(0),
             down_when_refused: true,
             proxy_port: 0,
             failover_timeout: Span::secs(180),
             parallel_syncs: 1,
-            login: Login::default(),
+            login: Credentials::default(),
             renamed: BTreeMap::new(),
             notification_script: String::new(),
             reconfig_script: String::new(),
@@ -50,7 +50,7 @@ impl Default for Terms {
     }
 }
 
-impl Terms {
+impl GroupSettings {
     /// The name of a command after `rename-command`.
     pub(crate) fn name<'a>(&'a self, command: &'a str) -> &'a str {
         self.renamed.get(command).map_or(command, String::as_str)
@@ -59,12 +59,12 @@ impl Terms {
 
 /// A username and password, as arbitrary bytes.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(crate) struct Login {
+pub(crate) struct Credentials {
     pub(crate) user: Vec<u8>,
     pub(crate) password: Vec<u8>,
 }
 
-impl Login {
+impl Credentials {
     /// Encodes an AUTH command, named `auth`. Returns false if there is no password.
     pub(crate) fn encode(&self, auth: &str, into: &mut Vec<u8>) -> bool {
         let words = [auth.as_bytes(), &self.user, &self.password];
@@ -87,13 +87,13 @@ pub(crate) enum Member {
 
 /// A peer Sentinel's state for one group. Its link is shared by all groups.
 #[derive(Clone, Debug)]
-pub(crate) struct Fellow {
+pub(crate) struct PeerState {
     /// Subjectively down (SDOWN).
-    pub(crate) down: Since,
+    pub(crate) sdown: Since,
     /// When the last hello was sent to it; `None` forces one now.
-    pub(crate) greeted: Option<Instant>,
+    pub(crate) hello_sent: Option<Instant>,
     /// When its last hello arrived.
-    pub(crate) heard: Instant,
+    pub(crate) hello_received: Instant,
     /// It reports the primary as down.
     pub(crate) primary_down: bool,
     /// When it last answered IS-MASTER-DOWN-BY-ADDR.
@@ -102,12 +102,12 @@ pub(crate) struct Fellow {
     pub(crate) vote: Option<(String, u64)>,
 }
 
-impl Fellow {
+impl PeerState {
     pub(crate) fn new(now: Instant) -> Self {
-        Fellow {
-            down: Since::default(),
-            greeted: Some(now),
-            heard: now,
+        PeerState {
+            sdown: Since::default(),
+            hello_sent: Some(now),
+            hello_received: now,
             primary_down: false,
             answered: now,
             vote: None,
@@ -120,15 +120,15 @@ impl Fellow {
 pub(crate) struct Group {
     pub(crate) name: String,
     pub(crate) quorum: usize,
-    pub(crate) terms: Terms,
+    pub(crate) settings: GroupSettings,
     pub(crate) config_epoch: u64,
     /// This Sentinel's vote: the leader and the epoch. Only the epoch is saved.
     pub(crate) vote: (Option<String>, u64),
     pub(crate) primary: Server,
     /// Objectively down (ODOWN): a quorum of Sentinels agrees.
-    pub(crate) lost: Since,
+    pub(crate) odown: Since,
     pub(crate) replicas: BTreeMap<String, Server>,
-    pub(crate) fellows: BTreeMap<String, Fellow>,
+    pub(crate) peers: BTreeMap<String, PeerState>,
     pub(crate) failover: Option<Failover>,
     pub(crate) attempt: Option<Attempt>,
     pub(crate) replaced: Option<Replaced>,
@@ -139,13 +139,13 @@ impl Group {
         Group {
             name: name.into(),
             quorum,
-            terms: Terms::default(),
+            settings: GroupSettings::default(),
             config_epoch: 0,
             vote: (None, 0),
             primary: Server::new(address, Role::Primary, now),
-            lost: Since::default(),
+            odown: Since::default(),
             replicas: BTreeMap::new(),
-            fellows: BTreeMap::new(),
+            peers: BTreeMap::new(),
             failover: None,
             attempt: None,
             replaced: None,
@@ -161,7 +161,7 @@ impl Group {
 
     /// The number of Sentinels, including this one.
     pub(crate) fn voters(&self) -> usize {
-        self.fellows.len() + 1
+        self.peers.len() + 1
     }
 
     /// All servers.
@@ -189,12 +189,15 @@ impl Group {
     }
 
     /// The group's settings and a mutable reference to one of its servers.
-    pub(crate) fn parts(&mut self, member: &Member) -> Option<(&Terms, &mut Server)> {
+    pub(crate) fn settings_and_server(
+        &mut self,
+        member: &Member,
+    ) -> Option<(&GroupSettings, &mut Server)> {
         let server = match member {
             Member::Primary => &mut self.primary,
             Member::Replica(word) => self.replicas.get_mut(word)?,
         };
-        Some((&self.terms, server))
+        Some((&self.settings, server))
     }
 
     /// Adds a replica and returns its key, unless there is one at that address.
@@ -202,7 +205,7 @@ impl Group {
         if self.replicas.values().any(|server| server.address.is_same(&address)) {
             return None;
         }
-        let mut key = address.word(true);
+        let mut key = address.host_port(true);
         // The replica that was added under this key may have moved to another address.
         while self.replicas.contains_key(&key) {
             key.push('+');
@@ -217,38 +220,38 @@ impl Group {
     }
 
     /// Whether an outage or failover stage began recently enough to justify fast polling.
-    pub(crate) fn presses(&self, now: Instant) -> bool {
+    pub(crate) fn is_urgent(&self, now: Instant) -> bool {
         let since = match &self.failover {
             Some(failover) => Some(failover.since),
-            None => self.primary.down.now,
+            None => self.primary.sdown.now,
         };
         since.is_some_and(|since| now.since(since) < Span::secs(3))
     }
 
     /// Whether all reachable Sentinels, and a majority, have sent a hello since then. Any failover
     /// would have been announced by one of them.
-    pub(crate) fn all_greeted_since(&self, since: Instant) -> bool {
-        let mut well = self.fellows.values().filter(|fellow| fellow.down.now.is_none());
+    pub(crate) fn all_hellos_since(&self, since: Instant) -> bool {
+        let mut well = self.peers.values().filter(|fellow| fellow.sdown.now.is_none());
         let count = 1 + well.clone().count();
-        count > self.voters() / 2 && well.all(|fellow| fellow.heard > since)
+        count > self.voters() / 2 && well.all(|fellow| fellow.hello_received > since)
     }
 
     /// Whether the primary has lost data that it does not recover by itself, and a Holdfast replica
     /// that has the data refuses to resync.
     pub(crate) fn is_refused(&self) -> bool {
-        if self.primary.refreshed.is_none() || self.primary.says.dataset.is_authoritative {
+        if self.primary.refreshed.is_none() || self.primary.info.dataset.is_authoritative {
             return false;
         }
         let refuses = |server: &Server| {
-            server.says.refuses
-                && server.down.now.is_none()
-                && server.follows(&self.primary.address)
+            server.info.refuses
+                && server.sdown.now.is_none()
+                && server.replicates_from(&self.primary.address)
         };
         self.replicas.values().any(refuses)
     }
 
     /// If clients are waiting on this server's state, the time before which its INFO is stale.
-    pub(crate) fn news_since(&self, member: &Member, now: Instant) -> Option<Instant> {
+    pub(crate) fn info_needed_since(&self, member: &Member, now: Instant) -> Option<Instant> {
         if self.is_being_demoted(member, now) {
             return Some(now);
         }
@@ -258,23 +261,26 @@ impl Group {
             return is_back.then_some(now - Span::millis(200));
         };
         match (failover.stage, member) {
-            (Stage::WaitStart | Stage::SelectReplica, _) => Some(failover.began),
-            (Stage::Promote | Stage::WaitPromotion | Stage::Verify, Member::Primary) => Some(now),
-            (Stage::WaitPromotion, Member::Replica(word)) => {
+            (FailoverStage::WaitStart | FailoverStage::SelectReplica, _) => Some(failover.began),
+            (
+                FailoverStage::Promote | FailoverStage::WaitPromotion | FailoverStage::Verify,
+                Member::Primary,
+            ) => Some(now),
+            (FailoverStage::WaitPromotion, Member::Replica(word)) => {
                 (failover.promoted.as_ref() == Some(word)).then_some(now)
             }
             // Until all replicas are reconfigured, SENTINEL MASTER still shows the old primary.
-            (Stage::Reconfigure, Member::Replica(_)) if self.presses(now) => Some(now),
+            (FailoverStage::Reconfigure, Member::Replica(_)) if self.is_urgent(now) => Some(now),
             _ => None,
         }
     }
 
     /// Whether to wait briefly for replicas to report their offsets since the failover began. The
     /// wait is longer for replicas that have never reported, as after a Sentinel restart.
-    pub(crate) fn awaits_news(&self, now: Instant) -> bool {
+    pub(crate) fn awaits_replica_info(&self, now: Instant) -> bool {
         let Some(failover) = &self.failover else { return false };
         let is_due = |server: &Server| {
-            let silent = server.link.is_down() || server.down.now.is_some();
+            let silent = server.link.is_down() || server.sdown.now.is_some();
             !silent && server.refreshed.is_none_or(|at| at < failover.began)
         };
         let is_new = |server: &Server| {
@@ -286,12 +292,12 @@ impl Group {
 
     /// Whether a server restarted empty and has not synced, while others, which may come back, had
     /// keys when last seen.
-    pub(crate) fn is_emptied(&self, says: &Report) -> bool {
+    pub(crate) fn is_emptied(&self, says: &ServerInfo) -> bool {
         let strayed = says.role == Some(Role::Primary);
         // Writes that it has accepted since do not justify discarding the others' data.
-        let emptied = (says.unlinked || strayed) && !says.filled
+        let emptied = (says.never_synced || strayed) && !says.has_keys
             || strayed && says.dataset.previous.is_none();
-        emptied && self.servers().any(|server| server.says.filled)
+        emptied && self.servers().any(|server| server.info.has_keys)
     }
 
     /// Whether this is the promoted replica of a failover that has not ended yet.
@@ -305,15 +311,15 @@ impl Group {
     pub(crate) fn is_sane(&self, info: Span, now: Instant) -> bool {
         let primary = &self.primary;
         let heard = primary.refreshed.is_some_and(|at| now.since(at) < Span(info.0 * 2));
-        let down = primary.down.now.is_some() || self.lost.now.is_some();
+        let down = primary.sdown.now.is_some() || self.odown.now.is_some();
         primary.role == Role::Primary && heard && !down
     }
 
     /// Makes a hello due at once for all servers and peers.
     pub(crate) fn hurry_hello(&mut self) {
-        self.primary.greeted = None;
-        self.replicas.values_mut().for_each(|server| server.greeted = None);
-        self.fellows.values_mut().for_each(|fellow| fellow.greeted = None);
+        self.primary.hello_published = None;
+        self.replicas.values_mut().for_each(|server| server.hello_published = None);
+        self.peers.values_mut().for_each(|fellow| fellow.hello_sent = None);
     }
 }
 
@@ -325,14 +331,14 @@ mod tests {
     fn who_started_without_data_is_empty_if_others_have_some() {
         let mut group = Group::new("db", Address::new("10.0.0.1", 1), 2, Instant(0));
         let word = group.add_replica(Address::new("10.0.0.2", 1), Instant(0));
-        let started = Report { unlinked: true, ..Report::default() };
-        let back = Report { role: Some(Role::Primary), ..Report::default() };
+        let started = ServerInfo { never_synced: true, ..ServerInfo::default() };
+        let back = ServerInfo { role: Some(Role::Primary), ..ServerInfo::default() };
         assert!(!group.is_emptied(&started) && !group.is_emptied(&back));
         let other = word.and_then(|word| group.replicas.get_mut(&word)).expect("a replica");
-        other.says.filled = true;
+        other.info.has_keys = true;
         assert!(group.is_emptied(&started) && group.is_emptied(&back));
         // Who has had a link has what its primary had, or what its file has.
-        assert!(!group.is_emptied(&Report::default()));
-        assert!(!group.is_emptied(&Report { filled: true, ..started }));
+        assert!(!group.is_emptied(&ServerInfo::default()));
+        assert!(!group.is_emptied(&ServerInfo { has_keys: true, ..started }));
     }
 }

@@ -2,17 +2,17 @@
 //! are sent every two seconds, on the servers' hello channel and directly to peers.
 
 use crate::address::Address;
-use crate::events::{About, PRIMARY};
-use crate::failover::Stage;
-use crate::group::{Fellow, Group};
+use crate::events::{PRIMARY, Subject};
+use crate::failover::FailoverStage;
+use crate::group::{Group, PeerState};
 use crate::link::Link;
 use crate::sentinel::{Peer, Sentinel};
-use crate::vote::EPOCHS;
+use crate::vote::EPOCH_LIMIT;
 use core::net::IpAddr;
 use machine::{Instant, Level, Out};
 
 /// The maximum number of addresses tracked for this Sentinel's own ID.
-const MOST_NAMES: usize = 64;
+const MAX_OWN_ADDRESSES: usize = 64;
 
 /// A parsed hello message.
 struct Hello<'a> {
@@ -35,10 +35,10 @@ impl<'a> Hello<'a> {
         Some(Hello {
             id,
             at: (ip, port.parse().ok()?),
-            epoch: epoch.parse().ok().filter(|epoch| *epoch < EPOCHS)?,
+            epoch: epoch.parse().ok().filter(|epoch| *epoch < EPOCH_LIMIT)?,
             group,
             primary: (host, primary_port.parse().ok()?),
-            config_epoch: config_epoch.parse().ok().filter(|epoch| *epoch < EPOCHS)?,
+            config_epoch: config_epoch.parse().ok().filter(|epoch| *epoch < EPOCH_LIMIT)?,
         })
     }
 }
@@ -51,11 +51,14 @@ impl Sentinel {
             ("", Some(local)) => local.to_canonical().to_string(),
             (ip, _) => ip.into(),
         };
-        let port =
-            if settings.announce_port > 0 { settings.announce_port } else { self.place.port };
+        let port = if settings.announce_port > 0 {
+            settings.announce_port
+        } else {
+            self.server_config.port
+        };
         let (id, epoch) = (&settings.id, settings.epoch);
         let primary = group.address();
-        let (host, name) = (primary.shown(settings.announce_names), &group.name);
+        let (host, name) = (primary.announced_host(settings.announce_names), &group.name);
         let known = (ip.clone(), port);
         let text = format!(
             "{ip},{port},{id},{epoch},{name},{host},{},{}",
@@ -66,18 +69,20 @@ impl Sentinel {
     }
 
     /// Handles a hello message. The channel also returns this Sentinel's own.
-    pub(crate) fn greeted(&mut self, text: &[u8], now: Instant, out: &mut Out) {
+    pub(crate) fn handle_hello(&mut self, text: &[u8], now: Instant, out: &mut Out) {
         let text = String::from_utf8_lossy(text);
         let Some(hello) = Hello::read(&text) else { return };
         if hello.id == self.settings.id {
-            return self.suspect_copy(hello.at, out);
+            return self.warn_duplicate_id(hello.at, out);
         }
-        self.with(hello.group, |sentinel, group| sentinel.hear(&hello, group, now, out));
+        self.with_group(hello.group, |sentinel, group| {
+            sentinel.process_hello(&hello, group, now, out)
+        });
     }
 
     /// Warns if another Sentinel uses this one's ID: the two would count as one voter.
-    fn suspect_copy(&mut self, (ip, port): (&str, u16), out: &mut Out) {
-        if self.known_as.len() < MOST_NAMES && self.known_as.insert((ip.into(), port)) {
+    fn warn_duplicate_id(&mut self, (ip, port): (&str, u16), out: &mut Out) {
+        if self.known_as.len() < MAX_OWN_ADDRESSES && self.known_as.insert((ip.into(), port)) {
             let text = format_args!(
                 "The Sentinel at {ip}:{port} has the same ID as this one, so both count as one \
                  voter: its sentinel.conf was copied from a Sentinel in use. Stop it, remove the \
@@ -87,47 +92,47 @@ impl Sentinel {
         }
     }
 
-    fn hear(&mut self, hello: &Hello<'_>, group: &mut Group, now: Instant, out: &mut Out) {
+    fn process_hello(&mut self, hello: &Hello<'_>, group: &mut Group, now: Instant, out: &mut Out) {
         let (host, port) = hello.at;
         let names = self.settings.resolve_names;
-        let Some(address) = Address::told(host, port, names) else { return };
-        let is_known = group.fellows.contains_key(hello.id)
+        let Some(address) = Address::accept(host, port, names) else { return };
+        let is_known = group.peers.contains_key(hello.id)
             && self.peers.get(hello.id).is_some_and(|peer| peer.address.is_same(&address));
         if !is_known {
-            self.meet(hello.id, address.clone(), group, now, out);
+            self.add_peer(hello.id, address.clone(), group, now, out);
         }
-        self.see_epoch(hello.epoch, group, out);
+        self.adopt_epoch(hello.epoch, group, out);
         let (host, port) = hello.primary;
-        if Address::told(host, port, names).is_some() {
-            self.wires.names.refresh(host, now, out);
-            let primary = self.wires.names.locate(host, port, group);
-            let from = About::Fellow(hello.id, &address);
+        if Address::accept(host, port, names).is_some() {
+            self.connections.names.refresh(host, now, out);
+            let primary = self.connections.names.locate(host, port, group);
+            let from = Subject::Peer(hello.id, &address);
             if group.config_epoch < hello.config_epoch {
                 group.config_epoch = hello.config_epoch;
                 self.state.save();
-                self.believe(primary, from, group, now, out);
+                self.adopt_primary(primary, from, group, now, out);
             } else if group.config_epoch == hello.config_epoch {
                 self.settle_tie(primary, from, group, now, out);
             }
         }
-        if let Some(fellow) = group.fellows.get_mut(hello.id) {
-            fellow.heard = now;
+        if let Some(fellow) = group.peers.get_mut(hello.id) {
+            fellow.hello_received = now;
         }
     }
 
     /// Adopts the primary that another Sentinel announces.
-    fn believe(
+    fn adopt_primary(
         &mut self,
         primary: Address,
-        from: About<'_>,
+        from: Subject<'_>,
         group: &mut Group,
         now: Instant,
         out: &mut Out,
     ) {
         // A later failover has overtaken ours, and may have promoted the old primary again.
         if let Some(failover) = group.failover.as_mut().filter(|ours| ours.is_decided()) {
-            failover.stage = Stage::Over;
-            self.take_over_if_due(group, now, out);
+            failover.stage = FailoverStage::Over;
+            self.switch_if_finished(group, now, out);
         }
         if !group.primary.address.is_same(&primary) {
             self.event((Level::Warning, "+config-update-from"), (group, from), "", out);
@@ -140,7 +145,7 @@ impl Sentinel {
     fn settle_tie(
         &mut self,
         theirs: Address,
-        from: About<'_>,
+        from: Subject<'_>,
         group: &mut Group,
         now: Instant,
         out: &mut Out,
@@ -152,19 +157,26 @@ impl Sentinel {
             return;
         }
         if other > own {
-            return self.believe(theirs, from, group, now, out);
+            return self.adopt_primary(theirs, from, group, now, out);
         }
         // Redis Sentinel yields only to a higher epoch.
-        self.see_epoch(self.settings.epoch + 1, group, out);
+        self.adopt_epoch(self.settings.epoch + 1, group, out);
         group.config_epoch = self.settings.epoch;
         self.state.save();
         group.hurry_hello();
     }
 
     /// Records a Sentinel that is new or has changed its address.
-    fn meet(&mut self, id: &str, address: Address, group: &mut Group, now: Instant, out: &mut Out) {
+    fn add_peer(
+        &mut self,
+        id: &str,
+        address: Address,
+        group: &mut Group,
+        now: Instant,
+        out: &mut Out,
+    ) {
         let (host, port) = (address.host.as_str(), address.port);
-        let moved = group.fellows.remove(id).is_some();
+        let moved = group.peers.remove(id).is_some();
         let there = |(other, peer): (&String, &Peer)| {
             (other != id && peer.address.is_same(&address)).then(|| other.clone())
         };
@@ -173,26 +185,26 @@ impl Sentinel {
             self.event((Level::Notice, "+sentinel-address-switch"), (group, PRIMARY), &more, out);
         } else if let Some(other) = self.peers.iter().find_map(there) {
             // The Sentinel that had this address is gone.
-            let about = About::Fellow(&other, &address);
+            let about = Subject::Peer(&other, &address);
             self.event((Level::Notice, "+sentinel-invalid-addr"), (group, about), "", out);
-            group.fellows.remove(&other);
-            self.groups.values_mut().for_each(|group| drop(group.fellows.remove(&other)));
-            self.leave_peers(&[other], group, out);
+            group.peers.remove(&other);
+            self.groups.values_mut().for_each(|group| drop(group.peers.remove(&other)));
+            self.drop_unused_peers(&[other], group, out);
         }
         match self.peers.get_mut(id) {
             Some(peer) if peer.address.is_same(&address) => {}
             Some(peer) => {
                 peer.address = address.clone();
-                peer.link.close(&mut self.wires, out);
+                peer.link.close(&mut self.connections, out);
             }
             None => {
                 let peer = Peer { address: address.clone(), link: Link::new(false, now) };
                 self.peers.insert(id.into(), peer);
             }
         }
-        group.fellows.insert(id.into(), Fellow::new(now));
-        let about = About::Fellow(id, &address);
-        let others = self.groups.values().filter(|group| group.fellows.contains_key(id)).count();
+        group.peers.insert(id.into(), PeerState::new(now));
+        let about = Subject::Peer(id, &address);
+        let others = self.groups.values().filter(|group| group.peers.contains_key(id)).count();
         if !moved {
             self.event((Level::Notice, "+sentinel"), (group, about), "", out);
         } else if others > 0 {
@@ -204,14 +216,14 @@ impl Sentinel {
 
     /// Closes the links to those of `ids` that share no group with this Sentinel any more. `group`
     /// is temporarily outside `self.groups`.
-    pub(crate) fn leave_peers(&mut self, ids: &[String], group: &Group, out: &mut Out) {
+    pub(crate) fn drop_unused_peers(&mut self, ids: &[String], group: &Group, out: &mut Out) {
         for id in ids {
-            let watches = |group: &Group| group.fellows.contains_key(id);
+            let watches = |group: &Group| group.peers.contains_key(id);
             if watches(group) || self.groups.values().any(watches) {
                 continue;
             }
             if let Some(mut peer) = self.peers.remove(id) {
-                peer.link.close(&mut self.wires, out);
+                peer.link.close(&mut self.connections, out);
             }
         }
     }
@@ -220,7 +232,7 @@ impl Sentinel {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::sentinel::{Place, Setup};
+    use crate::sentinel::{ServerConfig, Setup};
     use crate::settings::{Settings, Words};
     use machine::Stopwatch;
 
@@ -228,9 +240,9 @@ pub(crate) mod tests {
     pub(crate) fn sentinel(text: &str) -> Sentinel {
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
-        let place = Place { port: 26379, ..Place::default() };
+        let place = ServerConfig { port: 26379, ..ServerConfig::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
-        let mut sentinel = Sentinel::new(Setup { settings, place, seed: 7 });
+        let mut sentinel = Sentinel::new(Setup { settings, server: place, seed: 7 });
         sentinel.begin(Instant(0));
         sentinel
     }
@@ -240,7 +252,7 @@ pub(crate) mod tests {
         let mut sentinel = sentinel("monitor db 10.0.0.1 1 2\nknown-replica db 10.0.0.2 1");
         let (now, mut out) = (Instant(0), Out::new(Stopwatch::Virtual(0)));
         let word = "10.0.0.2:1";
-        sentinel.with("db", |sentinel, group| {
+        sentinel.with_group("db", |sentinel, group| {
             sentinel.start_failover(group, true, now, &mut out);
             if let Some(failover) = &mut group.failover {
                 failover.promoted = Some(word.into());
@@ -251,7 +263,7 @@ pub(crate) mod tests {
         // By now the old primary is back, and has been made the primary again.
         let id = "f".repeat(40);
         let hello = format!("10.0.0.9,26379,{id},2,db,10.0.0.1,1,2");
-        sentinel.greeted(hello.as_bytes(), now, &mut out);
+        sentinel.handle_hello(hello.as_bytes(), now, &mut out);
         let db = &sentinel.groups["db"];
         assert_eq!((db.address().host.as_str(), db.config_epoch), ("10.0.0.1", 2));
         assert!(db.failover.is_none() && db.replicas.contains_key(word));
@@ -265,13 +277,13 @@ pub(crate) mod tests {
         };
         for (own, named, epoch) in [("10.0.0.3", "10.0.0.3", 6), ("10.0.0.1", "10.0.0.2", 5)] {
             let mut sentinel = sentinel(&format!("monitor db {own} 1 2\nconfig-epoch db 5"));
-            sentinel.greeted(hello("f", "10.0.0.2", 5).as_bytes(), now, &mut out);
+            sentinel.handle_hello(hello("f", "10.0.0.2", 5).as_bytes(), now, &mut out);
             let db = &sentinel.groups["db"];
             assert_eq!((db.address().host.as_str(), db.config_epoch), (named, epoch));
         }
         // Addresses configured by an operator are left alone.
         let mut sentinel = sentinel("monitor db 10.0.0.1 1 2");
-        sentinel.greeted(hello("f", "10.0.0.2", 0).as_bytes(), now, &mut out);
+        sentinel.handle_hello(hello("f", "10.0.0.2", 0).as_bytes(), now, &mut out);
         assert_eq!(sentinel.groups["db"].address().host, "10.0.0.1");
     }
 }

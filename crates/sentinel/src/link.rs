@@ -2,24 +2,24 @@
 //! the hello channel.
 
 use crate::address::Address;
+use crate::dns::DnsCache;
 use crate::group::Member;
-use crate::names::Names;
 use crate::periods::Periods;
-use client::Reach;
+use client::ConnectAttempt;
 use core::net::IpAddr;
 use machine::{ConnId, Instant, Out, Span, Token};
 use std::collections::{BTreeMap, VecDeque};
 use wire::request::encode;
 
 /// The maximum number of unanswered requests to one server.
-pub(crate) const MOST_PENDING: usize = 100;
+pub(crate) const MAX_PENDING: usize = 100;
 
 /// How long an attempt to connect may take.
-const ATTEMPT: Span = Span::secs(3);
+const CONNECT_TIMEOUT: Span = Span::secs(3);
 
 /// The request that a reply belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Asked {
+pub(crate) enum Request {
     Ping,
     Info,
     /// A hello for this group.
@@ -27,7 +27,7 @@ pub(crate) enum Asked {
     /// IS-MASTER-DOWN-BY-ADDR for this group.
     Down(String),
     /// FAILOVER.
-    Handover,
+    Failover,
     /// CLIENT PAUSE.
     Pause,
     /// CLIENT UNPAUSE.
@@ -35,11 +35,11 @@ pub(crate) enum Asked {
     /// CONFIG REWRITE.
     Rewrite,
     /// The EXEC of a REPLICAOF transaction.
-    Directed,
+    ReplicaOf,
     /// AUTH.
-    Login,
+    Auth,
     /// The reply is ignored; the effect shows in INFO.
-    Nothing,
+    Ignored,
 }
 
 /// The server or peer that a connection leads to.
@@ -48,29 +48,29 @@ pub(crate) enum Owner {
     /// A server of this group.
     Server(String, Member),
     /// A Sentinel, by its id.
-    Fellow(String),
+    Peer(String),
 }
 
 #[derive(Debug)]
 enum State {
     Down,
-    Trying(Reach),
+    Trying(ConnectAttempt),
     Up(ConnId),
 }
 
 /// What connection attempts show about the remote process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Life {
+enum ProcessState {
     /// Never connected: it may still be starting.
     Unknown,
-    Runs,
+    Running,
     /// It was connected, and has refused connections since.
-    Ended,
+    Exited,
 }
 
 /// One connection.
 #[derive(Debug)]
-struct Wire {
+struct Connection {
     state: State,
     /// When it was established.
     since: Instant,
@@ -78,14 +78,14 @@ struct Wire {
 
 /// The owner of every outbound connection and attempt; `true` marks a Pub/Sub connection.
 #[derive(Default, Debug)]
-pub(crate) struct Wires {
+pub(crate) struct Connections {
     conns: BTreeMap<ConnId, (Owner, bool)>,
     attempts: BTreeMap<Token, (Owner, bool)>,
     count: u64,
-    pub(crate) names: Names,
+    pub(crate) names: DnsCache,
 }
 
-impl Wires {
+impl Connections {
     /// The owner of a connection.
     pub(crate) fn owner(&self, conn: ConnId) -> Option<(Owner, bool)> {
         self.conns.get(&conn).cloned()
@@ -111,21 +111,21 @@ impl Wires {
 /// The connections to one server or peer, with its pending requests and PING times.
 #[derive(Debug)]
 pub(crate) struct Link {
-    command: Wire,
-    channel: Option<Wire>,
+    command: Connection,
+    channel: Option<Connection>,
     /// The requests that await replies, oldest first.
-    asked: VecDeque<Asked>,
+    requests: VecDeque<Request>,
     /// The local address of the command connection.
     pub(crate) local: Option<IpAddr>,
     /// When the last connection attempt started.
     tried: Option<Instant>,
     /// Whether the process is known to run, or to have ended.
-    life: Life,
+    process: ProcessState,
     /// The process has announced a shutdown.
     pub(crate) shuts_down: bool,
     /// The times of the last healthy PING reply, and of the last PING reply of any kind.
-    pub(crate) well: Instant,
-    pub(crate) answered: Instant,
+    pub(crate) last_ok_reply: Instant,
+    pub(crate) last_reply: Instant,
     /// The time of the oldest unanswered PING; initially, when the link was created.
     pub(crate) unanswered: Option<Instant>,
     pub(crate) pinged: Option<Instant>,
@@ -136,7 +136,7 @@ pub(crate) struct Link {
 }
 
 /// The parameters for connecting a link.
-pub(crate) struct Way<'a> {
+pub(crate) struct ConnectParams<'a> {
     pub(crate) owner: Owner,
     pub(crate) address: &'a Address,
     pub(crate) source: Option<IpAddr>,
@@ -145,17 +145,17 @@ pub(crate) struct Way<'a> {
 impl Link {
     /// Creates a disconnected link. `data`: it leads to a data server and needs Pub/Sub too.
     pub(crate) fn new(data: bool, now: Instant) -> Self {
-        let wire = || Wire { state: State::Down, since: now };
+        let wire = || Connection { state: State::Down, since: now };
         Link {
             command: wire(),
             channel: data.then(wire),
-            asked: VecDeque::new(),
+            requests: VecDeque::new(),
             local: None,
             tried: None,
-            life: Life::Unknown,
+            process: ProcessState::Unknown,
             shuts_down: false,
-            well: now,
-            answered: now,
+            last_ok_reply: now,
+            last_reply: now,
             unanswered: Some(now),
             pinged: None,
             heard: now,
@@ -165,7 +165,7 @@ impl Link {
 
     /// Whether a connection is missing.
     pub(crate) fn is_down(&self) -> bool {
-        let up = |wire: &Wire| matches!(wire.state, State::Up(_));
+        let up = |wire: &Connection| matches!(wire.state, State::Up(_));
         !up(&self.command) || !self.channel.as_ref().is_none_or(up)
     }
 
@@ -181,33 +181,33 @@ impl Link {
 
     /// Whether an attempt to connect that began at this time or later was refused.
     pub(crate) fn was_refused_since(&self, since: Instant) -> bool {
-        self.has_ended() && self.tried >= Some(since) && matches!(self.command.state, State::Down)
+        self.has_exited() && self.tried >= Some(since) && matches!(self.command.state, State::Down)
     }
 
     /// How long a healthy PING reply has been outstanding.
     pub(crate) fn silence(&self, now: Instant) -> Span {
         match self.unanswered {
             Some(since) => now.since(since),
-            None if self.is_down() => now.since(self.well),
+            None if self.is_down() => now.since(self.last_ok_reply),
             None => Span(0),
         }
     }
 
     /// Whether the remote process has exited.
-    pub(crate) fn has_ended(&self) -> bool {
-        self.life == Life::Ended
+    pub(crate) fn has_exited(&self) -> bool {
+        self.process == ProcessState::Exited
     }
 
     /// Whether it has ended without announcing that. An operator who shuts a primary down may stop
     /// the other servers and Sentinels next, and a failover that only some of them have seen loses
     /// writes when they start again.
     pub(crate) fn has_crashed(&self) -> bool {
-        self.has_ended() && !self.shuts_down
+        self.has_exited() && !self.shuts_down
     }
 
     /// Whether there has ever been a connection.
-    pub(crate) fn has_stood(&self) -> bool {
-        self.life != Life::Unknown
+    pub(crate) fn was_ever_connected(&self) -> bool {
+        self.process != ProcessState::Unknown
     }
 
     /// When the command connection was established.
@@ -217,20 +217,20 @@ impl Link {
 
     /// The number of pending replies.
     pub(crate) fn pending(&self) -> usize {
-        self.asked.len()
+        self.requests.len()
     }
 
     /// Whether such a request is unanswered.
-    pub(crate) fn awaits(&self, asked: &Asked) -> bool {
-        self.asked.contains(asked)
+    pub(crate) fn awaits(&self, asked: &Request) -> bool {
+        self.requests.contains(asked)
     }
 
     /// Starts the missing connections, at most once per `period`.
     pub(crate) fn open(
         &mut self,
-        way: &Way<'_>,
+        way: &ConnectParams<'_>,
         (period, now): (Span, Instant),
-        (wires, out): (&mut Wires, &mut Out),
+        (wires, out): (&mut Connections, &mut Out),
     ) {
         if way.address.port == 0 || self.tried.is_some_and(|tried| now.since(tried) < period) {
             return;
@@ -244,28 +244,28 @@ impl Link {
             };
             self.tried = Some(now);
             let token = wires.begin(way.owner.clone(), channel);
-            match Reach::to_addresses(to, way.source, token, out) {
+            match ConnectAttempt::to_addresses(to, way.source, token, out) {
                 Ok(reach) => wire.state = State::Trying(reach),
                 Err(_) => drop(wires.settle(token)),
             }
         }
     }
 
-    fn wire(&mut self, channel: bool) -> Option<&mut Wire> {
+    fn connection(&mut self, channel: bool) -> Option<&mut Connection> {
         if channel { self.channel.as_mut() } else { Some(&mut self.command) }
     }
 
     /// Records a refused connection attempt.
     pub(crate) fn refused(&mut self) {
-        if self.life == Life::Runs {
-            self.life = Life::Ended;
+        if self.process == ProcessState::Running {
+            self.process = ProcessState::Exited;
         }
     }
 
     /// Handles a connection closed by the other end. Reconnects at once, which shows whether the
     /// process is running, unless the connection was younger than `period`.
     pub(crate) fn broke(&mut self, channel: bool, period: Span, now: Instant) {
-        if self.wire(channel).is_some_and(|wire| now.since(wire.since) > period) {
+        if self.connection(channel).is_some_and(|wire| now.since(wire.since) > period) {
             self.tried = None;
         }
         self.lost(channel);
@@ -273,50 +273,50 @@ impl Link {
 
     /// Marks a connection as down.
     pub(crate) fn lost(&mut self, channel: bool) {
-        if let Some(wire) = self.wire(channel) {
+        if let Some(wire) = self.connection(channel) {
             wire.state = State::Down;
         }
         if !channel {
-            self.asked.clear();
+            self.requests.clear();
         }
     }
 
     /// Registers a new connection and sends `greeting`, which will get `replies` replies.
-    pub(crate) fn stands(
+    pub(crate) fn established(
         &mut self,
         (conn, owner, channel): (ConnId, Owner, bool),
         (greeting, replies): (&[u8], usize),
         now: Instant,
-        (wires, out): (&mut Wires, &mut Out),
+        (wires, out): (&mut Connections, &mut Out),
     ) {
-        let Some(wire) = self.wire(channel) else { return out.close(conn) };
-        *wire = Wire { state: State::Up(conn), since: now };
-        (self.life, self.shuts_down) = (Life::Runs, false);
+        let Some(wire) = self.connection(channel) else { return out.close(conn) };
+        *wire = Connection { state: State::Up(conn), since: now };
+        (self.process, self.shuts_down) = (ProcessState::Running, false);
         wires.conns.insert(conn, (owner, channel));
         out.queue(conn, greeting);
         if channel {
             self.heard = now;
         } else {
-            self.asked = std::iter::repeat_n(Asked::Nothing, replies).collect();
+            self.requests = std::iter::repeat_n(Request::Ignored, replies).collect();
             if replies > 1 {
-                self.asked[0] = Asked::Login;
+                self.requests[0] = Request::Auth;
             }
         }
     }
 
     /// Sends a command. Returns false if the link is down.
-    pub(crate) fn ask(&mut self, words: &[&str], asked: Asked, out: &mut Out) -> bool {
+    pub(crate) fn send(&mut self, words: &[&str], asked: Request, out: &mut Out) -> bool {
         let State::Up(conn) = self.command.state else { return false };
         let mut bytes = Vec::new();
         encode(words, &mut bytes);
         out.queue(conn, &bytes);
-        self.asked.push_back(asked);
+        self.requests.push_back(asked);
         true
     }
 
     /// Sends a PING.
     pub(crate) fn ping(&mut self, name: &str, now: Instant, out: &mut Out) {
-        if self.ask(&[name], Asked::Ping, out) {
+        if self.send(&[name], Request::Ping, out) {
             self.pinged = Some(now);
             self.unanswered.get_or_insert(now);
         }
@@ -325,29 +325,29 @@ impl Link {
     /// Sends a PING if the last reply is older than `period`.
     pub(crate) fn ping_if_due(&mut self, name: &str, period: Span, now: Instant, out: &mut Out) {
         let asked = self.pinged.is_some_and(|at| now.since(at) <= Span(period.0 / 2));
-        if now.since(self.answered) > period && !asked {
+        if now.since(self.last_reply) > period && !asked {
             self.ping(name, now, out);
         }
     }
 
     /// Removes and returns the request that the next reply belongs to.
-    pub(crate) fn answer(&mut self) -> Option<Asked> {
-        self.asked.pop_front()
+    pub(crate) fn pop_request(&mut self) -> Option<Request> {
+        self.requests.pop_front()
     }
 
     /// Records a PING reply; `well` means that it was a healthy one.
-    pub(crate) fn ponged(&mut self, well: bool, now: Instant) {
-        self.answered = now;
+    pub(crate) fn record_pong(&mut self, well: bool, now: Instant) {
+        self.last_reply = now;
         if well {
-            self.well = now;
+            self.last_ok_reply = now;
             self.unanswered = None;
         }
     }
 
     /// Abandons connection attempts that have timed out. The kernel retries with exponential
     /// backoff, and would notice late that the host is back.
-    fn give_up(&mut self, now: Instant, wires: &mut Wires) {
-        let late = self.tried.is_some_and(|tried| now.since(tried) >= ATTEMPT);
+    fn expire_attempts(&mut self, now: Instant, wires: &mut Connections) {
+        let late = self.tried.is_some_and(|tried| now.since(tried) >= CONNECT_TIMEOUT);
         for wire in [Some(&mut self.command), self.channel.as_mut()].into_iter().flatten() {
             if let State::Trying(reach) = &wire.state
                 && late
@@ -360,31 +360,36 @@ impl Link {
 
     /// Closes connections that have been silent for too long and may be half-open, so that they are
     /// reconnected.
-    pub(crate) fn renew(
+    pub(crate) fn close_stale(
         &mut self,
         down_after: Span,
         periods: &Periods,
         now: Instant,
-        (wires, out): (&mut Wires, &mut Out),
+        (wires, out): (&mut Connections, &mut Out),
     ) {
-        let old = |wire: &Wire| {
+        let old = |wire: &Connection| {
             matches!(wire.state, State::Up(_)) && now.since(wire.since) > periods.reconnect
         };
-        self.give_up(now, wires);
+        self.expire_attempts(now, wires);
         let half = Span(down_after.0 / 2);
         let unanswered = self.unanswered.is_some_and(|since| now.since(since) > half);
-        if old(&self.command) && unanswered && now.since(self.answered) > half {
-            self.cut(false, wires, out);
+        if old(&self.command) && unanswered && now.since(self.last_reply) > half {
+            self.close_connection(false, wires, out);
         }
         let silent = now.since(self.heard) > Span(periods.publish.0 * 3);
         if self.channel.as_ref().is_some_and(old) && silent {
-            self.cut(true, wires, out);
+            self.close_connection(true, wires, out);
         }
     }
 
     /// Closes one of the connections, or cancels the attempt to make it.
-    pub(crate) fn cut(&mut self, channel: bool, wires: &mut Wires, out: &mut Out) {
-        let Some(wire) = self.wire(channel) else { return };
+    pub(crate) fn close_connection(
+        &mut self,
+        channel: bool,
+        wires: &mut Connections,
+        out: &mut Out,
+    ) {
+        let Some(wire) = self.connection(channel) else { return };
         match &wire.state {
             State::Down => {}
             State::Trying(reach) => drop(wires.settle(reach.token())),
@@ -397,17 +402,17 @@ impl Link {
     }
 
     /// Replaces the connection for commands, or the attempt to make it, without delay.
-    pub(crate) fn reconnect(&mut self, wires: &mut Wires, out: &mut Out) {
-        self.cut(false, wires, out);
+    pub(crate) fn reconnect(&mut self, wires: &mut Connections, out: &mut Out) {
+        self.close_connection(false, wires, out);
         if self.channel.as_ref().is_some_and(|wire| matches!(wire.state, State::Trying(_))) {
-            self.cut(true, wires, out);
+            self.close_connection(true, wires, out);
         }
         self.tried = None;
     }
 
     /// Closes both connections.
-    pub(crate) fn close(&mut self, wires: &mut Wires, out: &mut Out) {
-        self.cut(false, wires, out);
-        self.cut(true, wires, out);
+    pub(crate) fn close(&mut self, wires: &mut Connections, out: &mut Out) {
+        self.close_connection(false, wires, out);
+        self.close_connection(true, wires, out);
     }
 }

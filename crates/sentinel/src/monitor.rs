@@ -1,9 +1,9 @@
 //! SENTINEL MONITOR. A host name must resolve before the primary is accepted.
 
 use crate::address::Address;
+use crate::clients::RequestContext;
 use crate::group::Group;
 use crate::sentinel::Sentinel;
-use crate::serve::Visit;
 use front::{Awaited, Session};
 use machine::{ConnId, Instant, Out};
 use wire::number::parse_i64;
@@ -26,17 +26,17 @@ impl Sentinel {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match self.parse_monitor(session.conn, words) {
             Err(text) => reply.error(&text),
-            Ok(request) if !request.address.is_named() => {
+            Ok(request) if !request.address.is_hostname() => {
                 self.add_group(request, visit.now.mono, visit.out);
                 reply.ok();
             }
-            Ok(request) if self.wires.names.look_up(&request.address.host, visit.out) => {
-                session.waiting.begin(Awaited::Folder);
+            Ok(request) if self.connections.names.look_up(&request.address.host, visit.out) => {
+                session.waiting.begin(Awaited::Directory);
                 self.checks.monitors.push(request);
             }
             Ok(_) => reply.error(BAD_HOST),
@@ -52,7 +52,7 @@ impl Sentinel {
         }
         let port = u16::try_from(port).map_err(|_| "ERR Invalid port number.")?;
         let host = String::from_utf8_lossy(host);
-        let address = Address::told(&host, port, self.settings.resolve_names).ok_or(BAD_HOST)?;
+        let address = Address::accept(&host, port, self.settings.resolve_names).ok_or(BAD_HOST)?;
         match crate::settings::text(name).map_err(|why| format!("ERR {why}"))? {
             "" => Err("ERR A master needs a name".into()),
             name if self.groups.contains_key(name) => Err(DUPLICATE.into()),
@@ -77,7 +77,7 @@ impl Sentinel {
                 self.refuse_checked(conn, if resolved { DUPLICATE } else { BAD_HOST }, out);
                 continue;
             }
-            let first = self.wires.names.addresses(host).first();
+            let first = self.connections.names.addresses(host).first();
             request.address.ip = first.map(ToString::to_string).unwrap_or_default();
             self.add_group(request, now, out);
             self.confirm_checked(conn, out);
@@ -86,9 +86,9 @@ impl Sentinel {
 
     fn add_group(&mut self, request: MonitorRequest, now: Instant, out: &mut Out) {
         let mut group = Group::new(&request.name, request.address, request.quorum, now);
-        group.terms.down_after = self.periods.default_down_after;
-        group.terms.failover_timeout = self.periods.default_failover_timeout;
-        self.tell_monitor(&group, out);
+        group.settings.down_after = self.periods.default_down_after;
+        group.settings.failover_timeout = self.periods.default_failover_timeout;
+        self.emit_monitor_event(&group, out);
         self.groups.insert(request.name, group);
         self.state.save();
     }

@@ -11,15 +11,15 @@
 //! the promotion loses nothing.
 
 use crate::address::Address;
-use crate::events::About;
-use crate::failover::{Stage, direct};
+use crate::events::Subject;
+use crate::failover::{FailoverStage, send_replicaof};
 use crate::group::{Group, Member};
-use crate::handover::Handover;
-use crate::info::Dataset;
-use crate::link::Asked;
+use crate::link::Request;
+use crate::manual_failover::ManualFailover;
 use crate::pause::{self, Pause};
 use crate::sentinel::Sentinel;
 use crate::server::Role;
+use crate::server_info::Dataset;
 use machine::{Instant, Level, Out, Span};
 
 const PRIMARY_IS_BACK: &str = "-failover-abort-master-is-back";
@@ -46,38 +46,40 @@ impl Sentinel {
     /// Cancels an automatic failover that has changed nothing yet, if the primary is up again.
     pub(crate) fn cancel_if_primary_is_back(&mut self, group: &mut Group, out: &mut Out) {
         let can_cancel = group.failover.as_ref().is_some_and(|failover| {
-            let early = [Stage::WaitStart, Stage::SelectReplica, Stage::Promote];
+            let early =
+                [FailoverStage::WaitStart, FailoverStage::SelectReplica, FailoverStage::Promote];
             !failover.forced && early.contains(&failover.stage)
         });
-        if can_cancel && group.primary.down.now.is_none() {
-            self.give_up(group, PRIMARY_IS_BACK, out);
+        if can_cancel && group.primary.sdown.now.is_none() {
+            self.abort_failover(group, PRIMARY_IS_BACK, out);
         }
     }
 
     /// The chosen replica reports that it is a primary.
     pub(crate) fn replica_took_over(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &mut group.failover else { return };
-        if failover.handover == Handover::Drained && pause::may_have_ended(failover.since, now) {
+        if failover.manual == ManualFailover::Drained && pause::may_have_ended(failover.since, now)
+        {
             return self.undo_promotion(group, "-failover-abort-slave-timeout", out);
         }
         if failover.forced || !failover.primary_unreachable {
             return self.promoted(group, now, out);
         }
-        failover.enter(Stage::Verify, now);
-        if group.primary.link.has_ended() {
+        failover.enter(FailoverStage::Verify, now);
+        if group.primary.link.has_exited() {
             // Only a connection attempt that begins now proves that it is still down.
-            group.primary.link.reconnect(&mut self.wires, out);
+            group.primary.link.reconnect(&mut self.connections, out);
         }
-        self.pulse.wake(now);
+        self.timer.wake(now);
     }
 
     /// Announces the promotion or undoes it, once the old primary's state is known.
     pub(crate) fn verify_promotion(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
         let Some(failover) = &group.failover else { return };
         let (since, pause, primary) = (failover.since, failover.pause, &group.primary);
-        let is_down = match primary.link.has_ended() {
+        let is_down = match primary.link.has_exited() {
             true => primary.link.was_refused_since(since),
-            false => primary.down.now.is_some(),
+            false => primary.sdown.now.is_some(),
         };
         if is_down || now.since(since) > VERIFY_TIMEOUT {
             return self.promoted(group, now, out);
@@ -88,8 +90,8 @@ impl Sentinel {
         let Some(promoted) = group.promoted().filter(|_| group.has_report_since_pause()) else {
             return;
         };
-        let serves = primary.role == Role::Primary && !primary.says.dataset.loading;
-        let is_complete = contains(&primary.says.dataset, &promoted.says.dataset);
+        let serves = primary.role == Role::Primary && !primary.info.dataset.loading;
+        let is_complete = contains(&primary.info.dataset, &promoted.info.dataset);
         match serves && is_complete && !primary.is_same_process(promoted) {
             true => self.undo_promotion(group, PRIMARY_IS_BACK, out),
             false => self.promoted(group, now, out),
@@ -98,15 +100,20 @@ impl Sentinel {
 
     fn undo_promotion(&mut self, group: &mut Group, event: &str, out: &mut Out) {
         let key = group.failover.as_ref().and_then(|failover| failover.promoted.clone());
-        self.give_up(group, event, out);
+        self.abort_failover(group, event, out);
         let (primary, names) = (group.primary.address.clone(), self.settings.announce_names);
         let member = Member::Replica(key.unwrap_or_default());
         // Without a link it is converted later, like any other server with the wrong role.
-        if let Some((terms, server)) = group.parts(&member)
-            && direct(terms, server, Some((primary.shown(names), primary.port)), out)
+        if let Some((terms, server)) = group.settings_and_server(&member)
+            && send_replicaof(
+                terms,
+                server,
+                Some((primary.announced_host(names), primary.port)),
+                out,
+            )
         {
             let event = (Level::Notice, "+convert-to-slave");
-            self.event(event, (group, About::Server(&member)), "", out);
+            self.event(event, (group, Subject::Server(&member)), "", out);
         }
     }
 
@@ -138,13 +145,13 @@ impl Sentinel {
         }
         // A later failover may have made it the primary again.
         let is_current = replaced.epoch == self.settings.epoch;
-        let loading = server.says.dataset.loading;
+        let loading = server.info.dataset.loading;
         // Commands on an earlier connection may never have been sent.
         let told = replaced.told.filter(|at| *at > server.link.since());
         let holds_clients = replaced.paused && told.is_none();
         if !is_current || server.role == Role::Replica && !loading && !holds_clients {
             let paused = group.replaced.take().is_some_and(|replaced| replaced.paused);
-            if let Some((terms, server)) = group.parts(member).filter(|_| paused) {
+            if let Some((terms, server)) = group.settings_and_server(member).filter(|_| paused) {
                 pause::resume(terms, server, out);
             }
         } else if told.is_none_or(|at| now.since(at) >= DEMOTION_RETRY) {
@@ -155,15 +162,15 @@ impl Sentinel {
     fn demote(&mut self, group: &mut Group, member: &Member, now: Instant, out: &mut Out) {
         let new = group.promoted().unwrap_or(&group.primary);
         let Some(old) = group.server(member) else { return };
-        if new.down.now.is_some() || new.is_same_process(old) {
+        if new.sdown.now.is_some() || new.is_same_process(old) {
             return;
         }
         let (to, names) = (new.address.clone(), self.settings.announce_names);
-        let Some((terms, server)) = group.parts(member) else { return };
+        let Some((terms, server)) = group.settings_and_server(member) else { return };
         // A loading server rejects REPLICAOF, and would accept writes as soon as it has loaded.
-        let paused = server.says.dataset.loading && pause::request(terms, server, out);
+        let paused = server.info.dataset.loading && pause::request(terms, server, out);
         let was_primary = server.role == Role::Primary && *member != Member::Primary;
-        if !direct(terms, server, Some((to.shown(names), to.port)), out) {
+        if !send_replicaof(terms, server, Some((to.announced_host(names), to.port)), out) {
             return;
         }
         server.corrected = Some(now);
@@ -172,7 +179,7 @@ impl Sentinel {
         }
         if was_primary {
             let event = (Level::Notice, "+convert-to-slave");
-            self.event(event, (group, About::Server(member)), "", out);
+            self.event(event, (group, Subject::Server(member)), "", out);
         }
     }
 }
@@ -182,7 +189,7 @@ impl Group {
     pub(crate) fn is_releasing_old_primary(&self) -> bool {
         let link = &self.primary.link;
         let is_paused = self.replaced.as_ref().is_some_and(|replaced| replaced.paused);
-        link.is_connected() && (is_paused || link.awaits(&Asked::Resume))
+        link.is_connected() && (is_paused || link.awaits(&Request::Resume))
     }
 
     /// Whether this is the primary that was just replaced, and it is not known to be a replica.

@@ -3,8 +3,8 @@
 //! Paused clients wait instead of getting an error. When they are disconnected afterwards, client
 //! libraries ask for the new primary and send their commands there.
 
-use crate::group::{Group, Member, Terms};
-use crate::link::Asked;
+use crate::group::{Group, GroupSettings, Member};
+use crate::link::Request;
 use crate::server::Server;
 use machine::{Instant, Out, Span};
 
@@ -23,14 +23,14 @@ pub(crate) enum Pause {
 }
 
 /// Pauses a server's writes; whether the command could be sent.
-pub(crate) fn request(terms: &Terms, server: &mut Server, out: &mut Out) -> bool {
+pub(crate) fn request(terms: &GroupSettings, server: &mut Server, out: &mut Out) -> bool {
     let millis = DURATION.as_millis().to_string();
-    server.link.ask(&[terms.name("CLIENT"), "PAUSE", &millis, "WRITE"], Asked::Pause, out)
+    server.link.send(&[terms.name("CLIENT"), "PAUSE", &millis, "WRITE"], Request::Pause, out)
 }
 
 /// Ends the pause. Without a connection it ends by itself.
-pub(crate) fn resume(terms: &Terms, server: &mut Server, out: &mut Out) {
-    server.link.ask(&[terms.name("CLIENT"), "UNPAUSE"], Asked::Resume, out);
+pub(crate) fn resume(terms: &GroupSettings, server: &mut Server, out: &mut Out) {
+    server.link.send(&[terms.name("CLIENT"), "UNPAUSE"], Request::Resume, out);
 }
 
 /// Whether a pause that was requested at this time can no longer be relied on.
@@ -42,7 +42,7 @@ impl Group {
     /// Pauses the primary for the running failover, if there is a connection.
     pub(crate) fn pause_primary(&mut self, out: &mut Out) {
         if let Some(failover) = &mut self.failover
-            && request(&self.terms, &mut self.primary, out)
+            && request(&self.settings, &mut self.primary, out)
         {
             failover.pause = Pause::Requested;
         }
@@ -53,7 +53,7 @@ impl Group {
         if let Some(failover) = &mut self.failover
             && std::mem::replace(&mut failover.pause, Pause::No) != Pause::No
         {
-            resume(&self.terms, &mut self.primary, out);
+            resume(&self.settings, &mut self.primary, out);
         }
     }
 

@@ -3,14 +3,14 @@
 
 use crate::periods::Periods;
 use crate::sentinel::Sentinel;
-use machine::{Action, Course, Instant, Level, Out, Span, Ticket};
+use machine::{Action, ChildStatus, Instant, Level, Out, Span, Ticket};
 use std::collections::VecDeque;
 
 /// The maximum numbers of queued and of running scripts.
-const MOST_KEPT: usize = 256;
-const MOST_RUNNING: usize = 16;
+const MAX_QUEUED: usize = 256;
+const MAX_RUNNING: usize = 16;
 /// The maximum number of attempts per script.
-const TRIES: u32 = 10;
+const MAX_TRIES: u32 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
@@ -46,7 +46,7 @@ impl Scripts {
     /// Queues a script.
     pub(crate) fn push(&mut self, words: Vec<String>) {
         self.0.push_back(Script { words, state: State::Scheduled(None), tries: 0 });
-        if self.0.len() > MOST_KEPT {
+        if self.0.len() > MAX_QUEUED {
             let oldest = self.0.iter().position(|s| matches!(s.state, State::Scheduled(_)));
             oldest.map(|index| self.0.remove(index));
         }
@@ -58,7 +58,7 @@ impl Scripts {
 
     /// Runs what is due.
     pub(crate) fn start(&mut self, now: Instant, out: &mut Out) {
-        let free = MOST_RUNNING.saturating_sub(self.running());
+        let free = MAX_RUNNING.saturating_sub(self.running());
         let is_due = |script: &&mut Script| match script.state {
             State::Scheduled(at) => at.is_none_or(|at| at <= now),
             State::Running { .. } => false,
@@ -67,7 +67,7 @@ impl Scripts {
             let ticket = out.ticket();
             script.state = State::Running { ticket, pid: 0, since: now };
             script.tries += 1;
-            out.act(Action::Run { ticket, words: script.words.clone() });
+            out.act(Action::Spawn { ticket, words: script.words.clone() });
         }
     }
 
@@ -81,7 +81,7 @@ impl Scripts {
     ) -> Option<String> {
         let index = self.0.iter().position(|script| script.runs_as(ticket))?;
         let script = &mut self.0[index];
-        if (signal != 0 || status == 1) && script.tries < TRIES {
+        if (signal != 0 || status == 1) && script.tries < MAX_TRIES {
             // Each pause is twice the one before.
             let pause = Span(retry.0.saturating_mul(1 << (script.tries - 1)));
             script.state = State::Scheduled(Some(now + pause));
@@ -105,27 +105,32 @@ impl Sentinel {
         let late: Vec<Script> = self.scripts.0.iter().filter(is_late).cloned().collect();
         for Script { words, state, .. } in late {
             if let State::Running { ticket, pid, .. } = state {
-                self.tell(Level::Warning, "-script-timeout", &format!("{} {pid}", words[0]), out);
+                self.publish_event(
+                    Level::Warning,
+                    "-script-timeout",
+                    &format!("{} {pid}", words[0]),
+                    out,
+                );
                 out.act(Action::Kill { ticket });
             }
         }
     }
 
     /// Handles the start or exit of a script.
-    pub(crate) fn script_went(
+    pub(crate) fn handle_script_event(
         &mut self,
         ticket: Ticket,
-        course: Course,
+        course: ChildStatus,
         now: Instant,
         out: &mut Out,
     ) {
-        if let Course::Ended { status, .. } = course
-            && self.looked(ticket, status == 0, out)
+        if let ChildStatus::Ended { status, .. } = course
+            && self.script_checked(ticket, status == 0, out)
         {
             return;
         }
         match course {
-            Course::Begun { pid: begun } => {
+            ChildStatus::Begun { pid: begun } => {
                 for script in &mut self.scripts.0 {
                     if let State::Running { ticket: own, pid, .. } = &mut script.state
                         && *own == ticket
@@ -133,13 +138,13 @@ impl Sentinel {
                         *pid = begun;
                     }
                 }
-                self.tell(Level::Debug, "+script-child", &begun.to_string(), out);
+                self.publish_event(Level::Debug, "+script-child", &begun.to_string(), out);
             }
-            Course::Ended { status, signal } => {
+            ChildStatus::Ended { status, signal } => {
                 let Periods { script_retry, .. } = self.periods;
                 let failed = self.scripts.end(ticket, (status, signal), script_retry, now);
                 if let Some(text) = failed {
-                    self.tell(Level::Warning, "-script-error", &text, out);
+                    self.publish_event(Level::Warning, "-script-error", &text, out);
                 }
             }
         }
@@ -189,11 +194,11 @@ mod tests {
             scripts.push(vec![number.to_string()]);
             scripts.start(at(0), &mut out);
         }
-        assert_eq!((scripts.running(), scripts.0.len()), (MOST_RUNNING, MOST_KEPT));
-        assert_eq!(scripts.0[MOST_RUNNING].words, ["60"]);
+        assert_eq!((scripts.running(), scripts.0.len()), (MAX_RUNNING, MAX_QUEUED));
+        assert_eq!(scripts.0[MAX_RUNNING].words, ["60"]);
         let ticket = run(&mut scripts, at(0), &mut out).expect("it runs");
         assert_eq!(scripts.end(ticket, (0, 0), RETRY, at(0)), None);
         scripts.start(at(0), &mut out);
-        assert_eq!((scripts.running(), scripts.0.len()), (MOST_RUNNING, MOST_KEPT - 1));
+        assert_eq!((scripts.running(), scripts.0.len()), (MAX_RUNNING, MAX_QUEUED - 1));
     }
 }

@@ -2,15 +2,15 @@
 
 use crate::address::Address;
 use crate::checks::Checks;
-use crate::file::StateFile;
+use crate::config_rewrite::StateFile;
 use crate::group::{Group, Member};
-use crate::link::{Link, Owner, Wires};
-use crate::overview::Counts;
+use crate::info_command::Stats;
+use crate::link::{Connections, Link, Owner};
 use crate::periods::Periods;
-use crate::pulse::{Change, Pulse};
-use crate::routes::Routes;
+use crate::proxy_routes::Routes;
 use crate::scripts::Scripts;
 use crate::settings::Settings;
+use crate::timer::{TiltChange, Timer};
 use core::net::IpAddr;
 use front::{Sessions, Subscriptions};
 use machine::{
@@ -24,7 +24,7 @@ use wire::value::{self, Value};
 
 /// The settings that a Sentinel shares with a server: listeners, admission and identity.
 #[derive(Clone, Default, Debug)]
-pub struct Place {
+pub struct ServerConfig {
     /// The listen addresses, and whether each is required. Others may be unavailable on this host.
     pub listen: Vec<(ListenOn, bool)>,
     /// Length of the accept queue.
@@ -52,7 +52,7 @@ pub struct Setup {
     /// The lines that begin with `sentinel`.
     pub settings: Settings,
     /// The other directives.
-    pub place: Place,
+    pub server: ServerConfig,
     /// The RNG seed. Must differ between Sentinels.
     pub seed: u64,
 }
@@ -66,21 +66,21 @@ pub(crate) struct Peer {
 
 /// A Sentinel, which monitors groups of servers and fails them over.
 pub struct Sentinel {
-    pub(crate) place: Place,
+    pub(crate) server_config: ServerConfig,
     pub(crate) settings: Settings,
     pub(crate) periods: Periods,
     pub(crate) groups: BTreeMap<String, Group>,
     pub(crate) peers: BTreeMap<String, Peer>,
     /// The addresses seen in hellos with this Sentinel's ID, including its own.
     pub(crate) known_as: BTreeSet<(String, u16)>,
-    pub(crate) wires: Wires,
+    pub(crate) connections: Connections,
     pub(crate) state: StateFile,
     pub(crate) scripts: Scripts,
     pub(crate) checks: Checks,
     pub(crate) sessions: Sessions,
     pub(crate) subscriptions: Subscriptions,
-    pub(crate) pulse: Pulse,
-    pub(crate) counts: Counts,
+    pub(crate) timer: Timer,
+    pub(crate) stats: Stats,
     pub(crate) routes: Routes,
 }
 
@@ -91,26 +91,26 @@ impl Sentinel {
     /// Creates a Sentinel. It does nothing until it is started.
     pub fn new(setup: Setup) -> Self {
         Sentinel {
-            state: StateFile::new(setup.place.path.clone()),
-            place: setup.place,
+            state: StateFile::new(setup.server.path.clone()),
+            server_config: setup.server,
             settings: setup.settings,
             periods: Periods::default(),
             groups: BTreeMap::new(),
             peers: BTreeMap::new(),
             known_as: BTreeSet::new(),
-            wires: Wires::default(),
+            connections: Connections::default(),
             scripts: Scripts::default(),
             checks: Checks::default(),
             sessions: Sessions::default(),
             subscriptions: Subscriptions::default(),
-            pulse: Pulse::new(setup.seed),
-            counts: Counts::default(),
+            timer: Timer::new(setup.seed),
+            stats: Stats::default(),
             routes: Routes::default(),
         }
     }
 
     /// Runs `work` on a group, which is removed from `self.groups` meanwhile.
-    pub(crate) fn with<T>(
+    pub(crate) fn with_group<T>(
         &mut self,
         name: &str,
         work: impl FnOnce(&mut Self, &mut Group) -> T,
@@ -122,7 +122,7 @@ impl Sentinel {
     }
 
     pub(crate) fn soon(&mut self, now: Instant) -> Instant {
-        self.pulse.soon(now)
+        self.timer.soon(now)
     }
 
     /// Exits the process for SENTINEL SIMULATE-FAILURE.
@@ -134,35 +134,35 @@ impl Sentinel {
 
     fn start(&mut self, now: Instant, out: &mut Out) {
         out.keep_half_open();
-        self.counts.since = now;
+        self.stats.since = now;
         self.begin(now);
         if self.settings.id.is_empty() {
-            self.settings.id = self.pulse.id();
+            self.settings.id = self.timer.id();
             self.state.save();
         }
         out.log(Level::Warning, format_args!("Sentinel ID is {}", self.settings.id));
         for name in self.groups.keys().cloned().collect::<Vec<String>>() {
-            self.with(&name, |sentinel, group| sentinel.tell_monitor(group, out));
+            self.with_group(&name, |sentinel, group| sentinel.emit_monitor_event(group, out));
         }
-        for (token, (on, _)) in (LISTENERS..).zip(&self.place.listen) {
-            let (token, on, backlog) = (Token(token), on.clone(), self.place.backlog);
+        for (token, (on, _)) in (LISTENERS..).zip(&self.server_config.listen) {
+            let (token, on, backlog) = (Token(token), on.clone(), self.server_config.backlog);
             out.act(Action::Listen { token, on, backlog });
         }
     }
 
     /// Emits `+monitor` for a group.
-    pub(crate) fn tell_monitor(&mut self, group: &Group, out: &mut Out) {
+    pub(crate) fn emit_monitor_event(&mut self, group: &Group, out: &mut Out) {
         let more = format!(" quorum {}", group.quorum);
         let event = (Level::Warning, "+monitor");
         self.event(event, (group, crate::events::PRIMARY), &more, out);
     }
 
-    fn no_listener(&mut self, token: Token, why: NetError, out: &mut Out) {
+    fn listen_failed(&mut self, token: Token, why: NetError, out: &mut Out) {
         let index = token.0.saturating_sub(LISTENERS) as usize;
-        let must = self.place.listen.get(index).is_some_and(|(_, must)| *must);
+        let must = self.server_config.listen.get(index).is_some_and(|(_, must)| *must);
         let missing = matches!(why, NetError::AddressNotAvailable | NetError::Other(_));
         if must || !missing {
-            let port = self.place.port;
+            let port = self.server_config.port;
             let text = format_args!("Failed listening on port {port} (tcp): {why}, aborting.");
             out.log(Level::Warning, text);
             out.act(Action::Exit { status: 1 });
@@ -170,17 +170,21 @@ impl Sentinel {
     }
 
     fn tick(&mut self, now: Instant, out: &mut Out) {
-        match self.pulse.beat(&self.periods, now) {
-            Some(Change::Tilts) => self.tell(Level::Warning, "+tilt", "#tilt mode entered", out),
-            Some(Change::Recovers) => self.tell(Level::Warning, "-tilt", "#tilt mode exited", out),
+        match self.timer.tick(&self.periods, now) {
+            Some(TiltChange::Entered) => {
+                self.publish_event(Level::Warning, "+tilt", "#tilt mode entered", out)
+            }
+            Some(TiltChange::Exited) => {
+                self.publish_event(Level::Warning, "-tilt", "#tilt mode exited", out)
+            }
             None => {}
         }
-        self.watch_peers(now, out);
+        self.poll_peers(now, out);
         for name in self.groups.keys().cloned().collect::<Vec<String>>() {
-            self.with(&name, |sentinel, group| sentinel.watch(group, now, out));
+            self.with_group(&name, |sentinel, group| sentinel.monitor_group(group, now, out));
         }
-        if self.groups.values().any(|group| group.presses(now)) {
-            self.pulse.hurry(now);
+        if self.groups.values().any(|group| group.is_urgent(now)) {
+            self.timer.hurry(now);
         }
         self.run_scripts(now, out);
     }
@@ -192,31 +196,31 @@ impl Sentinel {
     fn link<T>(
         &mut self,
         owner: &Owner,
-        work: impl FnOnce(&mut Link, &mut Wires) -> T,
+        work: impl FnOnce(&mut Link, &mut Connections) -> T,
     ) -> Option<T> {
         let link = match owner {
             Owner::Server(name, member) => {
                 let group = self.groups.get_mut(name)?;
-                &mut group.parts(member)?.1.link
+                &mut group.settings_and_server(member)?.1.link
             }
-            Owner::Fellow(id) => &mut self.peers.get_mut(id)?.link,
+            Owner::Peer(id) => &mut self.peers.get_mut(id)?.link,
         };
-        Some(work(link, &mut self.wires))
+        Some(work(link, &mut self.connections))
     }
 
     /// The first commands on a new connection, and the number of replies to AUTH and SETNAME.
     fn greeting(&self, owner: &Owner, channel: bool) -> (Vec<u8>, usize) {
         let mut bytes = Vec::new();
         let terms = match owner {
-            Owner::Server(name, _) => self.groups.get(name).map(|group| &group.terms),
-            Owner::Fellow(_) => None,
+            Owner::Server(name, _) => self.groups.get(name).map(|group| &group.settings),
+            Owner::Peer(_) => None,
         };
         let name = |command| terms.map_or(command, |terms| terms.name(command));
         let login = match terms {
             Some(terms) => terms.login.clone(),
             None if self.settings.login.password.is_empty() => {
-                let (user, password) = (Vec::new(), self.place.admission.password.clone());
-                crate::group::Login { user, password }
+                let (user, password) = (Vec::new(), self.server_config.admission.password.clone());
+                crate::group::Credentials { user, password }
             }
             None => self.settings.login.clone(),
         };
@@ -231,7 +235,7 @@ impl Sentinel {
     }
 
     fn connected(&mut self, conn: ConnId, token: Token, ends: &Ends, now: Instant, out: &mut Out) {
-        let Some((owner, channel)) = self.wires.settle(token) else { return out.close(conn) };
+        let Some((owner, channel)) = self.connections.settle(token) else { return out.close(conn) };
         if let Ends::Tcp { remote, .. } = ends
             && !channel
         {
@@ -239,12 +243,14 @@ impl Sentinel {
         }
         let (bytes, replies) = self.greeting(&owner, channel);
         let ping = match &owner {
-            Owner::Server(name, _) => self.groups.get(name).map(|group| group.terms.name("PING")),
-            Owner::Fellow(_) => None,
+            Owner::Server(name, _) => {
+                self.groups.get(name).map(|group| group.settings.name("PING"))
+            }
+            Owner::Peer(_) => None,
         };
         let ping = String::from(ping.unwrap_or("PING"));
         let stands = self.link(&owner.clone(), |link, wires| {
-            link.stands((conn, owner, channel), (&bytes, replies), now, (wires, out));
+            link.established((conn, owner, channel), (&bytes, replies), now, (wires, out));
             if !channel {
                 if let Ends::Tcp { local, .. } = ends {
                     link.local = Some(local.ip());
@@ -261,19 +267,20 @@ impl Sentinel {
     fn note_address(&mut self, owner: &Owner, ip: IpAddr) {
         let address = match owner {
             Owner::Server(name, member) => {
-                let server = self.groups.get_mut(name).and_then(|group| group.parts(member));
+                let server =
+                    self.groups.get_mut(name).and_then(|group| group.settings_and_server(member));
                 server.map(|(_, server)| &mut server.address)
             }
-            Owner::Fellow(id) => self.peers.get_mut(id).map(|peer| &mut peer.address),
+            Owner::Peer(id) => self.peers.get_mut(id).map(|peer| &mut peer.address),
         };
-        if let Some(address) = address.filter(|at| at.is_named() && at.ip != ip.to_string()) {
+        if let Some(address) = address.filter(|at| at.is_hostname() && at.ip != ip.to_string()) {
             address.ip = ip.to_string();
             self.state.save();
         }
     }
 
     fn failed(&mut self, token: Token, why: NetError) {
-        if let Some((owner, channel)) = self.wires.settle(token) {
+        if let Some((owner, channel)) = self.connections.settle(token) {
             self.link(&owner, |link, _| {
                 link.lost(channel);
                 if why == NetError::Refused {
@@ -284,7 +291,7 @@ impl Sentinel {
     }
 
     /// Decodes and handles replies from a server or peer.
-    fn heard(
+    fn handle_replies(
         &mut self,
         (conn, owner, channel): (ConnId, Owner, bool),
         bytes: &[u8],
@@ -306,7 +313,7 @@ impl Sentinel {
                 }
             }
             // Handling the reply may have closed the link.
-            if self.wires.owner(conn).is_none() {
+            if self.connections.owner(conn).is_none() {
                 at = bytes.len();
                 break;
             }
@@ -318,7 +325,7 @@ impl Sentinel {
         match owner {
             // A rejected SUBSCRIBE (wrong password or no permission) counts as a link failure.
             Owner::Server(_, _) if channel && is_refusal(reply) => {
-                self.link(owner, |link, wires| link.cut(true, wires, out));
+                self.link(owner, |link, wires| link.close_connection(true, wires, out));
             }
             Owner::Server(_, _) if channel => {
                 self.link(owner, |link, _| link.heard = now);
@@ -329,21 +336,21 @@ impl Sentinel {
                     if text == wire::sentinel::SHUTDOWN_NOTICE.as_bytes() {
                         self.link(owner, |link, _| link.shuts_down = true);
                     }
-                    self.greeted(text, now, out);
+                    self.handle_hello(text, now, out);
                 }
             }
             Owner::Server(name, member) => {
                 let member: &Member = member;
-                self.with(name, |sentinel, group| {
-                    sentinel.answered(group, member, reply, now, out);
+                self.with_group(name, |sentinel, group| {
+                    sentinel.handle_server_reply(group, member, reply, now, out);
                 });
             }
-            Owner::Fellow(id) => self.fellow_answered(id, reply, now, out),
+            Owner::Peer(id) => self.handle_peer_reply(id, reply, now, out),
         }
     }
 
     fn closed(&mut self, conn: ConnId, now: Instant) {
-        if let Some((owner, channel)) = self.wires.ended(conn) {
+        if let Some((owner, channel)) = self.connections.ended(conn) {
             let period = self.periods.ping;
             self.link(&owner, |link, _| link.broke(channel, period, now));
         } else if let Some(mut session) = self.sessions.close(conn) {
@@ -364,24 +371,28 @@ impl Machine for Sentinel {
         let mono = now.mono;
         match event {
             Event::Started => self.start(mono, out),
-            Event::Listening { .. } if !self.counts.ready => {
-                self.counts.ready = true;
+            Event::Listening { .. } if !self.stats.ready => {
+                self.stats.ready = true;
                 out.act(Action::Ready);
             }
-            Event::ListenFailed { token, why } => self.no_listener(token, why, out),
+            Event::ListenFailed { token, why } => self.listen_failed(token, why, out),
             Event::Accepted { conn, peer, .. } => self.accepted(conn, peer, mono, out),
             Event::Connected { conn, token, peer } => self.connected(conn, token, peer, mono, out),
             Event::ConnectFailed { token, why } => self.failed(token, why),
             Event::Resolved { token, addresses } => self.resolved(token, addresses, mono, out),
-            Event::Received { conn, bytes } => match self.wires.owner(conn) {
-                Some((owner, channel)) => self.heard((conn, owner, channel), bytes, mono, out),
+            Event::Received { conn, bytes } => match self.connections.owner(conn) {
+                Some((owner, channel)) => {
+                    self.handle_replies((conn, owner, channel), bytes, mono, out)
+                }
                 None => self.requests(conn, bytes, now, out),
             },
-            Event::Finished { conn } => self.half_closed(conn, out),
+            Event::HalfClosed { conn } => self.half_closed(conn, out),
             Event::Closed { conn, .. } => self.closed(conn, mono),
             Event::FileDone { ticket, result } => self.file_done(ticket, result, mono, out),
-            Event::Program { ticket, course } => self.script_went(ticket, course, mono, out),
-            Event::Vitals(vitals) => self.counts.vitals = vitals.clone(),
+            Event::Program { ticket, course } => {
+                self.handle_script_event(ticket, course, mono, out)
+            }
+            Event::ProcessMetrics(vitals) => self.stats.vitals = vitals.clone(),
             Event::Signal(signal) => {
                 let name = if signal == Signal::Interrupt { "SIGINT" } else { "SIGTERM" };
                 out.log(Level::Warning, format_args!("Received {name}, exiting..."));
@@ -389,15 +400,15 @@ impl Machine for Sentinel {
             }
             _ => {}
         }
-        if self.pulse.next() <= mono {
+        if self.timer.next() <= mono {
             self.tick(mono, out);
         }
-        self.tell_routes(out);
+        self.send_routes(out);
         self.state.begin(mono, out);
         self.send_messages(out);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        Some(self.pulse.next())
+        Some(self.timer.next())
     }
 }

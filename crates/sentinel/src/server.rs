@@ -1,8 +1,8 @@
 //! The state of one monitored server, a primary or a replica.
 
 use crate::address::Address;
-use crate::info::Report;
 use crate::link::Link;
+use crate::server_info::ServerInfo;
 use machine::{Instant, Span};
 
 /// The role that a server reports.
@@ -34,7 +34,7 @@ pub(crate) enum Busy {
     No,
     Since(Instant),
     /// SCRIPT KILL or FUNCTION KILL has been sent.
-    Told,
+    KillSent,
 }
 
 /// When a condition began, if it holds now, and when it last began.
@@ -61,13 +61,13 @@ pub(crate) struct Server {
     pub(crate) address: Address,
     pub(crate) link: Link,
     /// When the last hello was published on it; `None` forces one now.
-    pub(crate) greeted: Option<Instant>,
+    pub(crate) hello_published: Option<Instant>,
     /// Subjectively down (SDOWN).
-    pub(crate) down: Since,
+    pub(crate) sdown: Since,
     /// Its last INFO, as text, and when that came.
     pub(crate) text: String,
     pub(crate) refreshed: Option<Instant>,
-    pub(crate) says: Report,
+    pub(crate) info: ServerInfo,
     /// Its reported role, and since when.
     pub(crate) role: Role,
     pub(crate) role_since: Instant,
@@ -88,11 +88,11 @@ impl Server {
         Server {
             address,
             link: Link::new(true, now),
-            greeted: Some(now),
-            down: Since::default(),
+            hello_published: Some(now),
+            sdown: Since::default(),
             text: String::new(),
             refreshed: None,
-            says: Report::default(),
+            info: ServerInfo::default(),
             role,
             role_since: now,
             demoted_at_start: false,
@@ -105,13 +105,13 @@ impl Server {
     }
 
     /// Whether it replicates from this address.
-    pub(crate) fn follows(&self, primary: &Address) -> bool {
-        self.says.primary.as_ref().is_some_and(|upstream| primary.is_same(upstream))
+    pub(crate) fn replicates_from(&self, primary: &Address) -> bool {
+        self.info.primary.as_ref().is_some_and(|upstream| primary.is_same(upstream))
     }
 
     /// Whether both have reported the same run ID.
     pub(crate) fn is_same_process(&self, other: &Server) -> bool {
-        self.says.run_id.is_some() && self.says.run_id == other.says.run_id
+        self.info.run_id.is_some() && self.info.run_id == other.info.run_id
     }
 
     /// Whether it has sent INFO on the current connection, so that its run ID is known.

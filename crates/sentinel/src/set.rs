@@ -1,9 +1,9 @@
 //! SENTINEL SET (settings of one group) and SENTINEL CONFIG (global settings).
 
+use crate::clients::RequestContext;
 use crate::events::PRIMARY;
-use crate::group::{Group, Terms};
+use crate::group::{Group, GroupSettings};
 use crate::sentinel::Sentinel;
-use crate::serve::Visit;
 use crate::settings::{port, text, yes_or_no};
 use front::{Awaited, Session};
 use machine::{Level, Out, Span};
@@ -15,26 +15,31 @@ const DENIED: &str = "ERR Reconfiguration of scripts path is denied for security
     the deny-scripts-reconfig configuration directive in your Sentinel configuration";
 
 /// The texts of the `+set` events for a SENTINEL SET.
-type Told = Vec<String>;
+type SetEvents = Vec<String>;
 
 /// The result of SENTINEL SET.
 pub(crate) enum Outcome {
     Done,
     Refused(String),
     /// These scripts must be checked first: the name of each in an error, and its path.
-    Names(Vec<(&'static str, String)>),
+    CheckScripts(Vec<(&'static str, String)>),
 }
 
 impl Sentinel {
     /// SENTINEL SET.
-    pub(crate) fn set(&mut self, words: &[&[u8]], session: &mut Session, visit: &mut Visit<'_>) {
+    pub(crate) fn set(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
         let outcome = self.change_group(words, false, visit.out);
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match outcome {
             Outcome::Done => reply.ok(),
             Outcome::Refused(text) => reply.error(&text),
-            Outcome::Names(scripts) => {
-                session.waiting.begin(Awaited::Folder);
+            Outcome::CheckScripts(scripts) => {
+                session.waiting.begin(Awaited::Directory);
                 self.checks.begin(session.conn, words, scripts, visit.out);
             }
         }
@@ -49,18 +54,18 @@ impl Sentinel {
     ) -> Outcome {
         let name = words.first().map(|name| String::from_utf8_lossy(name).into_owned());
         let denied = self.settings.deny_scripts;
-        let outcome = self.with(&name.unwrap_or_default(), |sentinel, group| {
-            let (mut terms, mut quorum) = (group.terms.clone(), group.quorum);
+        let outcome = self.with_group(&name.unwrap_or_default(), |sentinel, group| {
+            let (mut terms, mut quorum) = (group.settings.clone(), group.quorum);
             let told = match change(&words[1..], denied, (&mut terms, &mut quorum)) {
                 Ok(told) => told,
                 Err(text) => return Outcome::Refused(text),
             };
-            let scripts = new_scripts(&group.terms, &terms);
+            let scripts = new_scripts(&group.settings, &terms);
             if !checked && !scripts.is_empty() {
-                return Outcome::Names(scripts);
+                return Outcome::CheckScripts(scripts);
             }
-            let stranger = terms.login != group.terms.login;
-            (group.terms, group.quorum) = (terms, quorum);
+            let stranger = terms.login != group.settings.login;
+            (group.settings, group.quorum) = (terms, quorum);
             sentinel.changed(group, &told, stranger, out);
             sentinel.state.save();
             Outcome::Done
@@ -69,14 +74,14 @@ impl Sentinel {
     }
 
     /// Emits the `+set` events. Reconnects if the credentials have changed (`stranger`).
-    fn changed(&mut self, group: &mut Group, told: &Told, stranger: bool, out: &mut Out) {
+    fn changed(&mut self, group: &mut Group, told: &SetEvents, stranger: bool, out: &mut Out) {
         for text in told {
             self.event((Level::Warning, "+set"), (group, PRIMARY), text, out);
         }
         if stranger {
             for member in group.members() {
-                if let Some((_, server)) = group.parts(&member) {
-                    server.link.close(&mut self.wires, out);
+                if let Some((_, server)) = group.settings_and_server(&member) {
+                    server.link.close(&mut self.connections, out);
                 }
             }
         }
@@ -86,7 +91,7 @@ impl Sentinel {
     pub(crate) fn config(&mut self, words: &[&[u8]], reply: &mut Reply<'_>, out: &mut Out) {
         match words {
             [verb, name, value] if verb.eq_ignore_ascii_case(b"set") => {
-                match self.set_of_all(name, value, out) {
+                match self.set_global(name, value, out) {
                     Ok(()) => {
                         self.state.save();
                         reply.ok();
@@ -95,7 +100,7 @@ impl Sentinel {
                 }
             }
             [verb, pattern] if verb.eq_ignore_ascii_case(b"get") => {
-                let mut found = self.values_of_all();
+                let mut found = self.global_settings();
                 found.retain(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
                 reply.map(found.len());
                 for (name, value) in found {
@@ -109,7 +114,7 @@ impl Sentinel {
         }
     }
 
-    fn values_of_all(&self) -> Vec<(&'static str, Vec<u8>)> {
+    fn global_settings(&self) -> Vec<(&'static str, Vec<u8>)> {
         let settings = &self.settings;
         let yes_or_no = |is: bool| Vec::from(if is { "yes" } else { "no" });
         vec![
@@ -122,7 +127,7 @@ impl Sentinel {
         ]
     }
 
-    fn set_of_all(&mut self, name: &[u8], value: &[u8], out: &mut Out) -> Result<(), String> {
+    fn set_global(&mut self, name: &[u8], value: &[u8], out: &mut Out) -> Result<(), String> {
         let option = String::from_utf8_lossy(name).to_ascii_lowercase();
         let bad = || {
             let value = String::from_utf8_lossy(value);
@@ -149,7 +154,7 @@ impl Sentinel {
         }
         if matches!(option.as_str(), "sentinel-user" | "sentinel-pass") {
             for peer in self.peers.values_mut() {
-                peer.link.close(&mut self.wires, out);
+                peer.link.close(&mut self.connections, out);
             }
         }
         Ok(())
@@ -157,7 +162,7 @@ impl Sentinel {
 }
 
 /// The scripts whose paths have changed.
-fn new_scripts(old: &Terms, new: &Terms) -> Vec<(&'static str, String)> {
+fn new_scripts(old: &GroupSettings, new: &GroupSettings) -> Vec<(&'static str, String)> {
     let scripts = [
         ("Notification", &old.notification_script, &new.notification_script),
         ("Client reconfiguration", &old.reconfig_script, &new.reconfig_script),
@@ -170,9 +175,9 @@ fn new_scripts(old: &Terms, new: &Terms) -> Vec<(&'static str, String)> {
 fn change(
     mut words: &[&[u8]],
     denied: bool,
-    (terms, quorum): (&mut Terms, &mut usize),
-) -> Result<Told, String> {
-    let mut told = Told::new();
+    (terms, quorum): (&mut GroupSettings, &mut usize),
+) -> Result<SetEvents, String> {
+    let mut told = SetEvents::new();
     while let [option, rest @ ..] = words {
         let name = String::from_utf8_lossy(option).to_ascii_lowercase();
         let takes = if name == "rename-command" { 2 } else { 1 };

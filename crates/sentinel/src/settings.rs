@@ -1,10 +1,10 @@
 //! Parsing of the `sentinel` directives in sentinel.conf: the user's settings and the saved state.
 
 use crate::address::Address;
-use crate::group::{Fellow, Group, Login};
+use crate::group::{Credentials, Group, PeerState};
 use crate::link::Link;
 use crate::sentinel::{Peer, Sentinel};
-use crate::vote::EPOCHS;
+use crate::vote::EPOCH_LIMIT;
 use machine::{Instant, Span};
 use std::collections::BTreeMap;
 use wire::number::{parse_i64, parse_u64};
@@ -35,11 +35,11 @@ pub struct Settings {
     pub(crate) resolve_names: bool,
     pub(crate) announce_names: bool,
     /// The credentials for peer Sentinels.
-    pub(crate) login: Login,
+    pub(crate) login: Credentials,
     /// Not saved.
     pub(crate) simulated: Simulated,
     /// The groups from the file, until the Sentinel starts.
-    told: BTreeMap<String, Told>,
+    groups: BTreeMap<String, GroupConfig>,
 }
 
 impl Default for Settings {
@@ -52,27 +52,27 @@ impl Default for Settings {
             deny_scripts: true,
             resolve_names: false,
             announce_names: false,
-            login: Login::default(),
+            login: Credentials::default(),
             simulated: Simulated::default(),
-            told: BTreeMap::new(),
+            groups: BTreeMap::new(),
         }
     }
 }
 
 /// A group as configured: its settings and the addresses of its servers and peers.
 #[derive(Clone, Debug)]
-struct Told {
+struct GroupConfig {
     address: Address,
     quorum: usize,
-    terms: crate::group::Terms,
+    settings: crate::group::GroupSettings,
     config_epoch: u64,
     vote_epoch: u64,
     replicas: Vec<Address>,
-    fellows: BTreeMap<String, Address>,
+    peers: BTreeMap<String, Address>,
 }
 
 /// The pass in which a directive is applied, whatever its position in the file.
-fn turn(line: &Words) -> u8 {
+fn parse_order(line: &Words) -> u8 {
     const FIRST: [&[u8]; 9] = [
         b"announce-ip",
         b"announce-port",
@@ -107,7 +107,7 @@ impl Settings {
         let in_use = lines.iter().any(is_id);
         let may_run: &dyn Fn(&str) -> bool = if in_use { &|_| true } else { may_run };
         let mut order: Vec<usize> = (0..lines.len()).collect();
-        order.sort_by_key(|index| turn(&lines[*index]));
+        order.sort_by_key(|index| parse_order(&lines[*index]));
         for index in order {
             settings.line(&lines[index], may_run).map_err(|why| (index, why))?;
         }
@@ -119,10 +119,10 @@ impl Settings {
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
         match (name.as_str(), words) {
             ("monitor", [name, host, port, quorum]) => self.monitor(name, host, port, quorum),
-            (_, [value]) => self.of_all(&name, value),
+            (_, [value]) => self.apply_global(&name, value),
             (_, [group, words @ ..]) => {
                 let resolves = self.resolve_names;
-                let group = self.told.get_mut(text(group)?);
+                let group = self.groups.get_mut(text(group)?);
                 let group = group.ok_or("No such master with specified name.")?;
                 let epoch = group.line(&name, words, resolves, may_run)?;
                 self.epoch = self.epoch.max(epoch);
@@ -145,24 +145,24 @@ impl Settings {
         }
         let quorum = parse_i64(quorum).filter(|quorum| *quorum > 0);
         let quorum = quorum.ok_or("Quorum must be 1 or greater.")? as usize;
-        let address = place(host, port, self.resolve_names)?;
-        let told = Told {
+        let address = parse_address(host, port, self.resolve_names)?;
+        let told = GroupConfig {
             address,
             quorum,
-            terms: crate::group::Terms::default(),
+            settings: crate::group::GroupSettings::default(),
             config_epoch: 0,
             vote_epoch: 0,
             replicas: Vec::new(),
-            fellows: BTreeMap::new(),
+            peers: BTreeMap::new(),
         };
-        match self.told.insert(name.into(), told) {
+        match self.groups.insert(name.into(), told) {
             Some(_) => Err("Duplicate master name.".into()),
             None => Ok(()),
         }
     }
 
     /// Applies a global directive.
-    fn of_all(&mut self, name: &str, value: &[u8]) -> Result<(), String> {
+    fn apply_global(&mut self, name: &str, value: &[u8]) -> Result<(), String> {
         let choice = || {
             let why = || format!("Please specify yes or no for the {name} option.");
             yes_or_no(value).ok_or_else(why)
@@ -184,7 +184,7 @@ impl Settings {
     }
 }
 
-impl Told {
+impl GroupConfig {
     /// Applies a directive of this group. Returns the config epoch that it sets, or 0.
     fn line(
         &mut self,
@@ -193,17 +193,17 @@ impl Told {
         resolves: bool,
         may_run: &dyn Fn(&str) -> bool,
     ) -> Result<u64, String> {
-        let terms = &mut self.terms;
+        let terms = &mut self.settings;
         match (name, words) {
             ("known-slave" | "known-replica", [host, port]) => {
-                let address = place(host, port, resolves)?;
+                let address = parse_address(host, port, resolves)?;
                 // Redis sometimes writes duplicates, and then rejects its own file.
                 if !self.replicas.iter().any(|known| known.is_same(&address)) {
                     self.replicas.push(address);
                 }
             }
             ("known-sentinel", [host, port, id]) => {
-                self.fellows.insert(text(id)?.into(), place(host, port, resolves)?);
+                self.peers.insert(text(id)?.into(), parse_address(host, port, resolves)?);
             }
             // Very old files have no Sentinel ID here.
             ("known-sentinel", [_, _]) => {}
@@ -266,9 +266,9 @@ pub(crate) fn port(word: &[u8]) -> Result<u16, String> {
     port.ok_or_else(|| "Invalid port number.".into())
 }
 
-fn place(host: &[u8], at: &[u8], names: bool) -> Result<Address, String> {
+fn parse_address(host: &[u8], at: &[u8], names: bool) -> Result<Address, String> {
     let at = port(at)?;
-    let address = Address::told(text(host)?, at, names);
+    let address = Address::accept(text(host)?, at, names);
     address.ok_or_else(|| {
         "Can't resolve instance hostname: 'sentinel resolve-hostnames yes' allows names.".into()
     })
@@ -276,7 +276,7 @@ fn place(host: &[u8], at: &[u8], names: bool) -> Result<Address, String> {
 
 fn epoch(word: &[u8]) -> Result<u64, String> {
     parse_u64(word)
-        .filter(|epoch| *epoch < EPOCHS)
+        .filter(|epoch| *epoch < EPOCH_LIMIT)
         .ok_or_else(|| "an epoch must be a number".into())
 }
 
@@ -301,19 +301,19 @@ fn script(path: &[u8], kind: &str, may_run: &dyn Fn(&str) -> bool) -> Result<Str
 impl Sentinel {
     /// Creates the groups and peers that the settings list.
     pub(crate) fn begin(&mut self, now: Instant) {
-        for (name, told) in std::mem::take(&mut self.settings.told) {
+        for (name, told) in std::mem::take(&mut self.settings.groups) {
             let mut group = Group::new(&name, told.address, told.quorum, now);
-            group.terms = told.terms;
+            group.settings = told.settings;
             group.config_epoch = told.config_epoch;
             group.vote.1 = told.vote_epoch;
             for address in told.replicas {
                 group.add_replica(address, now);
             }
-            for (id, address) in told.fellows {
+            for (id, address) in told.peers {
                 if id == self.settings.id {
                     continue;
                 }
-                group.fellows.insert(id.clone(), Fellow::new(now));
+                group.peers.insert(id.clone(), PeerState::new(now));
                 let peer = Peer { address, link: Link::new(false, now) };
                 self.peers.entry(id).or_insert(peer);
             }
@@ -339,8 +339,8 @@ mod tests {
              MONITOR db one 7000 2\nresolve-hostnames YES\ncurrent-epoch 3",
         );
         let settings = settings.expect("settings");
-        let db = &settings.told["db"];
-        assert_eq!((db.quorum, db.terms.down_after), (2, Span::millis(500)));
+        let db = &settings.groups["db"];
+        assert_eq!((db.quorum, db.settings.down_after), (2, Span::millis(500)));
         assert_eq!((settings.epoch, db.config_epoch), (7, 7));
         assert_eq!(db.replicas, [Address::new("10.0.0.2", 7001)]);
     }
@@ -371,7 +371,7 @@ mod tests {
         let text = "monitor a 10.0.0.1 1 1\nknown-replica a 10.0.0.2 1\nknown-slave a 10.0.0.2 1\n\
                     known-sentinel a 10.0.0.3 1";
         let settings = read(text).expect("settings");
-        assert_eq!(settings.told["a"].replicas.len(), 1);
-        assert!(settings.told["a"].fellows.is_empty());
+        assert_eq!(settings.groups["a"].replicas.len(), 1);
+        assert!(settings.groups["a"].peers.is_empty());
     }
 }

@@ -1,18 +1,18 @@
 //! Leader election for a failover: a majority of the group's Sentinels, one vote per epoch.
 
 use crate::backoff::Attempt;
-use crate::failover::choose;
+use crate::failover::select_replica;
 use crate::group::Group;
 use crate::sentinel::Sentinel;
 use machine::{Instant, Level, Out};
 use std::collections::BTreeMap;
 
 /// The exclusive limit for epochs. After the highest possible one, no election could be held.
-pub(crate) const EPOCHS: u64 = 1 << 62;
+pub(crate) const EPOCH_LIMIT: u64 = 1 << 62;
 
 impl Sentinel {
     /// Adopts `epoch` if it is higher than the current one.
-    pub(crate) fn see_epoch(&mut self, epoch: u64, group: &Group, out: &mut Out) {
+    pub(crate) fn adopt_epoch(&mut self, epoch: u64, group: &Group, out: &mut Out) {
         if epoch > self.settings.epoch {
             self.settings.epoch = epoch;
             self.state.save();
@@ -29,7 +29,7 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) -> (Option<String>, u64) {
-        self.see_epoch(epoch, group, out);
+        self.adopt_epoch(epoch, group, out);
         if group.vote.1 < epoch && self.settings.epoch <= epoch {
             group.vote = (Some(candidate.into()), self.settings.epoch);
             self.state.save();
@@ -38,8 +38,9 @@ impl Sentinel {
             if !candidate.eq_ignore_ascii_case(&self.settings.id) {
                 // Give the chosen leader time to complete the failover.
                 let mut attempt = Attempt::new(now, self.soon(now));
-                let is_down = group.primary.down.now.is_some();
-                attempt.lacked_replica = is_down && choose(group, &self.periods, now).is_none();
+                let is_down = group.primary.sdown.now.is_some();
+                attempt.lacked_replica =
+                    is_down && select_replica(group, &self.periods, now).is_none();
                 group.attempt = Some(attempt);
             }
         }
@@ -56,7 +57,7 @@ impl Sentinel {
         out: &mut Out,
     ) -> Option<String> {
         let mut votes: BTreeMap<String, usize> = BTreeMap::new();
-        for (leader, voted) in group.fellows.values().filter_map(|fellow| fellow.vote.as_ref()) {
+        for (leader, voted) in group.peers.values().filter_map(|fellow| fellow.vote.as_ref()) {
             // Peers may have voted in a later epoch by now.
             if *voted == epoch {
                 *votes.entry(leader.clone()).or_default() += 1;
@@ -88,11 +89,11 @@ mod tests {
              known-sentinel db 10.0.0.8 1 {other}"
         ));
         let (now, mut out) = (Instant(0), Out::new(Stopwatch::Virtual(0)));
-        sentinel.with("db", |sentinel, group| {
+        sentinel.with_group("db", |sentinel, group| {
             sentinel.start_failover(group, false, now, &mut out);
-            sentinel.see_epoch(2, group, &mut out);
+            sentinel.adopt_epoch(2, group, &mut out);
             for (epoch, leader) in [(2, None), (1, Some(own.clone()))] {
-                for fellow in group.fellows.values_mut() {
+                for fellow in group.peers.values_mut() {
                     fellow.vote = Some((own.clone(), epoch));
                 }
                 assert_eq!(sentinel.leader(group, 1, now, &mut out), leader);

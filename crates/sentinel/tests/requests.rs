@@ -1,10 +1,10 @@
 //! What clients and other Sentinels ask of a Sentinel, and what its file says then.
 
 use machine::{
-    Action, ConnId, Course, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant, Machine,
-    Now, Out, Peer, Span, Stopwatch, Ticket, Token,
+    Action, ChildStatus, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant,
+    Machine, Now, Out, Peer, Span, Stopwatch, Ticket, Token,
 };
-use sentinel::{Place, Sentinel, Settings, Setup, Words};
+use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 
 const CONN: ConnId = ConnId(1);
 const FILE: &str = "# mine\nsentinel monitor db 10.0.0.1 6379 2\n";
@@ -32,10 +32,10 @@ impl Bench {
         let ours = text.lines().filter_map(|line| line.strip_prefix("sentinel "));
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = ours.map(words).collect();
-        let place = Place { port: 26379, ..Place::default() };
+        let place = ServerConfig { port: 26379, ..ServerConfig::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let mut bench = Bench {
-            sentinel: Sentinel::new(Setup { settings, place, seed: 7 }),
+            sentinel: Sentinel::new(Setup { settings, server: place, seed: 7 }),
             now: Now { mono: Instant(0) + Span::secs(100), ..Now::default() },
             out: Out::new(Stopwatch::Virtual(0)),
             asked: Vec::new(),
@@ -69,7 +69,7 @@ impl Bench {
     /// A program was looked for.
     fn probe(&mut self, status: i32) {
         let ticket = self.probed.remove(0);
-        self.call(Event::Program { ticket, course: Course::Ended { status, signal: 0 } });
+        self.call(Event::Program { ticket, course: ChildStatus::Ended { status, signal: 0 } });
     }
 
     /// The disk does all that it was asked for.

@@ -1,7 +1,7 @@
 //! Listeners: accepting in bounded batches, and backing off when file descriptors run out.
 
 use crate::conn::Conn;
-use crate::driver::{Driver, LISTENERS, Later};
+use crate::driver::{DeferredEvent, Driver, LISTENERS};
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
 use machine::{Event, Instant, Level, ListenOn, Machine, Peer, Span, TURN_CONNS, Token};
@@ -50,8 +50,8 @@ impl<M: Machine> Driver<M> {
             }
         }
         self.later.push_back(match made {
-            Ok(address) => Later::Listening(token, address),
-            Err(errno) => Later::ListenFailed(token, net::net_error(errno)),
+            Ok(address) => DeferredEvent::Listening(token, address),
+            Err(errno) => DeferredEvent::ListenFailed(token, net::net_error(errno)),
         });
     }
 
@@ -102,7 +102,7 @@ impl<M: Machine> Driver<M> {
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) => {
                     listener.retry = Some(self.now.mono + BACK_OFF);
-                    (self.told.log)(
+                    (self.callbacks.log)(
                         Level::Warning,
                         "Accepting client connection: Too many open files",
                     );

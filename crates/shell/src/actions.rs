@@ -22,7 +22,7 @@ impl<M: Machine> Driver<M> {
     #[cold]
     fn perform_all(&mut self) {
         if let Some(settings) = self.out.take_host() {
-            self.obey(settings);
+            self.apply_host_settings(settings);
         }
         let mut actions = std::mem::take(&mut self.actions);
         self.out.take_actions(&mut actions);
@@ -64,31 +64,31 @@ impl<M: Machine> Driver<M> {
                     self.read_again(conn);
                 }
             }
-            Action::GatherOutput { conn, on } => {
+            Action::SetNagle { conn, on } => {
                 if let Some(conn) = self.conns.get(conn) {
-                    net::gather(conn.stream.fd(), on);
+                    net::set_nagle(conn.stream.fd(), on);
                 }
             }
             Action::File { ticket, op } => {
                 self.unfinished.insert(ticket);
-                self.files.ask(ticket, op);
+                self.files.submit(ticket, op);
             }
             Action::Offload { ticket, job } => self.offload.run(ticket, job),
-            Action::Run { ticket, words } => self.offload.start(ticket, words),
+            Action::Spawn { ticket, words } => self.offload.start(ticket, words),
             Action::Probe { ticket, path } => self.offload.probe(ticket, path),
             Action::Kill { ticket } => self.offload.programs.kill(ticket),
-            Action::Mail { to, letter } => self.post.send(self.address, to, letter),
-            Action::Log { level, text } => (self.told.log)(level, &text),
+            Action::Message { to, letter } => self.post.send(self.address, to, letter),
+            Action::Log { level, text } => (self.callbacks.log)(level, &text),
             Action::ResetMaxTurn => self.vitals.max_turn_us = 0,
             Action::PurgeMemory => {
-                if let Some(allocator) = self.told.memory {
+                if let Some(allocator) = self.callbacks.memory {
                     (allocator.purge)();
                 }
             }
-            Action::Ready => (self.told.ready)(),
-            Action::LogAs { role } => self.told.role.iter().for_each(|own| own.set(role)),
+            Action::Ready => (self.callbacks.ready)(),
+            Action::LogAs { role } => self.callbacks.role.iter().for_each(|own| own.set(role)),
             Action::Stall { span } => std::thread::sleep(Duration::from_nanos(span.0)),
-            Action::Crash { how } => crash::happen(how),
+            Action::Crash { how } => crash::trigger(how),
             Action::Exit { status } => self.exit = Some(status),
         }
     }
@@ -121,7 +121,7 @@ impl<M: Machine> Driver<M> {
         conn.body = None;
         let (output, pool) = self.out.output_of(id);
         output.clear(pool);
-        self.conns.depart(id);
+        self.conns.defer_close(id);
     }
 
     /// Closes the connections that did not flush their output within the linger time.
@@ -134,7 +134,7 @@ impl<M: Machine> Driver<M> {
             let closing = self.conns.get(id).filter(|c| !c.dropped).and_then(|c| c.closing);
             self.closing |= closing.is_some_and(|until| until > now);
             if closing.is_some_and(|until| until <= now) {
-                (self.told.log)(Level::Verbose, "Closed a connection with unsent output");
+                (self.callbacks.log)(Level::Verbose, "Closed a connection with unsent output");
                 self.drop_conn(id);
             }
         }

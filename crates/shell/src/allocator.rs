@@ -12,10 +12,10 @@
 //! Invariant: the size and flags passed to jemalloc when freeing or growing are those of the layout
 //! used to allocate.
 
-mod ahead;
 mod counters;
+mod prefault;
 
-pub use ahead::{counted, excluded, keep_memory_ready};
+pub use prefault::{counted, excluded, start_prefaulting};
 
 use crate::options::Allocator;
 use std::alloc::{GlobalAlloc, Layout};
@@ -74,13 +74,13 @@ unsafe impl GlobalAlloc for Jemalloc {
 
 /// The allocator interface for drivers.
 pub const ALLOCATOR: Allocator =
-    Allocator { report, allocated: ahead::allocated, purge: ahead::purge };
+    Allocator { report, allocated: prefault::allocated, purge: prefault::purge };
 
 /// Allocated, active and resident bytes as of the previous call; zeros if unavailable.
 ///
 /// Collecting them can take a millisecond, so the memory thread does it if there is one.
 fn report() -> [u64; 3] {
-    ahead::last_report().unwrap_or_else(measure)
+    prefault::last_report().unwrap_or_else(measure)
 }
 
 fn measure() -> [u64; 3] {

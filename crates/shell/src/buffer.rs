@@ -35,7 +35,7 @@ const LARGE: usize = 8 << 20;
 
 /// Input that the state machine has not consumed yet.
 #[derive(Default)]
-pub(crate) struct Rest {
+pub(crate) struct Unconsumed {
     pub(crate) bytes: Vec<u8>,
     pub(crate) start: usize,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Rest {
 /// A kept buffer larger than this is given back as soon as it is empty.
 const KEEP: usize = 16 * 1024;
 
-impl Rest {
+impl Unconsumed {
     /// What is kept.
     #[inline]
     pub(crate) fn unread(&self) -> &[u8] {

@@ -1,6 +1,6 @@
 //! A driver's connections, indexed by ID.
 
-use crate::buffer::{Body, Rest};
+use crate::buffer::{Body, Unconsumed};
 use crate::stream::AnyStream;
 use machine::{ConnId, Instant, NetError, TURN_CONNS, Token};
 use std::collections::VecDeque;
@@ -24,7 +24,7 @@ pub(crate) struct Conn {
     /// Set while connecting; the state machine does not know the connection yet.
     pub(crate) connecting: Option<Token>,
     /// Received and not consumed.
-    pub(crate) rest: Rest,
+    pub(crate) rest: Unconsumed,
     /// A requested body that is still arriving.
     pub(crate) body: Option<Body>,
     pub(crate) reads: Reads,
@@ -39,7 +39,7 @@ pub(crate) struct Conn {
     /// In the list of connections whose output waits behind a barrier.
     pub(crate) gated: bool,
     /// The state machine requested `Event::Drained`.
-    pub(crate) tell_drained: bool,
+    pub(crate) notify_drained: bool,
     /// Writing failed: output is dropped, and what can be read is read.
     pub(crate) broken: Option<NetError>,
     /// The state machine closed it; queued output may be written until this deadline.
@@ -47,7 +47,7 @@ pub(crate) struct Conn {
     /// To be closed without further output once an iteration's close limit allows.
     pub(crate) dropped: bool,
     /// In the queue of deferred closes.
-    pub(crate) departing: bool,
+    pub(crate) close_deferred: bool,
 }
 
 impl Conn {
@@ -55,7 +55,7 @@ impl Conn {
         Conn {
             stream,
             connecting,
-            rest: Rest::default(),
+            rest: Unconsumed::default(),
             body: None,
             reads: Reads::On,
             offer: false,
@@ -63,11 +63,11 @@ impl Conn {
             ending: false,
             blocked: false,
             gated: false,
-            tell_drained: false,
+            notify_drained: false,
             broken: None,
             closing: None,
             dropped: false,
-            departing: false,
+            close_deferred: false,
         }
     }
 
@@ -146,27 +146,27 @@ impl Conns {
 
     /// Defers a close to a later iteration.
     #[cold]
-    pub(crate) fn depart(&mut self, id: ConnId) {
+    pub(crate) fn defer_close(&mut self, id: ConnId) {
         if let Some(conn) = self.get(id)
-            && !std::mem::replace(&mut conn.departing, true)
+            && !std::mem::replace(&mut conn.close_deferred, true)
         {
             self.departing.push_back(id);
         }
     }
 
     /// Whether any close is deferred.
-    pub(crate) fn has_departing(&self) -> bool {
+    pub(crate) fn has_deferred_closes(&self) -> bool {
         !self.departing.is_empty()
     }
 
     /// The next deferred close that this iteration allows, and whether the state machine requested
     /// it.
-    pub(crate) fn next_departing(&mut self) -> Option<(ConnId, bool)> {
+    pub(crate) fn next_deferred_close(&mut self) -> Option<(ConnId, bool)> {
         while self.may_end() {
             let id = self.departing.pop_front()?;
             // The ID may have been reused by another connection.
-            if let Some(conn) = self.get(id).filter(|conn| conn.departing) {
-                conn.departing = false;
+            if let Some(conn) = self.get(id).filter(|conn| conn.close_deferred) {
+                conn.close_deferred = false;
                 return Some((id, conn.dropped));
             }
         }
@@ -174,7 +174,7 @@ impl Conns {
     }
 
     /// Whether this iteration has reported the maximum number of closes.
-    pub(crate) fn has_told_enough(&self) -> bool {
+    pub(crate) fn reached_close_limit(&self) -> bool {
         self.over.len() >= TURN_CONNS
     }
 

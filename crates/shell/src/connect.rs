@@ -1,7 +1,7 @@
 //! Outgoing connections, to one address or to the first of several that accepts.
 
 use crate::conn::Conn;
-use crate::driver::{Driver, Later};
+use crate::driver::{DeferredEvent, Driver};
 use crate::net;
 use crate::stream::{AnyStream, Socket, Stream};
 use machine::{ConnId, Event, Instant, Machine, NetError, Span, Token};
@@ -31,7 +31,7 @@ impl<M: Machine> Driver<M> {
     /// Registers a socket that is connecting.
     pub(crate) fn begin_to_connect(&mut self, token: Token, socket: Result<OwnedFd, Errno>) {
         if let Err(why) = self.adopt_connecting(token, socket) {
-            self.later.push_back(Later::ConnectFailed(token, why));
+            self.later.push_back(DeferredEvent::ConnectFailed(token, why));
         }
     }
 
@@ -68,7 +68,7 @@ impl<M: Machine> Driver<M> {
         }
         race.next = (race.started < race.addresses.len()).then_some(self.now.mono + STAGGER);
         if race.open.is_empty() {
-            self.later.push_back(Later::ConnectFailed(token, race.error));
+            self.later.push_back(DeferredEvent::ConnectFailed(token, race.error));
         } else {
             self.sockets.races.insert(token, race);
         }

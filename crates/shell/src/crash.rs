@@ -50,7 +50,7 @@ pub fn report(wanted: bool) -> io::Result<()> {
 }
 
 /// Crashes the process with the signal for `how`.
-pub(crate) fn happen(how: Crash) {
+pub(crate) fn trigger(how: Crash) {
     let signal = match how {
         Crash::Segfault => libc::SIGSEGV,
         Crash::Abort => libc::SIGABRT,

@@ -1,20 +1,20 @@
 //! The event loop that runs a state machine.
 
 use crate::accept::Listener;
-use crate::background::Background;
 use crate::clock::{Clock, monotonic, stopwatch};
 use crate::conn::{Conns, Reads};
 use crate::connect::Race;
 use crate::files::Files;
-use crate::notes::{Note, Notes, notes};
+use crate::notifications::{Notification, Notifications, notes};
 use crate::offload::Offload;
 use crate::options::{Allocator, LogSink, Options};
-use crate::round::Round;
+use crate::read_batch::ReadBatch;
 use crate::signals::Signals;
-use crate::{Post, crash, keeper, sys, title, vitals};
+use crate::work_budget::WorkBudget;
+use crate::{Mailboxes, crash, memory_keeper, process_metrics, sys, title};
 use machine::{
     Action, Address, CloseReason, ConnId, Event, HostSettings, Instant, Machine, NetError, Now,
-    Out, Span, TURN_CONNS, Ticket, Token, Vitals,
+    Out, ProcessMetrics, Span, TURN_CONNS, Ticket, Token,
 };
 use mio::{Events, Poll, Waker};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -34,7 +34,7 @@ const VITALS_EVERY: Span = Span::millis(100);
 const LONG_TURN: Span = Span::micros(500);
 
 /// An event raised while another was being handled, and deferred.
-pub(crate) enum Later {
+pub(crate) enum DeferredEvent {
     Closed(ConnId, CloseReason),
     Drained(ConnId),
     Finished(ConnId),
@@ -51,7 +51,7 @@ pub(crate) struct Sockets {
 }
 
 /// The driver's callbacks into the rest of the program.
-pub(crate) struct Told {
+pub(crate) struct Callbacks {
     pub(crate) log: LogSink,
     pub(crate) role: Option<crate::Role>,
     pub(crate) ready: Box<dyn FnMut() + Send>,
@@ -68,7 +68,7 @@ pub struct Driver<M: Machine> {
     pub(crate) conns: Conns,
     pub(crate) listeners: Vec<Option<Listener>>,
     /// Input that has been read but not yet delivered.
-    pub(crate) round: Round,
+    pub(crate) round: ReadBatch,
     /// To be read, in this order.
     pub(crate) ready: VecDeque<ConnId>,
     /// With new output.
@@ -78,25 +78,25 @@ pub struct Driver<M: Machine> {
     /// With output behind a closed barrier.
     pub(crate) gated: Vec<ConnId>,
     /// Waiting for `Event::Drained`.
-    pub(crate) asked: Vec<ConnId>,
+    pub(crate) awaiting_drain: Vec<ConnId>,
     /// Whether any connection is being closed after its output.
     pub(crate) closing: bool,
-    pub(crate) later: VecDeque<Later>,
+    pub(crate) later: VecDeque<DeferredEvent>,
     pub(crate) actions: Vec<Action>,
     /// File operations that have not succeeded, so their barriers are closed.
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gates_moved: bool,
-    pub(crate) opened: machine::Opened,
+    pub(crate) opened: machine::OpenBarriers,
     pub(crate) files: Files,
     pub(crate) offload: Offload,
-    notes: Notes,
-    pub(crate) post: Post,
+    notes: Notifications,
+    pub(crate) post: Mailboxes,
     pub(crate) address: Address,
     signals: Option<Signals>,
-    pub(crate) told: Told,
-    pub(crate) vitals: Vitals,
+    pub(crate) callbacks: Callbacks,
+    pub(crate) vitals: ProcessMetrics,
     next_vitals: Instant,
-    background: Background,
+    background: WorkBudget,
     pub(crate) sockets: Sockets,
     pub(crate) linger: Duration,
     pub(crate) exit: Option<i32>,
@@ -112,7 +112,7 @@ impl<M: Machine> Driver<M> {
             true => Some(Signals::new(poll.registry(), SIGNALS)?),
             false => None,
         };
-        options.post.open(options.address, notifier.clone());
+        options.mailboxes.open(options.address, notifier.clone());
         let mut out = Out::new(stopwatch());
         out.set_memory(options.memory.map(|allocator| allocator.allocated));
         Ok(Driver {
@@ -123,36 +123,36 @@ impl<M: Machine> Driver<M> {
             poll,
             conns: Conns::default(),
             listeners: Vec::new(),
-            round: Round::default(),
+            round: ReadBatch::default(),
             ready: VecDeque::new(),
             touched: Vec::new(),
             unwritten: Vec::new(),
             gated: Vec::new(),
-            asked: Vec::new(),
+            awaiting_drain: Vec::new(),
             closing: false,
             later: VecDeque::new(),
             actions: Vec::new(),
             unfinished: BTreeSet::new(),
             gates_moved: false,
-            opened: machine::Opened::default(),
-            files: Files::new(options.folder, notifier.clone())?,
+            opened: machine::OpenBarriers::default(),
+            files: Files::new(options.dir, notifier.clone())?,
             offload: Offload::new(notifier, options.children)?,
             notes,
-            post: options.post,
+            post: options.mailboxes,
             address: options.address,
             signals,
-            told: Told {
+            callbacks: Callbacks {
                 log: options.log,
                 role: options.role,
                 ready: options.ready,
                 memory: options.memory,
             },
-            vitals: vitals::constants(),
+            vitals: process_metrics::constants(),
             next_vitals: Instant(0),
-            background: Background::new(),
+            background: WorkBudget::new(),
             sockets: Sockets {
                 keepalive: options.keepalive,
-                also_at: options.also_at,
+                also_at: options.extra_bind,
                 races: BTreeMap::new(),
             },
             linger: options.linger,
@@ -165,11 +165,11 @@ impl<M: Machine> Driver<M> {
     pub fn run(&mut self) -> io::Result<i32> {
         self.now = self.clock.read();
         self.call(Event::Started);
-        self.send_vitals();
+        self.send_process_metrics();
         self.end_turn(true);
         let mut events = Events::with_capacity(EVENTS);
         while self.exit.is_none() {
-            let patience = self.patience();
+            let patience = self.poll_timeout();
             match self.poll.poll(&mut events, patience) {
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
                 polled => polled?,
@@ -179,7 +179,7 @@ impl<M: Machine> Driver<M> {
             self.end_turn(busy);
         }
         self.files.finish();
-        keeper::end();
+        memory_keeper::end();
         Ok(self.exit.unwrap_or_default())
     }
 
@@ -205,11 +205,11 @@ impl<M: Machine> Driver<M> {
     }
 
     /// The poll timeout; `None` waits indefinitely.
-    fn patience(&mut self) -> Option<Duration> {
+    fn poll_timeout(&mut self) -> Option<Duration> {
         let at_once = !self.ready.is_empty()
             || !self.later.is_empty()
             || !self.unwritten.is_empty()
-            || self.conns.has_departing()
+            || self.conns.has_deferred_closes()
             || self.background.is_wanted();
         if at_once {
             return Some(Duration::ZERO);
@@ -253,12 +253,12 @@ impl<M: Machine> Driver<M> {
     fn read_ready(&mut self) {
         self.round.since = monotonic();
         let mut left = self.ready.len();
-        while left > 0 || !self.is_round_over() {
-            if self.is_round_over() {
-                left -= self.read_round(left);
+        while left > 0 || !self.is_batch_delivered() {
+            if self.is_batch_delivered() {
+                left -= self.read_batch(left);
             }
-            self.hand_over_round();
-            if (left > 0 || !self.is_round_over()) && self.is_long_turn() {
+            self.deliver_batch();
+            if (left > 0 || !self.is_batch_delivered()) && self.is_long_turn() {
                 self.end_turn(true);
                 if self.exit.is_some() {
                     return;
@@ -298,22 +298,26 @@ impl<M: Machine> Driver<M> {
     }
 
     fn take_notes(&mut self) {
-        self.notes.look();
+        self.notes.collect_pending();
         while let Some(note) = self.notes.take() {
             match note {
-                Note::FileDone(ticket, result) => {
+                Notification::FileDone(ticket, result) => {
                     if result.is_ok() {
                         self.unfinished.remove(&ticket);
                         self.gates_moved = true;
                     }
                     self.call(Event::FileDone { ticket, result });
                 }
-                Note::JobDone(ticket, result) => self.call(Event::JobDone { ticket, result }),
-                Note::Resolved(token, addresses) => {
+                Notification::JobDone(ticket, result) => {
+                    self.call(Event::JobDone { ticket, result })
+                }
+                Notification::Resolved(token, addresses) => {
                     self.call(Event::Resolved { token, addresses: &addresses });
                 }
-                Note::Program(ticket, course) => self.call(Event::Program { ticket, course }),
-                Note::Mail(from, letter) => self.call(Event::Mail { from, letter }),
+                Notification::Program(ticket, course) => {
+                    self.call(Event::Program { ticket, course })
+                }
+                Notification::Mail(from, letter) => self.call(Event::Message { from, letter }),
             }
         }
     }
@@ -342,77 +346,85 @@ impl<M: Machine> Driver<M> {
         if self.closing {
             self.end_lingering();
         }
-        if self.conns.has_departing() {
+        if self.conns.has_deferred_closes() {
             busy = true;
-            self.let_depart();
+            self.run_deferred_closes();
         }
         if self.next_vitals <= self.now.mono {
-            self.send_vitals();
+            self.send_process_metrics();
         }
-        self.take_later();
+        self.deliver_deferred();
         // After all input, so that a peer whose message arrived in this iteration does not time
         // out.
         if self.machine.deadline().is_some_and(|at| at <= self.now.mono) {
             busy = true;
             self.call(Event::Wake);
-            self.take_later();
+            self.deliver_deferred();
         }
         busy
     }
 
     /// Performs deferred closes.
     #[cold]
-    fn let_depart(&mut self) {
+    fn run_deferred_closes(&mut self) {
         for _ in 0..TURN_CONNS {
-            let Some((id, dropped)) = self.conns.next_departing() else { return };
+            let Some((id, dropped)) = self.conns.next_deferred_close() else { return };
             if dropped {
                 self.end(id, CloseReason::Local);
             } else {
                 // Deliver its remaining input first.
                 self.read(id);
-                self.hand_over_round();
+                self.deliver_batch();
             }
         }
     }
 
     /// Delivers deferred events. Events that these cause wait for the next pass.
-    fn take_later(&mut self) {
+    fn deliver_deferred(&mut self) {
         for _ in 0..self.later.len() {
             let Some(later) = self.later.pop_front() else { return };
             match later {
-                Later::Closed(..) if self.conns.has_told_enough() => self.later.push_back(later),
-                Later::Closed(conn, why) => {
+                DeferredEvent::Closed(..) if self.conns.reached_close_limit() => {
+                    self.later.push_back(later)
+                }
+                DeferredEvent::Closed(conn, why) => {
                     self.call(Event::Closed { conn, why });
                     self.out.forget(conn);
                     self.conns.retire(conn);
                 }
-                Later::Drained(conn) => {
+                DeferredEvent::Drained(conn) => {
                     if self.conns.get(conn).is_some_and(|conn| !conn.dropped) {
                         self.call(Event::Drained { conn });
                     }
                 }
-                Later::Finished(conn) => {
+                DeferredEvent::Finished(conn) => {
                     // If reads were resumed meanwhile, the unconsumed bytes come first.
                     let open = self.conns.get(conn).filter(|conn| conn.closing.is_none());
                     if let Some(open) = open.filter(|conn| conn.reads == Reads::AtEof) {
                         open.reads = Reads::Paused;
-                        self.call(Event::Finished { conn });
+                        self.call(Event::HalfClosed { conn });
                     }
                 }
-                Later::Listening(token, address) => self.call(Event::Listening { token, address }),
-                Later::ListenFailed(token, why) => self.call(Event::ListenFailed { token, why }),
-                Later::ConnectFailed(token, why) => self.call(Event::ConnectFailed { token, why }),
+                DeferredEvent::Listening(token, address) => {
+                    self.call(Event::Listening { token, address })
+                }
+                DeferredEvent::ListenFailed(token, why) => {
+                    self.call(Event::ListenFailed { token, why })
+                }
+                DeferredEvent::ConnectFailed(token, why) => {
+                    self.call(Event::ConnectFailed { token, why })
+                }
             }
         }
     }
 
-    fn send_vitals(&mut self) {
+    fn send_process_metrics(&mut self) {
         self.next_vitals = self.now.mono + VITALS_EVERY;
-        vitals::measure(&mut self.vitals, self.told.memory);
+        process_metrics::measure(&mut self.vitals, self.callbacks.memory);
         self.offload.programs.reap_orphans();
-        keeper::keep(self.vitals.memory_resident);
+        memory_keeper::keep(self.vitals.memory_resident);
         let vitals = std::mem::take(&mut self.vitals);
-        self.machine.handle(self.now, Event::Vitals(&vitals), &mut self.out);
+        self.machine.handle(self.now, Event::ProcessMetrics(&vitals), &mut self.out);
         self.vitals = vitals;
         self.after_call();
     }
@@ -435,7 +447,7 @@ impl<M: Machine> Driver<M> {
     }
 
     /// Applies the state machine's process settings, as far as the OS allows.
-    pub(crate) fn obey(&mut self, settings: HostSettings) {
+    pub(crate) fn apply_host_settings(&mut self, settings: HostSettings) {
         self.sockets.keepalive = settings.keepalive.map(|idle| Duration::from_nanos(idle.0));
         let _ = crash::report(settings.crash_log);
         if let Some(text) = settings.title {
@@ -453,6 +465,6 @@ impl<M: Machine> Driver<M> {
             let _ = crate::buffer::fill(&mut Vec::new(), 64 * 1024, &mut conn.stream);
         }
         let why = if local { CloseReason::Local } else { why };
-        self.later.push_back(Later::Closed(id, why));
+        self.later.push_back(DeferredEvent::Closed(id, why));
     }
 }

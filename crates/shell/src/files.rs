@@ -4,11 +4,11 @@
 //! into small steps instead.
 
 use crate::allocator::counted;
-use crate::courtesy::{rest, rest_shortly};
-use crate::logs;
-use crate::notes::{Note, Notifier};
+use crate::aof_writer;
+use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
-use crate::sys::{have_own_files, start_writing};
+use crate::scheduling::{reduce_timer_slack, sleep_micros};
+use crate::sys::{start_writeback, unshare_fd_table};
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, OpenMode, Ticket};
 use rustix::fs::{Advice, FlockOperation, fadvise, flock};
 use rustix::io::Errno;
@@ -51,11 +51,15 @@ impl Files {
             let _guard = AbortOnPanic;
             // A thread blocked on disk cannot be killed. With its own descriptor table it holds no
             // sockets, so peers notice a killed process at once.
-            have_own_files();
+            unshare_fd_table();
             drop(beginning);
-            rest_shortly();
+            reduce_timer_slack();
             counted(move || {
-                let work = logs::Work { open: logs::Open::default(), notifier, _working: working };
+                let work = aof_writer::Work {
+                    open: aof_writer::Open::default(),
+                    notifier,
+                    _working: working,
+                };
                 let notifier = work.notifier.clone();
                 let mut worker = Worker {
                     folder,
@@ -67,7 +71,7 @@ impl Files {
                 };
                 for (ticket, op) in receiver {
                     let result = worker.perform(op).map_err(describe);
-                    notifier.send(Note::FileDone(ticket, result));
+                    notifier.send(Notification::FileDone(ticket, result));
                 }
             });
         })?;
@@ -77,8 +81,8 @@ impl Files {
         Ok(Files { senders: Some([sender, for_logs]), logs: BTreeSet::new(), done })
     }
 
-    /// Submits an operation; its completion arrives as a `Note`.
-    pub(crate) fn ask(&mut self, ticket: Ticket, op: FileOp) {
+    /// Submits an operation; its completion arrives as a `Notification`.
+    pub(crate) fn submit(&mut self, ticket: Ticket, op: FileOp) {
         let of_log = match &op {
             FileOp::Open { file, mode: OpenMode::Log, .. } => {
                 self.logs.insert(*file);
@@ -109,7 +113,7 @@ struct Worker {
     open: BTreeMap<FileId, File>,
     /// Operations for the AOF thread, which starts when the first such file is opened.
     logs: Option<Receiver<(Ticket, FileOp)>>,
-    work: logs::Work,
+    work: aof_writer::Work,
     /// Bytes written since the last sleep.
     unrested: usize,
     /// Bytes written since writeback was last started.
@@ -140,9 +144,9 @@ impl Worker {
             FileOp::Overwrite { path, data } => overwrite(&self.folder.join(path), &data)?,
             FileOp::Rename { from, to } => {
                 let to = self.folder.join(to);
-                forget(&to);
+                evict_page_cache(&to);
                 fs::rename(self.folder.join(from), &to)?;
-                sync_folder_of(&to)?;
+                sync_parent_dir(&to)?;
             }
             FileOp::Remove { path } => fs::remove_file(self.folder.join(path))?,
             FileOp::Stat { path } => {
@@ -151,14 +155,14 @@ impl Worker {
                 let modified_ns = modified.map_or(0, |since| since.as_nanos() as u64);
                 return Ok(FileOutput::Metadata { len: metadata.len(), modified_ns });
             }
-            FileOp::MakeFolder { path } => {
+            FileOp::CreateDir { path } => {
                 let path = self.folder.join(path);
                 if !path.is_dir() {
                     fs::create_dir(&path)?;
-                    sync_folder_of(&path)?;
+                    sync_parent_dir(&path)?;
                 }
             }
-            FileOp::EnterFolder { path } => std::env::set_current_dir(self.folder.join(path))?,
+            FileOp::ChangeDir { path } => std::env::set_current_dir(self.folder.join(path))?,
             FileOp::Copy { from, to } => self.duplicate(&from, &to, false)?,
             FileOp::Link { from, to } => self.duplicate(&from, &to, true)?,
         }
@@ -174,7 +178,7 @@ impl Worker {
             fs::copy(&from, &to)?;
         }
         File::open(&to)?.sync_all()?;
-        sync_folder_of(&to)
+        sync_parent_dir(&to)
     }
 
     fn file(&mut self, id: FileId) -> io::Result<&mut File> {
@@ -187,13 +191,13 @@ impl Worker {
             self.unrested += piece.len();
             if self.unrested >= STRETCH {
                 self.unrested = 0;
-                rest(REST);
+                sleep_micros(REST);
             }
         }
         self.unbegun += data.len();
         if self.unbegun >= BATCH {
             self.unbegun = 0;
-            start_writing(self.file(file)?);
+            start_writeback(self.file(file)?);
         }
         Ok(())
     }
@@ -209,7 +213,7 @@ impl Worker {
         let len = file.metadata()?.len();
         if mode == OpenMode::Log {
             if let Some(asked) = self.logs.take() {
-                logs::start(asked, self.work.clone())?;
+                aof_writer::start(asked, self.work.clone())?;
             }
             self.work.put(id, Arc::new(file));
         } else {
@@ -229,7 +233,7 @@ impl Worker {
 
 /// Evicts a file that is about to be replaced from the page cache in steps; the kernel would do it
 /// all at once. Remaining readers get it from disk.
-fn forget(path: &Path) {
+fn evict_page_cache(path: &Path) {
     /// Takes about as long as writing [`STRETCH`] bytes.
     const STEP: u64 = 2 << 20;
     // Opening a special file may block forever.
@@ -238,7 +242,7 @@ fn forget(path: &Path) {
     let len = file.metadata().map_or(0, |metadata| metadata.len());
     for at in (0..len).step_by(STEP as usize) {
         let _ = fadvise(&file, at, NonZeroU64::new(STEP), Advice::DontNeed);
-        rest(REST);
+        sleep_micros(REST);
     }
 }
 
@@ -277,10 +281,10 @@ fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
         // Report the original error, not a failure to clean up.
         let _ = fs::remove_file(&temporary);
     }
-    written.and_then(|()| sync_folder_of(path))
+    written.and_then(|()| sync_parent_dir(path))
 }
 
-fn sync_folder_of(path: &Path) -> io::Result<()> {
+fn sync_parent_dir(path: &Path) -> io::Result<()> {
     let folder = match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
@@ -320,7 +324,7 @@ mod tests {
     fn a_folder_that_cannot_be_synced_is_no_reason_to_fail() {
         // The system refuses it with "Invalid argument", as some file systems do.
         assert!(File::open("/proc").expect("a folder").sync_all().is_err());
-        assert!(sync_folder_of(Path::new("/proc/version")).is_ok());
-        assert!(sync_folder_of(Path::new("/no such folder/file")).is_err());
+        assert!(sync_parent_dir(Path::new("/proc/version")).is_ok());
+        assert!(sync_parent_dir(Path::new("/no such folder/file")).is_err());
     }
 }

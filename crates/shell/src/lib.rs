@@ -2,7 +2,7 @@
 //!
 //! A [`Driver`] runs one [`Machine`](machine::Machine) on the calling thread, with the guarantees
 //! documented in the `machine` crate. Several drivers in one process run on separate threads and
-//! exchange messages through a [`Post`].
+//! exchange messages through a [`Mailboxes`].
 //!
 //! One event-loop iteration: poll, read both clocks, deliver what is ready (messages from other
 //! threads, connections in batches, then the deadline), deliver `TurnEnd`, write. If reading takes
@@ -13,40 +13,42 @@
 mod accept;
 mod actions;
 pub mod allocator;
-mod background;
+mod aof_writer;
 mod buffer;
+mod children;
 mod clock;
 mod conn;
 mod connect;
-mod courtesy;
 pub mod crash;
 mod driver;
 mod files;
-mod keeper;
 mod log;
-mod logs;
+mod mailbox;
+mod memory_keeper;
 mod net;
-mod notes;
+mod notifications;
 mod offload;
 mod options;
-mod permitted;
-mod post;
-mod programs;
+mod process_metrics;
+mod read_batch;
 mod reading;
 mod resolver;
-mod round;
+mod scheduling;
+mod seccomp;
 mod signals;
 mod stream;
 mod sys;
 mod title;
 mod tsc;
-mod vitals;
+mod work_budget;
 mod writing;
 
+pub use children::ChildOptions;
 pub use clock::stopwatch;
 pub use driver::Driver;
 pub use log::{RedisLog, Role};
+pub use mailbox::Mailboxes;
 pub use options::{Allocator, LogSink, Options};
-pub use post::Post;
-pub use programs::ChildOptions;
-pub use sys::{SPARE_FILES, hang_up, make_room_for_files, most_open_files, raise_open_files};
+pub use sys::{
+    SPARE_FILES, max_open_files, preallocate_fd_table, raise_open_files, shutdown_sockets,
+};

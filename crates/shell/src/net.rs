@@ -103,7 +103,7 @@ pub(crate) fn tune(fd: impl AsFd, keepalive: Option<Duration>) {
 }
 
 /// Enables or disables Nagle's algorithm.
-pub(crate) fn gather(fd: impl AsFd, on: bool) {
+pub(crate) fn set_nagle(fd: impl AsFd, on: bool) {
     // This fails harmlessly on a Unix socket or one that was just closed.
     let _ = sockopt::set_tcp_nodelay(fd, !on);
 }

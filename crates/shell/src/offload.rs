@@ -1,10 +1,10 @@
 //! Worker threads for offloaded jobs, child processes and DNS lookups.
 
 use crate::allocator::counted;
-use crate::courtesy::{Pauses, give_way};
-use crate::notes::{Note, Notifier};
-use crate::programs::{self, ChildOptions, NOT_STARTED, Programs};
+use crate::children::{self, ChildOptions, ChildProcesses, NOT_STARTED};
+use crate::notifications::{Notification, Notifier};
 use crate::resolver::Resolver;
+use crate::scheduling::{Throttle, lower_priority};
 use machine::{Job, Ticket, Token};
 use std::io;
 use std::sync::mpsc::{Sender, channel};
@@ -30,14 +30,14 @@ pub(crate) struct Offload {
     usual: Jobs,
     /// The thread for awaited jobs, started on first use.
     awaited: Option<Jobs>,
-    pub(crate) programs: Programs,
+    pub(crate) programs: ChildProcesses,
     resolver: Resolver,
 }
 
 impl Offload {
     pub(crate) fn new(notifier: Notifier, children: ChildOptions) -> io::Result<Self> {
         let usual = start("jobs", true, notifier.clone())?;
-        let (programs, resolver) = (Programs::new(children), Resolver::default());
+        let (programs, resolver) = (ChildProcesses::new(children), Resolver::default());
         Ok(Offload { notifier, usual, awaited: None, programs, resolver })
     }
 
@@ -52,7 +52,7 @@ impl Offload {
     /// Spawns a child process.
     pub(crate) fn start(&self, ticket: Ticket, words: Vec<String>) {
         if self.programs.run(ticket, words, self.notifier.clone()).is_err() {
-            self.notifier.send(Note::Program(ticket, NOT_STARTED));
+            self.notifier.send(Notification::Program(ticket, NOT_STARTED));
         }
     }
 
@@ -63,8 +63,8 @@ impl Offload {
 
     /// Checks whether `path` is executable.
     pub(crate) fn probe(&self, ticket: Ticket, path: String) {
-        if programs::probe(ticket, path, self.notifier.clone()).is_err() {
-            self.notifier.send(Note::Program(ticket, NOT_STARTED));
+        if children::probe(ticket, path, self.notifier.clone()).is_err() {
+            self.notifier.send(Notification::Program(ticket, NOT_STARTED));
         }
     }
 }
@@ -74,13 +74,13 @@ fn start(name: &str, courteous: bool, notifier: Notifier) -> io::Result<Jobs> {
     thread::Builder::new().name(name.into()).spawn(move || {
         let _guard = AbortOnPanic;
         if courteous {
-            give_way(10);
+            lower_priority(10);
         }
         counted(|| {
             for (ticket, job) in receiver {
-                let mut pauses = Pauses::new();
+                let mut pauses = Throttle::new();
                 let result = job.run(&mut || pauses.pause());
-                notifier.send(Note::JobDone(ticket, result));
+                notifier.send(Notification::JobDone(ticket, result));
             }
         });
     })?;

@@ -1,6 +1,6 @@
 //! Driver configuration.
 
-use crate::{ChildOptions, Post};
+use crate::{ChildOptions, Mailboxes};
 use machine::{Address, Level};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -31,18 +31,18 @@ pub struct Options {
     /// The allocator, if the program knows it.
     pub memory: Option<Allocator>,
     /// The registry through which machines of this process reach each other.
-    pub post: Post,
+    pub mailboxes: Mailboxes,
     /// This driver's own address in it.
     pub address: Address,
     /// Base directory of relative paths; empty for the working directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// Whether SIGINT and SIGTERM become events of this machine.
     pub signals: bool,
     /// TCP keepalive time; `None` disables it. The state machine may change it.
     pub keepalive: Option<Duration>,
     /// Additional addresses to bind for each TCP listener, and whether each is required. An
     /// optional address that the host lacks is skipped.
-    pub also_at: Vec<(IpAddr, bool)>,
+    pub extra_bind: Vec<(IpAddr, bool)>,
     /// How long a connection being closed may take to write what is queued.
     pub linger: Duration,
     /// How child processes are treated.
@@ -56,12 +56,12 @@ impl Default for Options {
             role: None,
             ready: Box::new(|| {}),
             memory: None,
-            post: Post::default(),
+            mailboxes: Mailboxes::default(),
             address: Address(0),
-            folder: PathBuf::new(),
+            dir: PathBuf::new(),
             signals: false,
             keepalive: Some(Duration::from_secs(300)),
-            also_at: Vec::new(),
+            extra_bind: Vec::new(),
             linger: Duration::from_secs(10),
             children: ChildOptions::default(),
         }

@@ -2,7 +2,7 @@
 
 use crate::buffer::{Body, fill};
 use crate::conn::{JOIN, Reads};
-use crate::driver::{Driver, Later};
+use crate::driver::{DeferredEvent, Driver};
 use crate::net;
 use machine::{CloseReason, ConnId, Event, Machine, TURN_INPUT};
 use std::io;
@@ -30,7 +30,7 @@ impl<M: Machine> Driver<M> {
             return;
         }
         if conn.ending && !may_end {
-            return self.conns.depart(id);
+            return self.conns.defer_close(id);
         }
         match conn.is_read_alone() {
             true => self.read_alone(id),
@@ -82,7 +82,7 @@ impl<M: Machine> Driver<M> {
             );
             at += self.out.take_consumed();
             debug_assert!(at <= bytes.len(), "a machine consumed more than it was offered");
-            let want = self.out.take_want();
+            let want = self.out.take_body_request();
             self.perform_actions();
             let Some(len) = want else { return at };
             match self.begin_body(id, len, &bytes[at..]) {
@@ -113,7 +113,7 @@ impl<M: Machine> Driver<M> {
     fn deliver_body(&mut self, id: ConnId, body: Arc<[u8]>) {
         self.machine.handle(self.now, Event::Body { conn: id, body }, &mut self.out);
         self.out.take_consumed();
-        let want = self.out.take_want();
+        let want = self.out.take_body_request();
         self.after_call();
         if let Some(len) = want
             && let Some(conn) = self.conns.get(id)
@@ -182,7 +182,7 @@ impl<M: Machine> Driver<M> {
             (_, Some(broken)) => CloseReason::Error(broken),
             (Ok(_), None) if self.out.keeps_half_open() && conn.closing.is_none() => {
                 conn.reads = Reads::AtEof;
-                return self.later.push_back(Later::Finished(id));
+                return self.later.push_back(DeferredEvent::Finished(id));
             }
             (Ok(_), None) => CloseReason::Remote,
             (Err(e), None) => CloseReason::Error(net::net_error(net::errno(&e))),

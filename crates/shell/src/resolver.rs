@@ -4,7 +4,7 @@
 //! when the first name server is silent. The result is therefore kept, and while look-ups of a name
 //! are slow, the next attempt gets the previous result at once. A failed look-up discards it.
 
-use crate::notes::{Note, Notifier};
+use crate::notifications::{Notification, Notifier};
 use crate::offload::AbortOnPanic;
 use machine::Token;
 use std::collections::BTreeMap;
@@ -23,11 +23,11 @@ const MAX_AGE: Duration = Duration::from_secs(300);
 pub(crate) struct Resolver(Arc<Mutex<Cache>>);
 
 impl Resolver {
-    /// Answers with a [`Note::Resolved`], now or later.
+    /// Answers with a [`Notification::Resolved`], now or later.
     pub(crate) fn resolve(&self, token: Token, host: String, notifier: &Notifier) {
         let request = self.cache().request(&host, token, Instant::now());
         if let Some(addresses) = request.cached {
-            notifier.send(Note::Resolved(token, addresses));
+            notifier.send(Notification::Resolved(token, addresses));
         }
         if !request.starts_lookup {
             return;
@@ -45,7 +45,7 @@ impl Resolver {
     fn finish(&self, host: &str, addresses: &[IpAddr], notifier: &Notifier) {
         let waiting = self.cache().finish(host, addresses, Instant::now());
         for token in waiting {
-            notifier.send(Note::Resolved(token, addresses.to_vec()));
+            notifier.send(Notification::Resolved(token, addresses.to_vec()));
         }
     }
 

@@ -3,7 +3,7 @@
 //! The invariant of this module: every pointer handed to the C library points to a live, properly
 //! aligned value of the type it expects, which it fills before returning success.
 
-use crate::permitted;
+use crate::seccomp;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 use std::io;
@@ -57,7 +57,7 @@ pub(crate) fn ignore_hangup() {
 
 /// Shuts down all sockets of this process. Exiting does so only after freeing memory, during which
 /// peers would wait for replies.
-pub fn hang_up() {
+pub fn shutdown_sockets() {
     let files = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
     let files = files.filter_map(|file| file.file_name().to_str()?.parse::<i32>().ok());
     for file in files {
@@ -72,16 +72,16 @@ pub fn hang_up() {
 }
 
 /// Gives the calling thread a private copy of the descriptor table, if permitted.
-pub(crate) fn have_own_files() {
+pub(crate) fn unshare_fd_table() {
     #[cfg(target_os = "linux")]
-    if permitted::own_files() {
+    if seccomp::own_files() {
         // SAFETY: no pointer is handed over, and no other thread uses files that this one opens.
         unsafe { libc::unshare(libc::CLONE_FILES) };
     }
 }
 
 /// Starts writeback of a file without waiting for it.
-pub(crate) fn start_writing(file: &File) {
+pub(crate) fn start_writeback(file: &File) {
     // SAFETY: the descriptor is open; no pointer is handed over.
     #[cfg(target_os = "linux")]
     unsafe {
@@ -135,7 +135,7 @@ pub(crate) fn local_time(seconds: i64) -> LocalTime {
 pub const SPARE_FILES: u64 = 32;
 
 /// How far [`raise_open_files`] can go.
-pub fn most_open_files() -> u64 {
+pub fn max_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let (Some(_), Some(maximum)) = (limit.current, limit.maximum) else { return u64::MAX };
     // A process that may raise the hard limit by one may raise it to the system maximum.
@@ -168,8 +168,8 @@ pub fn raise_open_files(wanted: u64) -> io::Result<u64> {
 /// Grows the descriptor table to `count` entries now. Otherwise the kernel doubles it during an
 /// accept and waits until no thread uses the old table, which takes up to tens of milliseconds.
 /// Call it before starting other threads.
-pub fn make_room_for_files(count: u64) -> io::Result<()> {
-    let last = count.clamp(1, MOST_FILES) - 1;
+pub fn preallocate_fd_table(count: u64) -> io::Result<()> {
+    let last = count.clamp(1, MAX_PREALLOCATED_FDS) - 1;
     let some = File::open("/dev/null")?;
     // The table never shrinks.
     drop(rustix::io::fcntl_dupfd_cloexec(&some, last as i32)?);
@@ -177,7 +177,7 @@ pub fn make_room_for_files(count: u64) -> io::Result<()> {
 }
 
 /// Upper limit for preallocation; a table of this size takes 8 MiB.
-const MOST_FILES: u64 = 1 << 20;
+const MAX_PREALLOCATED_FDS: u64 = 1 << 20;
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
@@ -192,7 +192,7 @@ mod tests {
         };
         let wanted = size() * 2 + 1;
         raise_open_files(wanted).expect("a limit");
-        make_room_for_files(wanted).expect("room");
+        preallocate_fd_table(wanted).expect("room");
         assert!(size() >= wanted);
     }
 }

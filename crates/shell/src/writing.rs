@@ -1,9 +1,9 @@
 //! Writes the connections' output queues to their sockets.
 
-use crate::driver::{Driver, Later};
+use crate::driver::{DeferredEvent, Driver};
 use crate::net;
 use crate::stream::Stream;
-use machine::{ConnId, Gate, Machine, Output};
+use machine::{ConnId, Machine, Output, OutputBarrier};
 use std::io::{self, IoSlice};
 
 /// Maximum slices per vectored write.
@@ -26,8 +26,8 @@ impl<M: Machine> Driver<M> {
     /// Writes what the last call queued, in the order it was queued.
     #[inline]
     pub(crate) fn flush_touched(&mut self) {
-        self.out.take_drained(&mut self.asked);
-        if !self.asked.is_empty() {
+        self.out.take_drained(&mut self.awaiting_drain);
+        if !self.awaiting_drain.is_empty() {
             self.note_drained();
         }
         if self.gates_moved || self.opened != self.out.opened() {
@@ -83,9 +83,9 @@ impl<M: Machine> Driver<M> {
     /// Records which connections wait for `Event::Drained`.
     #[cold]
     fn note_drained(&mut self) {
-        for id in std::mem::take(&mut self.asked) {
+        for id in std::mem::take(&mut self.awaiting_drain) {
             if let Some(conn) = self.conns.get(id) {
-                conn.tell_drained = true;
+                conn.notify_drained = true;
                 self.touched.push(id);
             }
         }
@@ -112,7 +112,7 @@ impl<M: Machine> Driver<M> {
             let all = n == bytes.len();
             output.advance(n, pool);
             self.vitals.net_output += n as u64;
-            if all && !conn.tell_drained && conn.closing.is_none() {
+            if all && !conn.notify_drained && conn.closing.is_none() {
                 return;
             }
         }
@@ -129,9 +129,9 @@ impl<M: Machine> Driver<M> {
             output.clear(pool);
         }
         let is_open = |gate| match gate {
-            Gate::Ticket(ticket) => !unfinished.contains(&ticket),
-            Gate::Offset(offset) => offset <= opened.offset,
-            Gate::Replicated(number) => number <= opened.replicated,
+            OutputBarrier::Ticket(ticket) => !unfinished.contains(&ticket),
+            OutputBarrier::Offset(offset) => offset <= opened.offset,
+            OutputBarrier::Replicated(number) => number <= opened.replicated,
         };
         let (written, n) = write_out(&mut conn.stream, output, pool, is_open);
         self.vitals.net_output += n as u64;
@@ -159,8 +159,8 @@ impl<M: Machine> Driver<M> {
             return;
         }
         let Some(conn) = self.conns.get(id) else { return };
-        if std::mem::take(&mut conn.tell_drained) {
-            self.later.push_back(Later::Drained(id));
+        if std::mem::take(&mut conn.notify_drained) {
+            self.later.push_back(DeferredEvent::Drained(id));
         }
         if conn.closing.is_some() {
             self.drop_conn(id);
@@ -173,7 +173,7 @@ fn write_out(
     stream: &mut impl Stream,
     output: &mut Output,
     pool: &mut Vec<Vec<u8>>,
-    is_open: impl Fn(Gate) -> bool,
+    is_open: impl Fn(OutputBarrier) -> bool,
 ) -> (Written, usize) {
     let mut total = 0;
     loop {

@@ -4,7 +4,9 @@ use crate::core::{Core, Happening};
 use crate::network::{End, Holder, Packet, Stream};
 use crate::process::{Incoming, Process};
 use crate::world::HostId;
-use machine::{Action, Address, CloseReason, ConnId, Course, Letter, ListenOn, NetError, Token};
+use machine::{
+    Action, Address, AnyMessage, ChildStatus, CloseReason, ConnId, ListenOn, NetError, Token,
+};
 use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
 
@@ -67,12 +69,12 @@ impl Process {
                 self.later(cost, Incoming::JobDone(ticket, result), core);
             }
             // Whatever it is, it succeeds.
-            Action::Run { ticket, .. } | Action::Probe { ticket, .. } => {
-                let course = Course::Ended { status: 0, signal: 0 };
+            Action::Spawn { ticket, .. } | Action::Probe { ticket, .. } => {
+                let course = ChildStatus::Ended { status: 0, signal: 0 };
                 self.later(1_000_000, Incoming::Program(ticket, course), core);
             }
             Action::Kill { .. } => {}
-            Action::Mail { to, letter } => self.mail(to, letter, core),
+            Action::Message { to, letter } => self.mail(to, letter, core),
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }
@@ -80,7 +82,7 @@ impl Process {
             // There is no allocator of its own.
             Action::PurgeMemory => {}
             // A packet here is as large as what is written at once.
-            Action::GatherOutput { .. } => {}
+            Action::SetNagle { .. } => {}
             Action::Ready => {}
             Action::LogAs { .. } => {}
             Action::Stall { span } => self.stall(span.0, core),
@@ -95,7 +97,7 @@ impl Process {
         core.schedule(core.time + after, Happening::Deliver { process, life, what });
     }
 
-    fn mail(&self, to: Address, letter: Letter, core: &mut Core) {
+    fn mail(&self, to: Address, letter: AnyMessage, core: &mut Core) {
         let from = Address(self.id);
         let drawn = core.time + core.chance.between(core.mail.0, core.mail.1);
         let last = core.letters.entry((from, to)).or_default();

@@ -8,8 +8,8 @@ impl Chance {
     /// The generator of this seed.
     pub fn new(seed: u64) -> Self {
         // SplitMix64, as the authors of xoshiro advise, spreads the seed.
-        let mut seeds = machine::Chance::new(seed);
-        Chance(std::array::from_fn(|_| seeds.draw()))
+        let mut seeds = machine::Rng::new(seed);
+        Chance(std::array::from_fn(|_| seeds.next_u64()))
     }
 
     /// The next 64 bits.

@@ -8,7 +8,7 @@ use crate::process::Incoming;
 use crate::queue::Queue;
 use crate::transcript::Entry;
 use crate::world::HostId;
-use machine::{Address, FileOp, Instant, Letter, Now, Ticket, UnixMicros};
+use machine::{Address, AnyMessage, FileOp, Instant, Now, Ticket, UnixMicros};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -54,7 +54,7 @@ pub(crate) enum Happening {
     /// Something reaches a process.
     Deliver { process: u32, life: Option<u32>, what: Incoming },
     /// Mail of one machine arrives at another, unless the life that sent it is over.
-    Letter { from: Address, life: u32, to: Address, letter: Letter },
+    Letter { from: Address, life: u32, to: Address, letter: AnyMessage },
     /// A connect has waited long enough.
     ConnectTimeout(StreamId),
 }

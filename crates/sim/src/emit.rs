@@ -3,7 +3,7 @@
 use crate::core::Core;
 use crate::network::Packet;
 use crate::process::{Incoming, Process};
-use machine::{CloseReason, ConnId, Gate};
+use machine::{CloseReason, ConnId, OutputBarrier};
 
 impl Process {
     /// Writes all new output, marked connections first.
@@ -57,9 +57,9 @@ impl Process {
             output.clear(pool);
         }
         output.open_gates(|gate| match gate {
-            Gate::Ticket(ticket) => !unfinished.contains(&ticket),
-            Gate::Offset(offset) => offset <= opened.offset,
-            Gate::Replicated(number) => number <= opened.replicated,
+            OutputBarrier::Ticket(ticket) => !unfinished.contains(&ticket),
+            OutputBarrier::Offset(offset) => offset <= opened.offset,
+            OutputBarrier::Replicated(number) => number <= opened.replicated,
         });
         let mut bytes = Vec::new();
         for piece in output.writable() {

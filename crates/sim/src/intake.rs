@@ -50,7 +50,7 @@ impl Process {
             Incoming::Vitals => {
                 self.next_vitals(core);
                 let vitals = self.vitals.clone();
-                self.call(Event::Vitals(&vitals), core);
+                self.call(Event::ProcessMetrics(&vitals), core);
             }
             Incoming::Accepted(conn, listener, peer) => {
                 self.announce(conn);
@@ -82,12 +82,12 @@ impl Process {
             }
             Incoming::JobDone(ticket, result) => self.call(Event::JobDone { ticket, result }, core),
             Incoming::Program(ticket, course) => self.call(Event::Program { ticket, course }, core),
-            Incoming::Mail(from, letter) => self.call(Event::Mail { from, letter }, core),
+            Incoming::Mail(from, letter) => self.call(Event::Message { from, letter }, core),
             Incoming::Signal(signal) => self.call(Event::Signal(signal), core),
             Incoming::Finished(conn) => {
                 if self.conn(conn).is_some_and(|conn| !conn.closing && mem::take(&mut conn.at_eof))
                 {
-                    self.call(Event::Finished { conn }, core);
+                    self.call(Event::HalfClosed { conn }, core);
                 }
             }
             Incoming::Drained(conn) => {
@@ -204,10 +204,10 @@ impl Process {
             }
             let Some(machine) = &mut self.machine else { return };
             // Nothing may come of it: transcripts are the same without.
-            machine.expect(&[(id, &bytes)]);
+            machine.prefetch(&[(id, &bytes)]);
             machine.handle(self.now, Event::Received { conn: id, bytes: &bytes }, &mut self.out);
             bytes.drain(..self.out.take_consumed());
-            let want = self.out.take_want();
+            let want = self.out.take_body_request();
             self.perform_actions(core);
             if !self.out.holds_writes() {
                 self.emit(core);
@@ -233,7 +233,7 @@ impl Process {
         let Some(machine) = &mut self.machine else { return };
         machine.handle(self.now, Event::Body { conn: id, body }, &mut self.out);
         self.out.take_consumed();
-        if let Some(len) = self.out.take_want()
+        if let Some(len) = self.out.take_body_request()
             && let Some(conn) = self.conn(id)
         {
             conn.body = Some((Vec::new(), len));

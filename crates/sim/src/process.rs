@@ -6,8 +6,8 @@ use crate::filing::Filing;
 use crate::network::StreamId;
 use crate::world::HostId;
 use machine::{
-    Address, CloseReason, ConnId, Course, Event, FileError, FileOutput, Letter, Machine, NetError,
-    Now, Opened, Out, Peer, Signal, Stopwatch, Ticket, Token, Vitals,
+    Address, AnyMessage, ChildStatus, CloseReason, ConnId, Event, FileError, FileOutput, Machine,
+    NetError, Now, OpenBarriers, Out, Peer, ProcessMetrics, Signal, Stopwatch, Ticket, Token,
 };
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -34,9 +34,9 @@ pub(crate) enum Incoming {
     ListenFailed(Token, NetError),
     Resolved(Token, Vec<IpAddr>),
     FileDone(Ticket, Result<FileOutput, FileError>),
-    JobDone(Ticket, Letter),
-    Program(Ticket, Course),
-    Mail(Address, Letter),
+    JobDone(Ticket, AnyMessage),
+    Program(Ticket, ChildStatus),
+    Mail(Address, AnyMessage),
     Signal(Signal),
     Drained(ConnId),
     Finished(ConnId),
@@ -105,9 +105,9 @@ pub(crate) struct Process {
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gated: Vec<ConnId>,
     pub(crate) gates_moved: bool,
-    pub(crate) opened: Opened,
+    pub(crate) opened: OpenBarriers,
     pub(crate) touched: Vec<ConnId>,
-    pub(crate) vitals: Vitals,
+    pub(crate) vitals: ProcessMetrics,
 }
 
 impl Process {
@@ -133,9 +133,13 @@ impl Process {
             unfinished: BTreeSet::new(),
             gated: Vec::new(),
             gates_moved: false,
-            opened: Opened::default(),
+            opened: OpenBarriers::default(),
             touched: Vec::new(),
-            vitals: Vitals { pid: id + 1, os: "Simulated".into(), ..Vitals::default() },
+            vitals: ProcessMetrics {
+                pid: id + 1,
+                os: "Simulated".into(),
+                ..ProcessMetrics::default()
+            },
         }
     }
 

@@ -159,12 +159,12 @@ impl std::fmt::Display for Digest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::keyspace::Place;
-    use crate::value::New;
+    use crate::keyspace::DbSlot;
+    use crate::value::NewEntryValue;
 
     fn put(keyspace: &mut Keyspace, key: &[u8], value: &[u8], expires: Option<u64>) {
         let hash = keyspace.hash(key);
-        keyspace.edit(Place::new(0, 0), hash, key).put(New::string(value), expires);
+        keyspace.edit(DbSlot::new(0, 0), hash, key).put(NewEntryValue::string(value), expires);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The effects of a command: commands to propagate to replicas and the AOF, and key events.
 
-use crate::events::{Classes, Event, Happenings};
+use crate::events::{Event, EventClasses, KeyEvents};
 use wire::request::encode;
 
 /// The effects of the current command.
@@ -10,13 +10,13 @@ use wire::request::encode;
 #[derive(Default, Debug)]
 pub struct Effects {
     recording: bool,
-    told: Classes,
+    event_classes: EventClasses,
     changes: u64,
     verbatim: bool,
     commands: u32,
-    apart: bool,
+    independent: bool,
     bytes: Vec<u8>,
-    happenings: Happenings,
+    key_events: KeyEvents,
 }
 
 impl Effects {
@@ -32,35 +32,35 @@ impl Effects {
     }
 
     /// Sets the event classes to record. The default is none.
-    pub fn tell(&mut self, classes: Classes) {
-        self.told = classes;
+    pub fn set_event_classes(&mut self, classes: EventClasses) {
+        self.event_classes = classes;
     }
 
     /// Whether any of these event classes is recorded.
     #[inline(always)]
-    pub fn tells(&self, classes: Classes) -> bool {
-        self.told.overlap(classes)
+    pub fn records_any(&self, classes: EventClasses) -> bool {
+        self.event_classes.overlap(classes)
     }
 
     /// Records a key event if its class is enabled.
     #[inline(always)]
-    pub fn happened(&mut self, event: Event, db: u32, key: &[u8]) {
-        if self.tells(event.class) {
-            self.happenings.push(event, db, key);
+    pub fn notify(&mut self, event: Event, db: u32, key: &[u8]) {
+        if self.records_any(event.class) {
+            self.key_events.push(event, db, key);
         }
     }
 
-    /// Returns the events since the last [`Effects::take_happenings`]. Some, such as a key miss,
+    /// Returns the events since the last [`Effects::take_key_events`]. Some, such as a key miss,
     /// are not changes.
     #[inline]
-    pub fn happenings(&self) -> &Happenings {
-        &self.happenings
+    pub fn key_events(&self) -> &KeyEvents {
+        &self.key_events
     }
 
     /// Moves the recorded events into `happenings`, replacing its contents.
-    pub fn take_happenings(&mut self, happenings: &mut Happenings) {
+    pub fn take_key_events(&mut self, happenings: &mut KeyEvents) {
         happenings.clear();
-        std::mem::swap(happenings, &mut self.happenings);
+        std::mem::swap(happenings, &mut self.key_events);
     }
 
     /// Counts changes and propagates the request unchanged.
@@ -82,8 +82,8 @@ impl Effects {
 
     /// Marks the effects as deletions of expired keys found in passing. They are propagated without
     /// MULTI/EXEC.
-    pub fn apart(&mut self) {
-        self.apart = true;
+    pub fn mark_independent(&mut self) {
+        self.independent = true;
     }
 
     /// Changes since the last [`Effects::take`].
@@ -94,26 +94,26 @@ impl Effects {
 
     /// Ends the command: moves the encoded commands into `bytes`, resets and returns a summary.
     #[inline]
-    pub fn take(&mut self, bytes: &mut Vec<u8>) -> Taken {
-        let taken = Taken {
+    pub fn take(&mut self, bytes: &mut Vec<u8>) -> EffectsSummary {
+        let taken = EffectsSummary {
             changes: self.changes,
             verbatim: self.verbatim,
             commands: self.commands,
-            apart: self.apart,
+            independent: self.independent,
         };
         bytes.clear();
         std::mem::swap(bytes, &mut self.bytes);
         self.changes = 0;
         self.verbatim = false;
         self.commands = 0;
-        self.apart = false;
+        self.independent = false;
         taken
     }
 }
 
 /// Summary of a command's effects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Taken {
+pub struct EffectsSummary {
     /// Changes, as `rdb_changes_since_last_save` counts them.
     pub changes: u64,
     /// Whether to propagate the request itself after the encoded commands. False if not recording.
@@ -121,7 +121,7 @@ pub struct Taken {
     /// How many commands were encoded.
     pub commands: u32,
     /// Whether to propagate the commands without MULTI/EXEC.
-    pub apart: bool,
+    pub independent: bool,
 }
 
 #[cfg(test)]
@@ -138,29 +138,29 @@ mod tests {
         effects.record(true);
         effects.command(1, &[b"DEL", b"k"]);
         effects.verbatim(2);
-        let taken = Taken { changes: 3, verbatim: true, commands: 1, apart: false };
+        let taken = EffectsSummary { changes: 3, verbatim: true, commands: 1, independent: false };
         assert_eq!(effects.take(&mut bytes), taken);
         assert_eq!(bytes, b"*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n");
     }
 
     #[test]
     fn events_are_kept_for_those_who_listen() {
-        let (mut effects, mut happenings) = (Effects::default(), Happenings::default());
-        effects.happened(Event::DEL, 0, b"k");
-        assert!(effects.happenings().is_empty());
-        effects.tell(Event::EXPIRED.class);
-        effects.happened(Event::DEL, 0, b"k");
-        effects.happened(Event::EXPIRED, 2, b"k");
-        effects.take_happenings(&mut happenings);
-        assert!(effects.happenings().is_empty());
+        let (mut effects, mut happenings) = (Effects::default(), KeyEvents::default());
+        effects.notify(Event::DEL, 0, b"k");
+        assert!(effects.key_events().is_empty());
+        effects.set_event_classes(Event::EXPIRED.class);
+        effects.notify(Event::DEL, 0, b"k");
+        effects.notify(Event::EXPIRED, 2, b"k");
+        effects.take_key_events(&mut happenings);
+        assert!(effects.key_events().is_empty());
         assert_eq!(happenings.iter().collect::<Vec<_>>(), [(Event::EXPIRED, 2, &b"k"[..])]);
     }
 
     #[test]
     fn each_command_says_anew_what_holds_its_effects_together() {
         let mut effects = Effects::default();
-        effects.apart();
-        assert!(effects.take(&mut Vec::new()).apart);
-        assert!(!effects.take(&mut Vec::new()).apart);
+        effects.mark_independent();
+        assert!(effects.take(&mut Vec::new()).independent);
+        assert!(!effects.take(&mut Vec::new()).independent);
     }
 }

@@ -2,28 +2,28 @@
 
 /// Classes of events. Each has a letter in `notify-keyspace-events`.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct Classes(u16);
+pub struct EventClasses(u16);
 
-impl Classes {
+impl EventClasses {
     /// No events.
-    pub const NONE: Classes = Classes(0);
+    pub const NONE: EventClasses = EventClasses(0);
     /// All events that are changes: what `A` stands for.
-    pub const CHANGES: Classes = Classes((1 << Self::CHANGING) - 1);
+    pub const CHANGES: EventClasses = EventClasses((1 << Self::CHANGING) - 1);
     /// Every class that has a letter.
-    pub const ALL: Classes = Classes((1 << Self::LETTERS.len()) - 1);
+    pub const ALL: EventClasses = EventClasses((1 << Self::LETTERS.len()) - 1);
     /// Events that affect a whole database. Redis sends no notification for these.
-    pub const WHOLE: Classes = Classes(1 << Self::LETTERS.len());
+    pub const DATABASE: EventClasses = EventClasses(1 << Self::LETTERS.len());
 
     /// The first `CHANGING` letters are the classes of changes.
     const LETTERS: [u8; 12] = *b"g$lshzxetdmn";
     const CHANGING: usize = 10;
 
     /// Returns the class for a `notify-keyspace-events` letter.
-    pub const fn of(letter: u8) -> Option<Classes> {
+    pub const fn of(letter: u8) -> Option<EventClasses> {
         let mut index = 0;
         while index < Self::LETTERS.len() {
             if Self::LETTERS[index] == letter {
-                return Some(Classes(1 << index));
+                return Some(EventClasses(1 << index));
             }
             index += 1;
         }
@@ -37,13 +37,13 @@ impl Classes {
 
     /// Returns the union of both sets.
     #[inline]
-    pub const fn and(self, others: Classes) -> Classes {
-        Classes(self.0 | others.0)
+    pub const fn and(self, others: EventClasses) -> EventClasses {
+        EventClasses(self.0 | others.0)
     }
 
     /// Whether the two sets intersect.
     #[inline]
-    pub const fn overlap(self, others: Classes) -> bool {
+    pub const fn overlap(self, others: EventClasses) -> bool {
         self.0 & others.0 != 0
     }
 }
@@ -52,13 +52,13 @@ impl Classes {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Event {
     /// Its only class.
-    pub class: Classes,
+    pub class: EventClasses,
     /// Its name, as clients see it.
     pub name: &'static str,
 }
 
 const fn event(letter: u8, name: &'static str) -> Event {
-    match Classes::of(letter) {
+    match EventClasses::of(letter) {
         Some(class) => Event { class, name },
         None => panic!("there is no such class"),
     }
@@ -129,9 +129,9 @@ impl Event {
     pub const XTRIM: Event = event(b't', "xtrim");
 
     /// The database was emptied; there is no key to name.
-    pub const FLUSHED: Event = Event { class: Classes::WHOLE, name: "flushed" };
+    pub const FLUSHED: Event = Event { class: EventClasses::DATABASE, name: "flushed" };
     /// SWAPDB replaced the database's keys.
-    pub const SWAPPED: Event = Event { class: Classes::WHOLE, name: "swapped" };
+    pub const SWAPPED: Event = Event { class: EventClasses::DATABASE, name: "swapped" };
 
     /// The key expired.
     pub const EXPIRED: Event = event(b'x', "expired");
@@ -145,27 +145,27 @@ impl Event {
 
 /// An ordered list of events with their keys.
 #[derive(Default, Debug)]
-pub struct Happenings {
-    list: Vec<Happening>,
+pub struct KeyEvents {
+    list: Vec<KeyEvent>,
     /// All keys, one after the other.
     keys: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Happening {
+struct KeyEvent {
     event: Event,
     db: u32,
     /// End offset of the key, which starts where the previous one ends.
     end: usize,
 }
 
-impl Happenings {
+impl KeyEvents {
     /// Appends an event.
     #[cold]
     #[inline(never)]
     pub(crate) fn push(&mut self, event: Event, db: u32, key: &[u8]) {
         self.keys.extend_from_slice(key);
-        self.list.push(Happening { event, db, end: self.keys.len() });
+        self.list.push(KeyEvent { event, db, end: self.keys.len() });
     }
 
     /// Whether there are no events.
@@ -197,18 +197,18 @@ mod tests {
 
     #[test]
     fn classes_go_by_their_letters() {
-        for letter in Classes::LETTERS {
-            let class = Classes::of(letter).expect("a class");
+        for letter in EventClasses::LETTERS {
+            let class = EventClasses::of(letter).expect("a class");
             assert_eq!(class.letter(), letter);
-            assert!(Classes::ALL.overlap(class) && !Classes::NONE.overlap(class));
-            assert_eq!(Classes::CHANGES.overlap(class), !b"mn".contains(&letter));
+            assert!(EventClasses::ALL.overlap(class) && !EventClasses::NONE.overlap(class));
+            assert_eq!(EventClasses::CHANGES.overlap(class), !b"mn".contains(&letter));
         }
-        assert_eq!(Classes::of(b'K'), None);
+        assert_eq!(EventClasses::of(b'K'), None);
     }
 
     #[test]
     fn each_event_has_its_key() {
-        let mut happenings = Happenings::default();
+        let mut happenings = KeyEvents::default();
         happenings.push(Event::DEL, 0, b"one");
         happenings.push(Event::SET, 3, b"");
         happenings.push(Event::EXPIRE, 1, b"two");

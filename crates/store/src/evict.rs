@@ -4,8 +4,8 @@
 //! in a small pool. The evicted key is nearly always among the few percent that an exact ordering
 //! would evict first.
 
-use crate::access::Stamp;
-use crate::keyspace::{Keyspace, Place};
+use crate::access::AccessClock;
+use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::{EntryRef, Hash};
 
 /// How many candidates are kept.
@@ -19,40 +19,40 @@ const SWEEP: u32 = 256;
 
 /// Which keys are evicted first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Order {
+pub enum EvictionOrder {
     /// Least recently used.
-    Idle,
+    Lru,
     /// Least frequently used.
-    Seldom,
+    Lfu,
     /// Those that expire soonest.
-    Soonest,
+    Ttl,
     /// Any.
     Random,
 }
 
 /// An eviction policy and its parameters.
 #[derive(Clone, Copy, Debug)]
-pub struct Rule {
+pub struct EvictionPolicy {
     /// Which keys are evicted first.
-    pub order: Order,
+    pub order: EvictionOrder,
     /// Evict only keys with a TTL.
     pub volatile: bool,
     /// `maxmemory-samples`: keys sampled per eviction.
     pub samples: u32,
     /// The current access clock.
-    pub stamp: Stamp,
+    pub stamp: AccessClock,
     /// `lfu-decay-time`.
     pub decay: u32,
 }
 
-impl Rule {
+impl EvictionPolicy {
     /// Returns the eviction score; higher scores are evicted first.
     fn score(&self, entry: EntryRef<'_>) -> u64 {
         match self.order {
-            Order::Idle => u64::from(self.stamp.idle(entry.access())),
-            Order::Seldom => 255 - u64::from(self.stamp.frequency(entry.access(), self.decay)),
-            Order::Soonest => u64::MAX - entry.expires().unwrap_or(u64::MAX),
-            Order::Random => 0,
+            EvictionOrder::Lru => u64::from(self.stamp.idle(entry.access())),
+            EvictionOrder::Lfu => 255 - u64::from(self.stamp.frequency(entry.access(), self.decay)),
+            EvictionOrder::Ttl => u64::MAX - entry.expires().unwrap_or(u64::MAX),
+            EvictionOrder::Random => 0,
         }
     }
 }
@@ -70,11 +70,11 @@ pub struct Evicted {
 
 /// Eviction candidates and sampling state.
 #[derive(Default)]
-pub(crate) struct Pool {
+pub(crate) struct EvictionPool {
     /// By score, the best last.
     candidates: Vec<Candidate>,
     /// The order and volatile flag that the scores were computed for.
-    kind: Option<(Order, bool)>,
+    kind: Option<(EvictionOrder, bool)>,
     /// Evictable keys per database, valid for `draws` more rounds.
     weights: Vec<(u32, u64)>,
     total: u64,
@@ -88,14 +88,14 @@ pub(crate) struct Pool {
 /// An eviction candidate.
 struct Candidate {
     score: u64,
-    place: Place,
+    db_slot: DbSlot,
     hash: Hash,
     key: Vec<u8>,
 }
 
-impl Pool {
-    fn offer(&mut self, score: u64, place: Place, hash: Hash, key: &[u8]) {
-        if self.candidates.iter().any(|known| known.hash == hash && known.place == place) {
+impl EvictionPool {
+    fn offer(&mut self, score: u64, place: DbSlot, hash: Hash, key: &[u8]) {
+        if self.candidates.iter().any(|known| known.hash == hash && known.db_slot == place) {
             return;
         }
         if self.candidates.len() == POOL {
@@ -106,7 +106,7 @@ impl Pool {
         owned.clear();
         owned.extend_from_slice(key);
         let at = self.candidates.partition_point(|known| known.score < score);
-        self.candidates.insert(at, Candidate { score, place, hash, key: owned });
+        self.candidates.insert(at, Candidate { score, db_slot: place, hash, key: owned });
     }
 
     fn wants(&self, score: u64) -> bool {
@@ -129,10 +129,10 @@ impl Keyspace {
     /// If evictable keys are very sparse, a call may find none; the next call resumes the search.
     pub fn evict(
         &mut self,
-        rule: &Rule,
+        rule: &EvictionPolicy,
         bytes: usize,
         most: u32,
-        mut gone: impl FnMut(Place, &[u8]),
+        mut gone: impl FnMut(DbSlot, &[u8]),
     ) -> Evicted {
         let mut pool = std::mem::take(&mut self.pool);
         let kind = Some((rule.order, rule.volatile));
@@ -148,7 +148,7 @@ impl Keyspace {
                 done.exhausted = pool.total == 0;
                 break;
             };
-            let Candidate { place, hash, key, .. } = &victim;
+            let Candidate { db_slot: place, hash, key, .. } = &victim;
             if let Some(mut edit) = self.edit_existing(*place, *hash, key) {
                 done.bytes += edit.entry().map_or(0, EntryRef::footprint);
                 edit.remove();
@@ -162,12 +162,12 @@ impl Keyspace {
     }
 
     /// Chooses the next key to evict.
-    fn victim(&mut self, rule: &Rule, pool: &mut Pool) -> Option<Candidate> {
+    fn victim(&mut self, rule: &EvictionPolicy, pool: &mut EvictionPool) -> Option<Candidate> {
         for _ in 0..TRIES {
-            self.draw(rule, pool);
+            self.sample_into_pool(rule, pool);
             while let Some(best) = pool.candidates.pop() {
                 // It may be gone, or have been used since.
-                let entry = self.get(best.place, best.hash, &best.key);
+                let entry = self.get(best.db_slot, best.hash, &best.key);
                 let still = entry.is_some_and(|entry| {
                     (!rule.volatile || entry.expires().is_some()) && rule.score(entry) >= best.score
                 });
@@ -182,10 +182,10 @@ impl Keyspace {
     }
 
     /// Samples keys and offers them to the pool.
-    fn draw(&mut self, rule: &Rule, pool: &mut Pool) {
-        let Some(db) = self.draw_database(rule, pool) else { return };
+    fn sample_into_pool(&mut self, rule: &EvictionPolicy, pool: &mut EvictionPool) {
+        let Some(db) = self.sample_database(rule, pool) else { return };
         let hasher = self.hasher();
-        let mut left = if rule.order == Order::Random { 1 } else { rule.samples };
+        let mut left = if rule.order == EvictionOrder::Random { 1 } else { rule.samples };
         while left > 0 {
             // Keys in one slot may be related, so spread the samples over slots.
             let run = if self.is_slotted() { left.min(3) } else { left };
@@ -210,7 +210,7 @@ impl Keyspace {
     }
 
     /// Picks a random database, weighted by its evictable keys.
-    fn draw_database(&mut self, rule: &Rule, pool: &mut Pool) -> Option<u32> {
+    fn sample_database(&mut self, rule: &EvictionPolicy, pool: &mut EvictionPool) -> Option<u32> {
         if pool.draws == 0 {
             self.weigh(rule, pool);
         }
@@ -225,7 +225,7 @@ impl Keyspace {
         None
     }
 
-    fn weigh(&mut self, rule: &Rule, pool: &mut Pool) {
+    fn weigh(&mut self, rule: &EvictionPolicy, pool: &mut EvictionPool) {
         pool.weights.clear();
         pool.draws = DRAWS;
         for db in 0..self.databases() {
@@ -238,13 +238,13 @@ impl Keyspace {
     }
 
     /// Scans buckets in order, for tables too sparse to sample.
-    fn sweep(&mut self, rule: &Rule, pool: &mut Pool) {
+    fn sweep(&mut self, rule: &EvictionPolicy, pool: &mut EvictionPool) {
         self.weigh(rule, pool);
         if rule.volatile {
-            return self.draw(rule, pool);
+            return self.sample_into_pool(rule, pool);
         }
         let hasher = self.hasher();
-        let Some(db) = self.draw_database(rule, pool) else { return };
+        let Some(db) = self.sample_database(rule, pool) else { return };
         let mut position = pool.position;
         let Some((place, table)) = self.random_table(db, false) else { return };
         for _ in 0..SWEEP {

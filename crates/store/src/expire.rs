@@ -1,6 +1,6 @@
 //! Active expiry: finds and deletes expired keys that no client accesses.
 
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::Table;
 use wire::slot::SLOTS;
 
@@ -11,7 +11,7 @@ const SKIPS: u32 = 64;
 
 /// What [`Keyspace::expire_cycle`] did.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Cycle {
+pub struct ExpireCycle {
     /// Keys removed.
     pub expired: u64,
     /// Keys looked at.
@@ -50,11 +50,11 @@ impl Keyspace {
         &mut self,
         now: u64,
         mut units: u32,
-        mut gone: impl FnMut(Place, &[u8]),
-    ) -> Cycle {
+        mut gone: impl FnMut(DbSlot, &[u8]),
+    ) -> ExpireCycle {
         let slots = if self.is_slotted() { SLOTS as u32 } else { 1 };
         let (mut tables, mut skips) = (u64::from(self.databases()) * u64::from(slots), 0);
-        let mut cycle = Cycle::default();
+        let mut cycle = ExpireCycle::default();
         let mut key = Vec::new();
         while units > 0 && tables > 0 {
             let place = self.cycle;
@@ -64,7 +64,7 @@ impl Keyspace {
                 units -= u32::from(skips % SKIPS == 0);
                 tables -= u64::from(vacant);
                 cycle.more = false;
-                let last = Place::new(place.db(), place.slot() + vacant as u16 - 1);
+                let last = DbSlot::new(place.db(), place.slot() + vacant as u16 - 1);
                 self.cycle = next(last, slots, self.databases());
                 continue;
             }
@@ -118,10 +118,10 @@ fn sampled_due(table: &Table, number: u64, now: u64, key: &mut Vec<u8>) -> bool 
 }
 
 /// Returns the next table, wrapping around after the last database.
-pub(crate) fn next(place: Place, slots: u32, databases: u32) -> Place {
+pub(crate) fn next(place: DbSlot, slots: u32, databases: u32) -> DbSlot {
     let slot = u32::from(place.slot()) + 1;
     if slot < slots {
-        return Place::new(place.db(), slot as u16);
+        return DbSlot::new(place.db(), slot as u16);
     }
-    Place::new((place.db() + 1) % databases, 0)
+    DbSlot::new((place.db() + 1) % databases, 0)
 }

@@ -1,10 +1,10 @@
 //! Hashes: fields and their values, packed or in a map.
 
 use crate::map::Map;
-use crate::pack::{At, Element, Pack, PackMut, size_of_entry};
+use crate::pack::{Element, EntryOffset, Pack, PackMut, size_of_entry};
 use crate::table::{Edit, Hasher};
 use crate::thresholds::Thresholds;
-use crate::value::{Kind, Large, New, PACKED_MAX, Packing, View};
+use crate::value::{Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
 use std::sync::Arc;
 
 /// A read-only view of a hash.
@@ -126,11 +126,11 @@ pub fn set(
         None if small && thresholds.hash_entries > 0 => {
             let mut bytes = Vec::with_capacity(field.len() + value.bytes.len() + 16);
             PackMut::new(&mut bytes).push_back_pair(field, value.bytes);
-            edit.put(New::Packed(Packing::Hash, &bytes), None);
+            edit.put(NewEntryValue::Packed(Packing::Hash, &bytes), None);
             true
         }
         None => {
-            edit.put(New::Large(Large::Hash(Map::default())), None);
+            edit.put(NewEntryValue::Large(Large::Hash(Map::default())), None);
             set_in_map(edit, hasher, field, value)
         }
         Some(View::Packed(Packing::Hash, bytes)) => {
@@ -139,7 +139,7 @@ pub fn set(
             let full = found.is_none() && pack.len() as u64 / 2 >= thresholds.hash_entries;
             if !small || full || bytes.len() + pair > PACKED_MAX {
                 let map = unpacked(pack, hasher);
-                edit.put_keeping_expiry(New::Large(Large::Hash(map)));
+                edit.put_keeping_expiry(NewEntryValue::Large(Large::Hash(map)));
                 return set_in_map(edit, hasher, field, value);
             }
             set_in_pack(edit, found, field, value.bytes)
@@ -148,7 +148,12 @@ pub fn set(
     }
 }
 
-fn set_in_pack(edit: &mut Edit<'_, '_>, found: Option<At>, field: &[u8], value: &[u8]) -> bool {
+fn set_in_pack(
+    edit: &mut Edit<'_, '_>,
+    found: Option<EntryOffset>,
+    field: &[u8],
+    value: &[u8],
+) -> bool {
     let Some(at) = found else {
         PackMut::new(edit).push_back_pair(field, value);
         return true;

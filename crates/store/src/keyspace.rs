@@ -1,10 +1,10 @@
 //! The keyspace: databases, their hash tables, and the incremental snapshot traversal.
 
-use crate::dropped::Dropped;
-use crate::evict::Pool;
-pub use crate::expire::Cycle;
+use crate::evict::EvictionPool;
+pub use crate::expire::ExpireCycle;
 use crate::fenwick::Fenwick;
 use crate::functions::Functions;
+use crate::lazy_free::LazyFreeQueue;
 use crate::random::Random;
 use crate::snapshot::Snapshot;
 use crate::table::{Edit, EntryRef, Hash, Hasher, Table, prefetch};
@@ -16,13 +16,13 @@ use wire::slot::SLOTS;
 /// Packed into one word so that copying a fresh value is one store and one load of equal width. Any
 /// other layout stalls on the previous command's writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Place(u64);
+pub struct DbSlot(u64);
 
-impl Place {
+impl DbSlot {
     /// A database and a slot.
     #[inline]
     pub const fn new(db: u32, slot: u16) -> Self {
-        Place((db as u64) << 16 | slot as u64)
+        DbSlot((db as u64) << 16 | slot as u64)
     }
 
     /// Database number.
@@ -45,12 +45,12 @@ pub struct Keyspace {
     pub functions: Functions,
     hasher: Hasher,
     snapshot: Snapshot,
-    walk: Vec<Item>,
+    walk: Vec<SnapshotTable>,
     /// Position within the last item of `walk`.
     position: u64,
     expected: u64,
     /// Bytes of the tables in `walk` that were detached from the keyspace.
-    handed_over: usize,
+    detached_bytes: usize,
     /// Flushed tables waiting to be freed.
     discarded: Vec<Table>,
     /// RNG for sampling; deterministic for a given secret.
@@ -58,30 +58,30 @@ pub struct Keyspace {
     /// Scratch buffer for building values, reused between commands.
     pub(crate) scratch: Vec<u8>,
     /// Cursor of active expiry.
-    pub(crate) cycle: Place,
+    pub(crate) cycle: DbSlot,
     /// Keys that may be the next to be evicted.
-    pub(crate) pool: Pool,
+    pub(crate) pool: EvictionPool,
     /// Cursor of table shrinking.
-    shrinking: (Place, u64),
+    shrinking: (DbSlot, u64),
 }
 
 /// The tables of one database.
 enum Database {
-    Whole(Box<Table>),
+    Single(Box<Table>),
     Slotted(Slotted),
 }
 
 /// One table per slot; an empty slot costs one pointer.
 struct Slotted {
     tables: Vec<Option<Box<Table>>>,
-    counts: Counts,
+    counts: SlotCounts,
 }
 
 /// Key counts per slot, updated lazily.
 ///
 /// An edit only sets its slot's stale bit, which costs one store. Readers recount the stale slots
 /// first.
-struct Counts {
+struct SlotCounts {
     tree: Fenwick,
     /// Counts of keys with a TTL, created on first use.
     volatile: Option<Fenwick>,
@@ -90,7 +90,7 @@ struct Counts {
     used: Box<[u64; SLOTS / 64]>,
 }
 
-impl Counts {
+impl SlotCounts {
     /// The first slot from this one on that may have a table, or [`SLOTS`]. Reading the tables
     /// themselves would drive 128 KiB of other data out of the caches.
     fn next_used(&self, from: usize) -> usize {
@@ -111,7 +111,7 @@ impl Slotted {
         tables.resize_with(SLOTS, || None);
         let stale = Box::new([0; SLOTS / 64]);
         let counts =
-            Counts { tree: Fenwick::new(SLOTS), volatile: None, used: stale.clone(), stale };
+            SlotCounts { tree: Fenwick::new(SLOTS), volatile: None, used: stale.clone(), stale };
         Slotted { tables, counts }
     }
 
@@ -158,9 +158,9 @@ impl Slotted {
 }
 
 /// A table that the snapshot has yet to traverse.
-enum Item {
+enum SnapshotTable {
     /// Still in the keyspace.
-    Live(Place),
+    Live(DbSlot),
     /// Detached from the keyspace by a flush.
     Owned(Box<Table>),
 }
@@ -181,12 +181,12 @@ impl Keyspace {
             walk: Vec::new(),
             position: 0,
             expected: 0,
-            handed_over: 0,
+            detached_bytes: 0,
             discarded: Vec::new(),
             random,
             scratch: Vec::new(),
-            cycle: Place::default(),
-            pool: Pool::default(),
+            cycle: DbSlot::default(),
+            pool: EvictionPool::default(),
             shrinking: Default::default(),
         }
     }
@@ -209,24 +209,24 @@ impl Keyspace {
 
     /// Returns the table of a database and slot, if it exists.
     #[inline]
-    pub fn table(&self, place: Place) -> Option<&Table> {
+    pub fn table(&self, place: DbSlot) -> Option<&Table> {
         match &self.databases[place.db() as usize] {
-            Database::Whole(table) => Some(table),
+            Database::Single(table) => Some(table),
             Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref(),
         }
     }
 
     /// The entry of a key, expired or not.
     #[inline]
-    pub fn get(&self, place: Place, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
+    pub fn get(&self, place: DbSlot, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
         self.table(place)?.get(hash, key)
     }
 
     /// Looks up a key for modification. See [`Table::edit`].
     #[inline(always)]
-    pub fn edit<'t, 'k>(&'t mut self, place: Place, hash: Hash, key: &'k [u8]) -> Edit<'t, 'k> {
+    pub fn edit<'t, 'k>(&'t mut self, place: DbSlot, hash: Hash, key: &'k [u8]) -> Edit<'t, 'k> {
         let table = match &mut self.databases[place.db() as usize] {
-            Database::Whole(table) => table,
+            Database::Single(table) => table,
             Database::Slotted(slots) => slots
                 .changing(place.slot())
                 .get_or_insert_with(|| Box::new(Table::new(self.hasher))),
@@ -238,12 +238,12 @@ impl Keyspace {
     #[inline(always)]
     pub fn edit_existing<'t, 'k>(
         &'t mut self,
-        place: Place,
+        place: DbSlot,
         hash: Hash,
         key: &'k [u8],
     ) -> Option<Edit<'t, 'k>> {
         let table = match &mut self.databases[place.db() as usize] {
-            Database::Whole(table) => table,
+            Database::Single(table) => table,
             Database::Slotted(slots) => slots.changing(place.slot()).as_mut()?,
         };
         Some(table.edit(hash, key, &mut self.snapshot))
@@ -251,7 +251,7 @@ impl Keyspace {
 
     /// In cluster mode, prefetches the pointer to a slot's table.
     #[inline]
-    pub fn prefetch_slot(&self, place: Place) {
+    pub fn prefetch_slot(&self, place: DbSlot) {
         if let Database::Slotted(slots) = &self.databases[place.db() as usize] {
             prefetch(&slots.tables[usize::from(place.slot())]);
         }
@@ -259,7 +259,7 @@ impl Keyspace {
 
     /// Prefetches a slot's table header, which locates its buckets.
     #[inline]
-    pub fn prefetch_table(&self, place: Place) {
+    pub fn prefetch_table(&self, place: DbSlot) {
         if let Some(table) = self.table(place) {
             table.prefetch();
         }
@@ -267,7 +267,7 @@ impl Keyspace {
 
     /// Prefetches a key's bucket.
     #[inline]
-    pub fn prefetch_bucket(&self, place: Place, hash: Hash) {
+    pub fn prefetch_bucket(&self, place: DbSlot, hash: Hash) {
         if let Some(table) = self.table(place) {
             table.prefetch_bucket(hash);
         }
@@ -275,7 +275,7 @@ impl Keyspace {
 
     /// Prefetches a key's entry, assuming a value of `len` bytes.
     #[inline]
-    pub fn prefetch_entry(&self, place: Place, hash: Hash, len: usize) {
+    pub fn prefetch_entry(&self, place: DbSlot, hash: Hash, len: usize) {
         if let Some(table) = self.table(place) {
             table.prefetch_entry(hash, len);
         }
@@ -283,24 +283,24 @@ impl Keyspace {
 
     /// Prefetches for a member lookup in a large collection.
     #[inline]
-    pub fn prefetch_member(&self, place: Place, hash: Hash, key: &[u8], member: &[u8]) {
+    pub fn prefetch_member(&self, place: DbSlot, hash: Hash, key: &[u8], member: &[u8]) {
         if let Some(table) = self.table(place) {
             table.prefetch_member(hash, key, member);
         }
     }
 
     /// Iterates over the existing tables of a database.
-    pub fn tables(&self, db: u32) -> impl Iterator<Item = (Place, &Table)> {
+    pub fn tables(&self, db: u32) -> impl Iterator<Item = (DbSlot, &Table)> {
         let whole = match &self.databases[db as usize] {
-            Database::Whole(table) => Some((Place::new(db, 0), &**table)),
+            Database::Single(table) => Some((DbSlot::new(db, 0), &**table)),
             Database::Slotted(_) => None,
         };
         let slots = match &self.databases[db as usize] {
-            Database::Whole(_) => &[][..],
+            Database::Single(_) => &[][..],
             Database::Slotted(slots) => &slots.tables,
         };
         let slots = slots.iter().enumerate().filter_map(move |(slot, table)| {
-            Some((Place::new(db, slot as u16), table.as_deref()?))
+            Some((DbSlot::new(db, slot as u16), table.as_deref()?))
         });
         whole.into_iter().chain(slots)
     }
@@ -313,48 +313,48 @@ impl Keyspace {
     /// Like [`Keyspace::len`], but recounts only the slots edited since the last call.
     pub fn count(&mut self, db: u32) -> u64 {
         match &mut self.databases[db as usize] {
-            Database::Whole(table) => table.len() as u64,
+            Database::Single(table) => table.len() as u64,
             Database::Slotted(slots) => slots.counts().total(),
         }
     }
 
     /// Returns a random key of a database, as uniformly as [`Table::random`] allows.
-    pub fn random(&mut self, db: u32) -> Option<(Place, EntryRef<'_>)> {
+    pub fn random(&mut self, db: u32) -> Option<(DbSlot, EntryRef<'_>)> {
         let random = &mut self.random;
         let (slot, table) = match &mut self.databases[db as usize] {
-            Database::Whole(table) => (0, &**table),
+            Database::Single(table) => (0, &**table),
             Database::Slotted(slots) => {
                 let point = random.below(slots.counts().total());
                 let slot = slots.counts().find(point).min(SLOTS - 1);
                 (slot as u16, slots.tables[slot].as_deref()?)
             }
         };
-        table.random(|| random.number()).map(|entry| (Place::new(db, slot), entry))
+        table.random(|| random.number()).map(|entry| (DbSlot::new(db, slot), entry))
     }
 
     /// As [`Keyspace::count`], of keys with an expiry.
     pub(crate) fn count_volatile(&mut self, db: u32) -> u64 {
         match &mut self.databases[db as usize] {
-            Database::Whole(table) => table.volatile_len() as u64,
+            Database::Single(table) => table.volatile_len() as u64,
             Database::Slotted(slots) => slots.volatile_counts().total(),
         }
     }
 
     /// Picks a random table of a database, weighted by its keys or keys with a TTL.
-    pub(crate) fn random_table(&mut self, db: u32, volatile: bool) -> Option<(Place, &Table)> {
+    pub(crate) fn random_table(&mut self, db: u32, volatile: bool) -> Option<(DbSlot, &Table)> {
         let random = &mut self.random;
         match &mut self.databases[db as usize] {
-            Database::Whole(table) => Some((Place::new(db, 0), table)),
+            Database::Single(table) => Some((DbSlot::new(db, 0), table)),
             Database::Slotted(slots) => {
                 let counts = if volatile { slots.volatile_counts() } else { slots.counts() };
                 let slot = counts.find(random.below(counts.total())).min(SLOTS - 1);
-                Some((Place::new(db, slot as u16), slots.tables[slot].as_deref()?))
+                Some((DbSlot::new(db, slot as u16), slots.tables[slot].as_deref()?))
             }
         }
     }
 
     /// How many slots in a row, from this one on, can be skipped because they have no table.
-    pub(crate) fn vacant(&self, from: Place) -> u32 {
+    pub(crate) fn vacant(&self, from: DbSlot) -> u32 {
         self.databases[from.db() as usize].vacant(from.slot())
     }
 
@@ -386,16 +386,16 @@ impl Keyspace {
         self.touch_swapped(a, b, now);
         self.databases.swap(a as usize, b as usize);
         for db in [a, b] {
-            if let Database::Whole(table) = &mut self.databases[db as usize] {
+            if let Database::Single(table) = &mut self.databases[db as usize] {
                 table.database = db;
             }
         }
         for item in &mut self.walk {
-            if let Item::Live(place) = item {
+            if let SnapshotTable::Live(place) = item {
                 if place.db() == a {
-                    *place = Place::new(b, place.slot());
+                    *place = DbSlot::new(b, place.slot());
                 } else if place.db() == b {
-                    *place = Place::new(a, place.slot());
+                    *place = DbSlot::new(a, place.slot());
                 }
             }
         }
@@ -408,11 +408,11 @@ impl Keyspace {
         let slotted = matches!(self.databases[db as usize], Database::Slotted(_));
         let new = Database::new(slotted, self.hasher, db);
         match std::mem::replace(&mut self.databases[db as usize], new) {
-            Database::Whole(table) => self.discard(Place::new(db, 0), table),
+            Database::Single(table) => self.discard(DbSlot::new(db, 0), table),
             Database::Slotted(slots) => {
                 for (slot, table) in slots.tables.into_iter().enumerate() {
                     if let Some(table) = table {
-                        self.discard(Place::new(db, slot as u16), table);
+                        self.discard(DbSlot::new(db, slot as u16), table);
                     }
                 }
             }
@@ -422,7 +422,7 @@ impl Keyspace {
     /// Presizes an empty database for `keys` keys, which is slow for large counts. Does nothing in
     /// cluster mode, where tables are small.
     pub fn reserve(&mut self, db: u32, keys: usize) {
-        if let Database::Whole(table) = &mut self.databases[db as usize] {
+        if let Database::Single(table) = &mut self.databases[db as usize] {
             table.reserve(keys);
         }
     }
@@ -445,7 +445,7 @@ impl Keyspace {
     }
 
     /// Empties a slot.
-    pub fn clear_slot(&mut self, place: Place) {
+    pub fn clear_slot(&mut self, place: DbSlot) {
         self.touch_all(place.db(), Some(place.slot()));
         if let Database::Slotted(slots) = &mut self.databases[place.db() as usize]
             && let Some(table) = slots.changing(place.slot()).take()
@@ -454,12 +454,13 @@ impl Keyspace {
         }
     }
 
-    fn discard(&mut self, place: Place, table: Box<Table>) {
-        let waiting = |item: &&mut Item| matches!(item, Item::Live(p) if *p == place);
+    fn discard(&mut self, place: DbSlot, table: Box<Table>) {
+        let waiting =
+            |item: &&mut SnapshotTable| matches!(item, SnapshotTable::Live(p) if *p == place);
         match self.walk.iter_mut().find(waiting) {
             Some(item) => {
-                self.handed_over += table.footprint();
-                *item = Item::Owned(table);
+                self.detached_bytes += table.footprint();
+                *item = SnapshotTable::Owned(table);
             }
             None => self.discarded.push(*table),
         }
@@ -482,12 +483,12 @@ impl Keyspace {
             if vacant > 0 {
                 steps -= vacant;
                 tables -= u64::from(vacant);
-                let last = Place::new(place.db(), place.slot() + vacant as u16 - 1);
+                let last = DbSlot::new(place.db(), place.slot() + vacant as u16 - 1);
                 self.shrinking = (crate::expire::next(last, slots, self.databases()), 0);
                 continue;
             }
             let table = match &mut self.databases[place.db() as usize] {
-                Database::Whole(table) => Some(&mut **table),
+                Database::Single(table) => Some(&mut **table),
                 Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref_mut(),
             };
             let empty = table.as_ref().is_some_and(|table| table.is_empty());
@@ -512,9 +513,9 @@ impl Keyspace {
     }
 
     /// Drops a slot's table and returns the bytes freed.
-    fn drop_slot_table(&mut self, place: Place) -> usize {
+    fn drop_slot_table(&mut self, place: DbSlot) -> usize {
         match &mut self.databases[place.db() as usize] {
-            Database::Whole(_) => 0,
+            Database::Single(_) => 0,
             Database::Slotted(slots) => {
                 slots.changing(place.slot()).take().map_or(0, |table| table.overhead())
             }
@@ -535,7 +536,7 @@ impl Keyspace {
     }
 
     /// Takes the removed large collections, to be freed on another thread.
-    pub fn take_dropped(&mut self) -> Dropped {
+    pub fn take_dropped(&mut self) -> LazyFreeQueue {
         std::mem::take(self.snapshot.dropped())
     }
 
@@ -569,11 +570,11 @@ impl Keyspace {
                 table.label = db;
                 if !table.is_empty() {
                     self.expected += table.len() as u64;
-                    self.walk.push(Item::Live(Place::new(db, slot)));
+                    self.walk.push(SnapshotTable::Live(DbSlot::new(db, slot)));
                 }
             };
             match database {
-                Database::Whole(table) => add(0, table),
+                Database::Single(table) => add(0, table),
                 Database::Slotted(slots) => {
                     for (slot, table) in slots.tables.iter_mut().enumerate() {
                         if let Some(table) = table {
@@ -591,8 +592,8 @@ impl Keyspace {
     /// batches wait in [`Keyspace::snapshot`].
     ///
     /// # Errors
-    /// [`Incomplete`] if the number of captured entries differs from the count at the start.
-    pub fn walk_snapshot(&mut self, mut units: u32) -> Result<(), Incomplete> {
+    /// [`IncompleteSnapshot`] if the number of captured entries differs from the count at the start.
+    pub fn walk_snapshot(&mut self, mut units: u32) -> Result<(), IncompleteSnapshot> {
         while units > 0 && self.snapshot.is_running() {
             let Some(item) = self.walk.last_mut() else {
                 self.snapshot.stop(true);
@@ -600,13 +601,13 @@ impl Keyspace {
                 return if expected == taken {
                     Ok(())
                 } else {
-                    Err(Incomplete { expected, taken })
+                    Err(IncompleteSnapshot { expected, taken })
                 };
             };
             let table = match item {
-                Item::Owned(table) => Some(&mut **table),
-                Item::Live(place) => match &mut self.databases[place.db() as usize] {
-                    Database::Whole(table) => Some(&mut **table),
+                SnapshotTable::Owned(table) => Some(&mut **table),
+                SnapshotTable::Live(place) => match &mut self.databases[place.db() as usize] {
+                    Database::Single(table) => Some(&mut **table),
                     Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref_mut(),
                 },
             };
@@ -616,8 +617,8 @@ impl Keyspace {
                     continue;
                 }
             }
-            if let Some(Item::Owned(table)) = self.walk.pop() {
-                self.handed_over -= table.footprint();
+            if let Some(SnapshotTable::Owned(table)) = self.walk.pop() {
+                self.detached_bytes -= table.footprint();
                 self.discarded.push(*table);
             }
         }
@@ -627,9 +628,9 @@ impl Keyspace {
     /// Aborts the snapshot without changing the data.
     pub fn abort_snapshot(&mut self) {
         self.snapshot.stop(false);
-        self.handed_over = 0;
+        self.detached_bytes = 0;
         for item in self.walk.drain(..) {
-            if let Item::Owned(table) = item {
+            if let SnapshotTable::Owned(table) = item {
                 self.discarded.push(*table);
             }
         }
@@ -639,7 +640,7 @@ impl Keyspace {
     /// collections, and flushed tables.
     pub fn held_for_snapshot(&self) -> usize {
         let snapshot = &self.snapshot;
-        snapshot.held() + snapshot.copied() + snapshot.orphaned() + self.handed_over
+        snapshot.held() + snapshot.copied() + snapshot.orphaned() + self.detached_bytes
     }
 
     /// Returns the bytes of the snapshot's spare buffers.
@@ -656,7 +657,7 @@ impl Keyspace {
 /// A snapshot that does not match the data at its start. This is a bug; the snapshot must be
 /// discarded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Incomplete {
+pub struct IncompleteSnapshot {
     /// Entries at the start.
     pub expected: u64,
     /// Entries captured.
@@ -671,14 +672,14 @@ impl Database {
         } else {
             let mut table = Table::new(hasher);
             table.database = db;
-            Database::Whole(Box::new(table))
+            Database::Single(Box::new(table))
         }
     }
 
     /// How many slots in a row, from this one on, can be skipped because they have no table.
     fn vacant(&self, from: u16) -> u32 {
         match self {
-            Database::Whole(_) => 0,
+            Database::Single(_) => 0,
             Database::Slotted(slots) => {
                 let first = slots.counts.next_used(usize::from(from));
                 let rest = slots.tables[first..].iter().take(64).take_while(|it| it.is_none());

@@ -1,15 +1,15 @@
 //! A small non-cryptographic RNG for sampling.
 
-use machine::Chance;
+use machine::Rng;
 
 /// A deterministic RNG: the same seed reproduces a run.
 #[derive(Clone, Debug)]
-pub struct Random(Chance);
+pub struct Random(Rng);
 
 impl Random {
     /// Numbers from a seed.
     pub fn new(seed: u64) -> Self {
-        Random(Chance::new(seed))
+        Random(Rng::new(seed))
     }
 
     /// Seeds from the keyspace's hash secret, mixed so that no output reveals either half.
@@ -22,7 +22,7 @@ impl Random {
     /// The next number.
     #[inline]
     pub fn number(&mut self) -> u64 {
-        self.0.draw()
+        self.0.next_u64()
     }
 
     /// Returns a number below `end`, or 0 if `end` is 0.

@@ -5,7 +5,7 @@ use crate::map::Map;
 use crate::pack::{Element, Pack, PackMut, size_of_entry};
 use crate::table::{Edit, Hasher};
 use crate::thresholds::Thresholds;
-use crate::value::{Kind, Large, New, PACKED_MAX, Packing, View};
+use crate::value::{Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
 use wire::number;
 
 /// A read-only view of a set.
@@ -122,7 +122,7 @@ pub fn add(
                 let small = packs && fits && len < thresholds.set_entries;
                 match small.then(|| repacked(set)).filter(|members| members.len() <= PACKED_MAX) {
                     Some(members) => {
-                        edit.put_keeping_expiry(New::Packed(Packing::Set, &members));
+                        edit.put_keeping_expiry(NewEntryValue::Packed(Packing::Set, &members));
                     }
                     None => unpack(edit, hasher),
                 }
@@ -170,12 +170,12 @@ fn create(edit: &mut Edit<'_, '_>, thresholds: &Thresholds, member: &[u8], expec
     let expected = expected as u64;
     let mut bytes = Vec::new();
     let new = if expected <= thresholds.intset_entries && number::parse_i64(member).is_some() {
-        New::Packed(Packing::Integers, &intset::EMPTY)
+        NewEntryValue::Packed(Packing::Integers, &intset::EMPTY)
     } else if expected <= thresholds.set_entries {
         PackMut::new(&mut bytes).clear();
-        New::Packed(Packing::Set, &bytes)
+        NewEntryValue::Packed(Packing::Set, &bytes)
     } else {
-        New::Large(Large::Set(Map::default()))
+        NewEntryValue::Large(Large::Set(Map::default()))
     };
     edit.put(new, None);
 }
@@ -193,7 +193,7 @@ fn repacked(set: Intset<'_>) -> Vec<u8> {
 fn unpack(edit: &mut Edit<'_, '_>, hasher: Hasher) {
     let Some(set) = edit.entry().and_then(|entry| SetRef::of(entry.view())) else { return };
     let map = unpacked(set, hasher);
-    edit.put_keeping_expiry(New::Large(Large::Set(map)));
+    edit.put_keeping_expiry(NewEntryValue::Large(Large::Set(map)));
 }
 
 /// Converts a set to a map.

@@ -4,15 +4,15 @@
 //! write captures its bucket first. Capturing copies the raw record; a background job encodes it as
 //! RDB. Large values are shared copy-on-write.
 
-use crate::dropped::Dropped;
-use crate::loans::Loans;
+use crate::cow_accounting::CowAccounting;
+use crate::lazy_free::LazyFreeQueue;
 use crate::table::EntryRef;
-use crate::value::{Big, Large, Packing, View};
+use crate::value::{BigString, Large, Packing, View};
 use crate::watch::Watched;
 use std::collections::VecDeque;
 
 /// Approximate size of a batch of raw records, in bytes.
-const PORTION: usize = 256 * 1024;
+const BATCH_BYTES: usize = 256 * 1024;
 
 /// The capture side of a snapshot and its queued records.
 #[derive(Default)]
@@ -26,19 +26,19 @@ pub struct Snapshot {
     spare: Vec<Records>,
     taken: u64,
     held: usize,
-    loans: Loans,
-    dropped: Dropped,
+    cow: CowAccounting,
+    dropped: LazyFreeQueue,
     /// Keys whose changes are counted.
     watched: Watched,
     /// Whether writes must be reported: a snapshot is running or keys are watched.
-    attentive: bool,
+    observes_writes: bool,
 }
 
 /// A batch of raw records to encode.
 #[derive(Default, Debug)]
 pub struct Records {
     bytes: Vec<u8>,
-    bigs: Vec<Big>,
+    bigs: Vec<BigString>,
     larges: Vec<Large>,
     /// Bytes of the strings in `bigs`. Collections stay where they are, and are shared.
     shared: usize,
@@ -83,8 +83,8 @@ impl Snapshot {
 
     /// Whether a snapshot or WATCH needs to observe writes.
     #[inline]
-    pub(crate) fn is_attentive(&self) -> bool {
-        self.attentive
+    pub(crate) fn observes_writes(&self) -> bool {
+        self.observes_writes
     }
 
     /// The watched keys.
@@ -95,7 +95,7 @@ impl Snapshot {
     /// Runs `change` on the watched keys.
     pub(crate) fn watch<T>(&mut self, change: impl FnOnce(&mut Watched) -> T) -> T {
         let result = change(&mut self.watched);
-        self.attentive = self.running || !self.watched.is_empty();
+        self.observes_writes = self.running || !self.watched.is_empty();
         result
     }
 
@@ -116,27 +116,27 @@ impl Snapshot {
 
     /// Returns the bytes of large collections retained because of later writes.
     pub fn copied(&self) -> usize {
-        self.loans.copied()
+        self.cow.copied()
     }
 
     /// Returns the bytes of large collections retained for deleted keys.
     pub fn orphaned(&self) -> usize {
-        self.loans.orphaned()
+        self.cow.orphaned()
     }
 
     /// Records that a write copied `bytes` of shared nodes.
     #[inline]
     pub(crate) fn note_copied(&mut self, bytes: usize) {
-        self.loans.note_copied(bytes);
+        self.cow.note_copied(bytes);
     }
 
-    /// Records bytes that lazy freeing could not release; see [`Dropped::free`].
+    /// Records bytes that lazy freeing could not release; see [`LazyFreeQueue::free`].
     pub fn note_orphaned(&mut self, bytes: usize) {
-        self.loans.note_orphaned(bytes);
+        self.cow.note_orphaned(bytes);
     }
 
     /// Returns the lazy-free queue.
-    pub(crate) fn dropped(&mut self) -> &mut Dropped {
+    pub(crate) fn dropped(&mut self) -> &mut LazyFreeQueue {
         &mut self.dropped
     }
 
@@ -149,28 +149,28 @@ impl Snapshot {
         // Skip 0, the generation of a new table.
         self.number = self.number.checked_add(1).unwrap_or(1);
         self.running = true;
-        self.attentive = true;
+        self.observes_writes = true;
         self.taken = 0;
     }
 
     /// Stops the snapshot. Queued records are discarded unless `keep` is set.
     pub(crate) fn stop(&mut self, keep: bool) {
         self.running = false;
-        self.attentive = !self.watched.is_empty();
+        self.observes_writes = !self.watched.is_empty();
         self.spare.clear();
         if !keep {
             let open = std::mem::take(&mut self.open);
             for portion in std::mem::take(&mut self.ready).into_iter().chain([open]) {
-                self.give_up(portion);
+                self.discard(portion);
             }
             self.held = 0;
-            self.loans = Loans::default();
+            self.cow = CowAccounting::default();
         }
     }
 
     /// Discards a batch. Its collections are freed lazily, since it may hold the last reference.
-    pub fn give_up(&mut self, portion: Records) {
-        self.dropped.give_up(portion.larges);
+    pub fn discard(&mut self, portion: Records) {
+        self.dropped.push_shared(portion.larges);
     }
 
     pub(crate) fn take(&mut self, db: u32, entry: EntryRef<'_>) {
@@ -179,10 +179,10 @@ impl Snapshot {
             self.open = self.spare.pop().unwrap_or_else(Records::with_room);
         }
         if let View::Large(_) = entry.view() {
-            self.loans.open();
+            self.cow.open();
         }
         self.held += self.open.push(db, entry);
-        if self.open.footprint() >= PORTION {
+        if self.open.footprint() >= BATCH_BYTES {
             self.ready.push_back(std::mem::take(&mut self.open));
         }
     }
@@ -191,7 +191,7 @@ impl Snapshot {
     pub fn recycle(&mut self, portion: Records, emptied: Emptied) {
         const KEEP: usize = 12;
         if emptied.larges > 0 {
-            self.loans.close(emptied.larges, emptied.freed);
+            self.cow.close(emptied.larges, emptied.freed);
         }
         if self.running && self.spare.len() < KEEP {
             self.spare.push(portion);
@@ -199,7 +199,7 @@ impl Snapshot {
     }
 
     /// Returns the next full batch or, once stopped, the remainder.
-    pub fn next_portion(&mut self) -> Option<Records> {
+    pub fn next_batch(&mut self) -> Option<Records> {
         let portion = self.ready.pop_front().or_else(|| {
             (!self.running && !self.open.is_empty()).then(|| std::mem::take(&mut self.open))
         })?;
@@ -224,7 +224,7 @@ impl Records {
     fn with_room() -> Self {
         /// The record that fills a batch is nearly always shorter than this.
         const SLACK: usize = 8 * 1024;
-        Records { bytes: Vec::with_capacity(PORTION + SLACK), ..Records::default() }
+        Records { bytes: Vec::with_capacity(BATCH_BYTES + SLACK), ..Records::default() }
     }
 
     fn push(&mut self, db: u32, entry: EntryRef<'_>) -> usize {
@@ -281,18 +281,18 @@ impl Records {
 
     /// Iterates over the records in capture order.
     pub fn iter(&self) -> Iter<'_> {
-        self.iter_from(Place::default())
+        self.iter_from(RecordPosition::default())
     }
 
     /// Iterates over the records from a position.
-    pub fn iter_from(&self, place: Place) -> Iter<'_> {
-        Iter { records: self, place }
+    pub fn iter_from(&self, place: RecordPosition) -> Iter<'_> {
+        Iter { records: self, position: place }
     }
 }
 
 /// A position between two records of a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct Place {
+pub struct RecordPosition {
     byte: usize,
     /// Big strings and large collections that come before it.
     bigs: usize,
@@ -303,13 +303,13 @@ pub struct Place {
 #[derive(Clone, Debug)]
 pub struct Iter<'a> {
     records: &'a Records,
-    place: Place,
+    position: RecordPosition,
 }
 
 impl Iter<'_> {
     /// Returns the current position.
-    pub fn place(&self) -> Place {
-        self.place
+    pub fn record_position(&self) -> RecordPosition {
+        self.position
     }
 }
 
@@ -318,7 +318,7 @@ impl<'a> Iterator for Iter<'a> {
 
     fn next(&mut self) -> Option<Record<'a>> {
         let bytes = self.records.bytes.as_slice();
-        let (form, tail) = bytes.get(self.place.byte..)?.split_first()?;
+        let (form, tail) = bytes.get(self.position.byte..)?.split_first()?;
         let (db, tail) = tail.split_first_chunk()?;
         let (expires, tail) = tail.split_first_chunk()?;
         let (access, tail) = tail.split_first_chunk()?;
@@ -326,7 +326,7 @@ impl<'a> Iterator for Iter<'a> {
         let (vallen, tail) = tail.split_first_chunk()?;
         let (key, tail) = tail.split_at_checked(u32::from_le_bytes(*keylen) as usize)?;
         let (value, tail) = tail.split_at_checked(u32::from_le_bytes(*vallen) as usize)?;
-        self.place.byte = bytes.len() - tail.len();
+        self.position.byte = bytes.len() - tail.len();
         let expires = u64::from_le_bytes(*expires);
         Some(Record {
             db: u32::from_le_bytes(*db),
@@ -337,12 +337,12 @@ impl<'a> Iterator for Iter<'a> {
                 form::BYTES => View::Bytes(value),
                 form::INT => View::Int(i64::from_le_bytes(value.try_into().ok()?)),
                 form::BIG => {
-                    self.place.bigs += 1;
-                    View::Big(self.records.bigs.get(self.place.bigs - 1)?)
+                    self.position.bigs += 1;
+                    View::Big(self.records.bigs.get(self.position.bigs - 1)?)
                 }
                 form::LARGE => {
-                    self.place.larges += 1;
-                    View::Large(self.records.larges.get(self.place.larges - 1)?)
+                    self.position.larges += 1;
+                    View::Large(self.records.larges.get(self.position.larges - 1)?)
                 }
                 packed => View::Packed(Packing::numbered(packed - form::PACKED)?, value),
             },

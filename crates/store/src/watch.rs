@@ -3,7 +3,7 @@
 //! A client remembers the counter at WATCH and compares it later, so writers need not know which
 //! clients watch a key.
 
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::{EntryRef, Hash};
 use std::collections::BTreeMap;
 use wire::slot::slot;
@@ -89,7 +89,7 @@ impl Keyspace {
 
     fn find_hashed(&self, db: u32, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
         let slot = if self.is_slotted() { slot(key) } else { 0 };
-        self.get(Place::new(db, slot), hash, key)
+        self.get(DbSlot::new(db, slot), hash, key)
     }
 
     /// A database, or one slot of it, is about to be emptied.
@@ -129,11 +129,11 @@ impl Keyspace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::value::New;
+    use crate::value::NewEntryValue;
 
     fn put(keyspace: &mut Keyspace, db: u32, key: &[u8], expires: Option<u64>) {
         let hash = keyspace.hash(key);
-        keyspace.edit(Place::new(db, 0), hash, key).put(New::Bytes(b"v"), expires);
+        keyspace.edit(DbSlot::new(db, 0), hash, key).put(NewEntryValue::Bytes(b"v"), expires);
     }
 
     #[test]
@@ -146,10 +146,10 @@ mod tests {
         put(&mut keyspace, 0, b"other", None);
         assert_eq!([keyspace.touched(0, b"k"), keyspace.touched(1, b"k")], [1, 0]);
         let hash = keyspace.hash(b"k");
-        keyspace.edit(Place::new(0, 0), hash, b"k").set_expires(Some(5));
-        keyspace.edit(Place::new(0, 0), hash, b"k").remove();
+        keyspace.edit(DbSlot::new(0, 0), hash, b"k").set_expires(Some(5));
+        keyspace.edit(DbSlot::new(0, 0), hash, b"k").remove();
         // Nothing is there any more.
-        keyspace.edit(Place::new(0, 0), hash, b"k").remove();
+        keyspace.edit(DbSlot::new(0, 0), hash, b"k").remove();
         assert_eq!(keyspace.touched(0, b"k"), 3);
         keyspace.unwatch(0, b"k");
         put(&mut keyspace, 0, b"k", None);

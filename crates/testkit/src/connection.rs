@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
-use wire::extent::Extent;
+use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
 
 /// Where a server listens. A port alone means the loopback address.
@@ -106,7 +106,7 @@ impl Connection {
 
     /// Like [`Connection::try_reply`], without decoding.
     pub fn raw_reply(&mut self) -> Result<Option<&[u8]>> {
-        let mut extent = Extent::default();
+        let mut extent = ReplyScanner::default();
         loop {
             let found = extent.find(&self.input[self.at..]);
             if let Some(len) = found.ok().context("the reply is not RESP")? {

@@ -8,8 +8,8 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
-use wire::extent::Extent;
 use wire::number;
+use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
 
 /// See the module's documentation.
@@ -19,7 +19,7 @@ pub struct Connection {
     input: Vec<u8>,
     /// How far the reply at the front of the input has been looked through: a long one comes in
     /// many pieces, and is decoded once.
-    extent: Extent,
+    extent: ReplyScanner,
 }
 
 /// How long a silent server is believed to be there.
@@ -139,7 +139,7 @@ impl Connection {
         let stream = Stream::open(endpoint, timeout)?;
         stream.set_timeouts(Some(timeout))?;
         let endpoint = endpoint.clone();
-        Ok(Connection { endpoint, stream, input: Vec::new(), extent: Extent::default() })
+        Ok(Connection { endpoint, stream, input: Vec::new(), extent: ReplyScanner::default() })
     }
 
     /// Lets replies take any time. TCP keepalive detects a host that is gone.

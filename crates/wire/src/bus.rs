@@ -27,7 +27,7 @@ pub const HEADER: usize = 2256;
 /// Length of one entry of the gossip section.
 pub const GOSSIP: usize = 104;
 /// Size of an IP address field (C's `INET6_ADDRSTRLEN`).
-pub const IP_ROOM: usize = 46;
+pub const IP_LEN: usize = 46;
 /// The protocol's version.
 pub const VERSION: u16 = 1;
 
@@ -109,9 +109,9 @@ pub mod own_flag {
 
 /// Holdfast's fields in the reserved bytes of the header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Own {
+pub struct HoldfastFields {
     /// Random ID generated at each process start; never zero.
-    pub boot: u64,
+    pub boot_id: u64,
     /// See [`own_flag`].
     pub flags: u16,
     /// Epoch in which the data's replication history began.
@@ -144,7 +144,7 @@ pub struct Header {
     /// The announced IP address. If empty, the connection's source address is used.
     pub ip: String,
     /// Present only if the sender is a Holdfast node.
-    pub own: Option<Own>,
+    pub holdfast: Option<HoldfastFields>,
     /// See [`flag`].
     pub flags: u16,
     /// Whether the sender considers the cluster down.
@@ -173,7 +173,7 @@ pub struct Gossip {
     /// The plaintext client port.
     pub plain_port: u16,
     /// See [`gossip_flag`].
-    pub own: u16,
+    pub holdfast_flags: u16,
 }
 
 /// An extension that newer nodes append to PING, PONG and MEET.
@@ -205,7 +205,7 @@ pub fn is_human_name(name: &str) -> bool {
 
 /// The type of a heartbeat packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Touch {
+pub enum HeartbeatKind {
     /// Asks for a PONG.
     Ping,
     /// Answers a PING or MEET, or announces a change.
@@ -231,7 +231,7 @@ pub enum Body {
     /// PING, PONG or MEET.
     Touch {
         /// Which of the three.
-        touch: Touch,
+        touch: HeartbeatKind,
         /// The sender's view of other nodes.
         gossip: Vec<Gossip>,
         /// Optional information about the sender.

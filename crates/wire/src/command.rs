@@ -1,21 +1,21 @@
 //! The command table: arity, flags, key specs and documentation of every command.
 
 pub mod arguments;
-mod bits;
+mod builder;
 mod find;
+mod flags;
 mod id;
 pub mod keys;
-mod row;
-mod rows;
+mod table;
 #[cfg(test)]
 mod tests;
 
-pub use bits::{Categories, Flags, Group, category, flag};
 pub use find::{lookup, lookup_sub};
+pub use flags::{Categories, Flags, Group, category, flag};
 pub use id::CommandId;
 
 /// The number of commands and subcommands.
-pub const COUNT: usize = rows::COUNT;
+pub const COUNT: usize = table::COUNT;
 pub use keys::{KeyPosition, KeyPositions, KeySpec, key_positions};
 
 /// The specification of a command or subcommand.
@@ -59,18 +59,18 @@ pub struct Command {
     /// It is an internal command, used between servers.
     pub system: bool,
     /// Whether Holdfast implements it. If not, it must be treated as an unknown command.
-    pub built: bool,
+    pub implemented: bool,
 }
 
 /// Returns the specification of a command.
 #[inline]
 pub fn get(id: CommandId) -> &'static Command {
-    &rows::TABLE[id as usize]
+    &table::TABLE[id as usize]
 }
 
 /// Returns all commands and subcommands in ID order.
 pub fn all() -> &'static [Command] {
-    &rows::TABLE
+    &table::TABLE
 }
 
 impl Command {

@@ -10,14 +10,14 @@ extern crate std;
 pub mod bus;
 pub mod command;
 mod error;
-pub mod extent;
 pub mod glob;
 pub mod number;
 pub mod reply;
+pub mod reply_scanner;
 pub mod request;
-pub mod saved;
 pub mod sentinel;
 pub mod slot;
+pub mod text_file;
 pub mod value;
 pub mod words;
 

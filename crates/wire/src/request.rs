@@ -27,7 +27,7 @@ const LINE_MAX: usize = 64 * 1024;
 
 /// Parser state is saved for an incomplete request with at least this many arguments. For fewer,
 /// parsing the headers again costs less than an allocation per session.
-const REMEMBER: usize = 16;
+const SAVE_STATE_ARGS: usize = 16;
 
 /// Size limits for a client's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -262,7 +262,7 @@ impl Decoder {
     ) -> Result<Step, ProtocolError> {
         let wait = match walk {
             Walk::Big => !batch.is_empty(),
-            _ => taken < REMEMBER,
+            _ => taken < SAVE_STATE_ARGS,
         };
         if wait {
             return Ok(Step::Wait);

@@ -9,7 +9,7 @@ use crate::{ProtocolError, number};
 const DEPTH: usize = 128;
 
 /// Maximum number of elements preallocated on the basis of an untrusted header.
-const PROMISED: usize = 1024;
+const MAX_PREALLOCATED: usize = 1024;
 
 /// A decoded reply.
 #[derive(Clone, Debug, PartialEq)]
@@ -163,7 +163,7 @@ impl<'a> Reader<'a> {
 
     fn values(&mut self, len: &[u8], depth: usize) -> Read<Vec<Value>> {
         let len = length(len)?;
-        let mut values = Vec::with_capacity(len.min(self.promise()));
+        let mut values = Vec::with_capacity(len.min(self.capacity_hint()));
         for _ in 0..len {
             values.push(have!(self.value(depth)));
         }
@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
 
     fn pairs(&mut self, len: &[u8], depth: usize) -> Read<Vec<(Value, Value)>> {
         let len = length(len)?;
-        let mut pairs = Vec::with_capacity(len.min(self.promise()));
+        let mut pairs = Vec::with_capacity(len.min(self.capacity_hint()));
         for _ in 0..len {
             let key = have!(self.value(depth));
             pairs.push((key, have!(self.value(depth))));
@@ -181,8 +181,8 @@ impl<'a> Reader<'a> {
     }
 
     /// How many elements to make room for: the shortest takes three bytes.
-    fn promise(&self) -> usize {
-        ((self.bytes.len() - self.at) / 3 + 1).min(PROMISED)
+    fn capacity_hint(&self) -> usize {
+        ((self.bytes.len() - self.at) / 3 + 1).min(MAX_PREALLOCATED)
     }
 }
 

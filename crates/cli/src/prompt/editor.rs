@@ -147,9 +147,9 @@ impl Completer for Assistant {
 }
 
 /// A hint with the remaining arguments. It is displayed but never inserted.
-struct Rest(String);
+struct ArgumentHint(String);
 
-impl Hint for Rest {
+impl Hint for ArgumentHint {
     fn display(&self) -> &str {
         &self.0
     }
@@ -160,9 +160,9 @@ impl Hint for Rest {
 }
 
 impl Hinter for Assistant {
-    type Hint = Rest;
+    type Hint = ArgumentHint;
 
-    fn hint(&self, line: &str, at: usize, _: &Context<'_>) -> Option<Rest> {
+    fn hint(&self, line: &str, at: usize, _: &Context<'_>) -> Option<ArgumentHint> {
         if !self.preferences.hints || at < line.len() {
             return None;
         }
@@ -180,7 +180,7 @@ impl Hinter for Assistant {
         // Keep the hint on one line, or the input would jump.
         let room = self.room.saturating_sub(line.chars().count() + gap.len() + 1);
         let rest: String = rest.chars().take(room).collect();
-        (!rest.is_empty()).then(|| Rest(format!("{gap}{rest}")))
+        (!rest.is_empty()).then(|| ArgumentHint(format!("{gap}{rest}")))
     }
 }
 

@@ -3,8 +3,8 @@
 //! Fields that are saved in nodes.conf or announced to peers change only through setters. These
 //! count changes, so callers need not trigger a save, a topology update or a broadcast.
 
-use super::Key;
-use crate::gone::Gone;
+use super::MemberKey;
+use crate::exit_detection::ExitEvidence;
 use crate::topology::Progress;
 use crate::{Announce, NodeId};
 use alloc::collections::BTreeMap;
@@ -14,7 +14,7 @@ use wire::bus::flag;
 
 /// A node's IP address and ports.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct NodeAddress {
     pub(crate) ip: String,
     pub(crate) port: u16,
     pub(crate) bus_port: u16,
@@ -23,7 +23,7 @@ pub(crate) struct Place {
 
 /// What a node announces in its packet extensions.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Label {
+pub(crate) struct NodeLabels {
     pub(crate) hostname: String,
     pub(crate) human_name: String,
     /// The shard ID, if announced.
@@ -32,13 +32,13 @@ pub(crate) struct Label {
     pub(crate) extends: bool,
 }
 
-impl Label {
+impl NodeLabels {
     /// This node's own values, from `cluster-announce-*`.
     pub(crate) fn of(announce: &Announce) -> Self {
-        Label {
+        NodeLabels {
             hostname: announce.hostname.clone(),
             human_name: announce.human_name.clone(),
-            ..Label::default()
+            ..NodeLabels::default()
         }
     }
 }
@@ -53,7 +53,7 @@ pub(crate) struct Times {
     pub(crate) pong: Instant,
     pub(crate) pong_wall: UnixMicros,
     /// When the last packet arrived from it, on either link.
-    pub(crate) heard: Option<Instant>,
+    pub(crate) last_received: Option<Instant>,
     pub(crate) failed: Instant,
     /// Since when it has been an orphaned primary.
     pub(crate) orphaned: Option<Instant>,
@@ -61,34 +61,34 @@ pub(crate) struct Times {
 
 /// Vote, lease and succession state for a node that may lose slots or has just gained them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Trust {
+pub(crate) struct FailoverState {
     /// When we last voted for one of its replicas, and for which.
-    pub(crate) voted: Option<(Instant, Key)>,
+    pub(crate) voted: Option<(Instant, MemberKey)>,
     /// The epoch in which we last voted for it, until it has withdrawn.
     pub(crate) has_our_vote: Option<u64>,
     /// Its lease is not granted before this time.
     pub(crate) withheld_until: Option<Instant>,
     /// The owner whose lease it waits for, until that one concedes.
-    pub(crate) successor_of: Option<Key>,
+    pub(crate) successor_of: Option<MemberKey>,
     /// The primary that it was a replica of, until that one concedes.
-    pub(crate) replaces: Option<Key>,
+    pub(crate) replaces: Option<MemberKey>,
     /// Set only on this node: it took over without votes and has no epoch of its own yet.
     pub(crate) provisional: Option<crate::takeover::Provisional>,
     /// Its last PONG announced its exit.
     pub(crate) leaving: bool,
     /// The owner from which it took most of its first slots.
-    pub(crate) took_from: Option<Key>,
+    pub(crate) took_from: Option<MemberKey>,
     /// It says [`CONCEDED`](wire::bus::own_flag::CONCEDED).
     pub(crate) has_conceded: bool,
     /// It says [`HANDOFF`](wire::bus::own_flag::HANDOFF).
-    pub(crate) hands_off: bool,
+    pub(crate) supports_handoff: bool,
     /// It has announced that it is a replica of this node, and when: see [`crate::stepdown`].
     pub(crate) stepping_down: Option<(NodeId, Instant)>,
 }
 
 /// The state of the outbound link to a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Way {
+pub(crate) enum LinkState {
     #[default]
     None,
     /// Connecting since this time.
@@ -97,14 +97,14 @@ pub(crate) enum Way {
 }
 
 /// Flags that nodes.conf does not hold.
-const PASSING: u16 = flag::MEET | flag::MIGRATE_TO;
+const TRANSIENT_FLAGS: u16 = flag::MEET | flag::MIGRATE_TO;
 
 /// The fields that are saved in nodes.conf and announced to peers.
 #[derive(Clone, Debug)]
-struct Facts {
+struct SavedFields {
     id: NodeId,
-    place: Place,
-    label: Label,
+    address: NodeAddress,
+    label: NodeLabels,
     /// See [`flag`].
     flags: u16,
     primary: Option<NodeId>,
@@ -115,86 +115,86 @@ struct Facts {
 /// A known node of the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
-    facts: Facts,
+    saved: SavedFields,
     /// How often these have changed since [`Member::take_changes`].
     changes: u64,
     /// The highest current epoch that it has announced. A packet with a lower one is stale, and was
     /// delayed on the other link.
-    pub(crate) said_epoch: u64,
+    pub(crate) announced_epoch: u64,
     pub(crate) data: Progress,
     pub(crate) boot: Option<u64>,
     /// It supports light packets, which have no full header.
     pub(crate) light: bool,
     pub(crate) times: Times,
-    pub(crate) trust: Trust,
+    pub(crate) failover: FailoverState,
     /// The evidence that its process has exited.
-    pub(crate) gone: Gone,
-    pub(crate) way: Way,
+    pub(crate) exit_evidence: ExitEvidence,
+    pub(crate) link: LinkState,
     /// Failure reports about it: the reporter and the time of receipt.
-    pub(crate) reports: BTreeMap<Key, Instant>,
+    pub(crate) reports: BTreeMap<MemberKey, Instant>,
 }
 
 impl Member {
     pub(crate) fn new(id: NodeId, flags: u16, now: Instant) -> Self {
         Member {
-            facts: Facts {
+            saved: SavedFields {
                 id,
-                place: Place::default(),
-                label: Label::default(),
+                address: NodeAddress::default(),
+                label: NodeLabels::default(),
                 flags,
                 primary: None,
                 config_epoch: 0,
                 slots: 0,
             },
             changes: 0,
-            said_epoch: 0,
+            announced_epoch: 0,
             data: Progress::default(),
             boot: None,
             light: false,
             times: Times { created: now, ..Times::default() },
-            trust: Trust::default(),
-            gone: Gone::default(),
-            way: Way::None,
+            failover: FailoverState::default(),
+            exit_evidence: ExitEvidence::default(),
+            link: LinkState::None,
             reports: BTreeMap::new(),
         }
     }
 
     pub(crate) fn id(&self) -> NodeId {
-        self.facts.id
+        self.saved.id
     }
 
-    pub(crate) fn place(&self) -> &Place {
-        &self.facts.place
+    pub(crate) fn address(&self) -> &NodeAddress {
+        &self.saved.address
     }
 
-    pub(crate) fn label(&self) -> &Label {
-        &self.facts.label
+    pub(crate) fn label(&self) -> &NodeLabels {
+        &self.saved.label
     }
 
     pub(crate) fn flags(&self) -> u16 {
-        self.facts.flags
+        self.saved.flags
     }
 
     pub(crate) fn is(&self, flags: u16) -> bool {
-        self.facts.flags & flags != 0
+        self.saved.flags & flags != 0
     }
 
     pub(crate) fn primary(&self) -> Option<NodeId> {
-        self.facts.primary
+        self.saved.primary
     }
 
     /// The primary that it last said it replicates from, even if it is still listed as a primary.
     pub(crate) fn announced_primary(&self) -> Option<NodeId> {
-        self.trust.stepping_down.map(|(primary, _)| primary).or(self.facts.primary)
+        self.failover.stepping_down.map(|(primary, _)| primary).or(self.saved.primary)
     }
 
     pub(crate) fn config_epoch(&self) -> u64 {
-        self.facts.config_epoch
+        self.saved.config_epoch
     }
 
     /// How many slots it owns.
     pub(crate) fn slots(&self) -> usize {
-        self.facts.slots
+        self.saved.slots
     }
 
     pub(crate) fn is_primary(&self) -> bool {
@@ -207,12 +207,12 @@ impl Member {
 
     /// Whether it is a primary with slots.
     pub(crate) fn is_voter(&self) -> bool {
-        self.is_primary() && self.facts.slots > 0
+        self.is_primary() && self.saved.slots > 0
     }
 
     pub(crate) fn conn(&self) -> Option<ConnId> {
-        match self.way {
-            Way::Up(conn, _) => Some(conn),
+        match self.link {
+            LinkState::Up(conn, _) => Some(conn),
             _ => None,
         }
     }
@@ -223,48 +223,48 @@ impl Member {
     /// Sets the ID and returns the old one. Only for [`Members`](super::Members), which indexes
     /// members by ID and counts this change itself.
     pub(super) fn rename(&mut self, id: NodeId) -> NodeId {
-        core::mem::replace(&mut self.facts.id, id)
+        core::mem::replace(&mut self.saved.id, id)
     }
 
-    pub(crate) fn set_place(&mut self, place: Place) {
-        change(&mut self.facts.place, place, &mut self.changes);
+    pub(crate) fn set_address(&mut self, place: NodeAddress) {
+        change(&mut self.saved.address, place, &mut self.changes);
     }
 
-    pub(crate) fn set_label(&mut self, label: Label) {
-        change(&mut self.facts.label, label, &mut self.changes);
+    pub(crate) fn set_label(&mut self, label: NodeLabels) {
+        change(&mut self.saved.label, label, &mut self.changes);
     }
 
     pub(crate) fn set_shard(&mut self, shard: Option<NodeId>) {
-        change(&mut self.facts.label.shard, shard, &mut self.changes);
+        change(&mut self.saved.label.shard, shard, &mut self.changes);
     }
 
     pub(crate) fn set(&mut self, flags: u16, on: bool) {
-        let before = self.facts.flags;
+        let before = self.saved.flags;
         if on {
-            self.facts.flags |= flags;
+            self.saved.flags |= flags;
         } else {
-            self.facts.flags &= !flags;
+            self.saved.flags &= !flags;
         }
-        self.changes += u64::from((before ^ self.facts.flags) & !PASSING != 0);
+        self.changes += u64::from((before ^ self.saved.flags) & !TRANSIENT_FLAGS != 0);
     }
 
     /// Sets PFAIL without counting a change: an election may follow, and its votes must not queue
     /// behind a save of nodes.conf.
     pub(crate) fn suspect(&mut self) {
-        self.facts.flags |= flag::PFAIL;
+        self.saved.flags |= flag::PFAIL;
     }
 
     pub(crate) fn set_config_epoch(&mut self, epoch: u64) {
-        change(&mut self.facts.config_epoch, epoch, &mut self.changes);
+        change(&mut self.saved.config_epoch, epoch, &mut self.changes);
     }
 
     pub(crate) fn set_primary(&mut self, primary: Option<NodeId>) {
-        change(&mut self.facts.primary, primary, &mut self.changes);
+        change(&mut self.saved.primary, primary, &mut self.changes);
     }
 
     /// Only for [`Slots`](crate::slots::Slots), which tracks slot ownership.
     pub(crate) fn set_slots(&mut self, slots: usize) {
-        change(&mut self.facts.slots, slots, &mut self.changes);
+        change(&mut self.saved.slots, slots, &mut self.changes);
     }
 
     /// Makes it a primary. Returns whether its role changed.

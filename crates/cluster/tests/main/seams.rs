@@ -1,7 +1,7 @@
 //! Two faults at a time: where one owner's lease ends and the next one's begins.
 
 use crate::rig::{Rig, TIMEOUT};
-use cluster::mail::Filter;
+use cluster::message::PacketFilter;
 use machine::Span;
 
 /// Server 4 leaves server 1 for server 0, which has two replicas then.
@@ -236,7 +236,7 @@ fn a_candidate_reads_what_was_written_while_it_stood() {
     rig.cut(&[0]);
     rig.wait("a candidate", Span::secs(5), |rig| rig.logged(3, "Start of election") > 0);
     // It shall not hear that its primary has a lease.
-    let filter = Filter { packet_type: Some(PONG), closes: false };
+    let filter = PacketFilter { packet_type: Some(PONG), closes: false };
     rig.servers[3].seen.borrow_mut().filter = Some(filter);
     rig.run(Span::millis(300));
     rig.world.heal_all();

@@ -1,10 +1,10 @@
 //! A data plane without data: it answers the control plane and remembers what it was told.
 
 use cluster::Config;
-use cluster::mail::{Filter, Held, RecoveryReport, ToCluster, ToNode};
+use cluster::message::{DataPlaneState, PacketFilter, RecoveryReport, ToCluster, ToNode};
 use cluster::topology::{Lease, Topology};
 use machine::{Address, Event, Instant, Machine, Now, Out, Span};
-use restart::Start;
+use restart::StartupData;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,10 +17,10 @@ pub(crate) struct Seen {
     pub(crate) lease: Lease,
     pub(crate) replies: Vec<String>,
     /// What clients of other nodes have published.
-    pub(crate) messages: Vec<cluster::mail::Message>,
+    pub(crate) messages: Vec<cluster::message::Message>,
     pub(crate) commands: VecDeque<Vec<String>>,
     /// Which packets are to be dropped from now on.
-    pub(crate) filter: Option<Filter>,
+    pub(crate) filter: Option<PacketFilter>,
     /// Directives that it is to have from now on.
     pub(crate) config: Option<Config>,
     pub(crate) promotions: usize,
@@ -89,12 +89,12 @@ impl Stub {
         let offset = seen.offset;
         let (linked, loading, data_age_ms) = (true, false, seen.endless.or(Some(0)));
         let state = ToCluster::State { offset, linked, data_age_ms, loading };
-        out.mail(self.cluster, Box::new(state));
+        out.send_message(self.cluster, Box::new(state));
         // It has no replication handshakes to wait for, and nothing to copy.
-        out.mail(
+        out.send_message(
             self.cluster,
             Box::new(ToCluster::Recovery(RecoveryReport {
-                start: if offset == 0 { Start::Missing } else { Start::Incomplete },
+                start: if offset == 0 { StartupData::Missing } else { StartupData::Incomplete },
                 persistent: true,
                 answered: usize::MAX,
                 source: false,
@@ -102,16 +102,17 @@ impl Stub {
             })),
         );
         if let Some(filter) = seen.filter.take() {
-            out.mail(self.cluster, Box::new(ToCluster::Filter(filter)));
+            out.send_message(self.cluster, Box::new(ToCluster::Filter(filter)));
         }
         if let Some(config) = seen.config.take() {
-            out.mail(self.cluster, Box::new(ToCluster::Settings(Box::new(config))));
+            out.send_message(self.cluster, Box::new(ToCluster::Settings(Box::new(config))));
         }
         while let Some(words) = seen.commands.pop_front() {
             let words = words.into_iter().map(String::into_bytes).collect();
-            let held = Held { nothing: true, in_slot: seen.keys, alone: false };
+            let held =
+                DataPlaneState { no_keys: true, keys_in_slot: seen.keys, no_replicas: false };
             let letter = ToCluster::Command { number: 1, words, held };
-            out.mail(self.cluster, Box::new(letter));
+            out.send_message(self.cluster, Box::new(letter));
         }
     }
 
@@ -125,7 +126,7 @@ impl Stub {
                 self.heeded = (primary.clone(), 0);
             }
             for text in &stream.notes[self.heeded.1..] {
-                out.mail(self.cluster, Box::new(ToCluster::Note { text: text.clone() }));
+                out.send_message(self.cluster, Box::new(ToCluster::Note { text: text.clone() }));
             }
             self.heeded.1 = stream.notes.len();
         } else if let Some(topology) = &seen.topology
@@ -153,7 +154,7 @@ impl Stub {
             ToNode::Topology(topology) => {
                 let generation = topology.generation;
                 seen.topology = Some(topology);
-                out.mail(from, Box::new(ToCluster::Applied { generation }));
+                out.send_message(from, Box::new(ToCluster::Applied { generation }));
             }
             ToNode::Lease(lease) => seen.lease = lease,
             ToNode::Freeze { to_the_end: true, .. } if seen.endless.is_some() => {}
@@ -165,10 +166,10 @@ impl Stub {
                 seen.freezes += 1;
                 let offset = seen.offset;
                 let letter = ToCluster::Frozen { epoch, offset, data_age_ms: Some(0) };
-                out.mail(from, Box::new(letter));
+                out.send_message(from, Box::new(letter));
             }
             ToNode::Thaw => seen.frozen = false,
-            ToNode::Follow { id, .. } => {
+            ToNode::ReplicateFrom { id, .. } => {
                 seen.frozen = false;
                 seen.following = Some(id.to_string());
             }
@@ -180,15 +181,18 @@ impl Stub {
             ToNode::PauseWrites => {
                 self.paused = true;
                 let letter = ToCluster::PausedAt { offset: seen.offset };
-                out.mail(from, Box::new(letter));
+                out.send_message(from, Box::new(letter));
             }
             ToNode::ResumeWrites => self.paused = false,
-            ToNode::Tell | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
+            ToNode::ReportState | ToNode::CopyFromReplica | ToNode::RetryCopies => {}
             ToNode::Forwarded { .. } => {}
             ToNode::Message(message) => seen.messages.push(message),
             ToNode::Note { number, text } => {
                 self.note(&text, &seen);
-                out.mail(from, Box::new(ToCluster::Noted { number, committed: true, kept: false }));
+                out.send_message(
+                    from,
+                    Box::new(ToCluster::Noted { number, committed: true, kept: false }),
+                );
             }
             ToNode::Reply { number: 1, reply } => {
                 seen.replies.push(String::from_utf8_lossy(&reply).into_owned());
@@ -204,7 +208,7 @@ impl Machine for Stub {
         match event {
             Event::Started => self.next = now.mono + TICK,
             Event::Wake => self.tick(now, out),
-            Event::Mail { from, letter } => {
+            Event::Message { from, letter } => {
                 if let Ok(letter) = letter.downcast::<ToNode>() {
                     self.told(now, from, *letter, out);
                 }

@@ -36,7 +36,7 @@ impl Counts {
     }
 
     /// Counts a failed request under `cause`.
-    pub(super) fn blame(&self, cause: String) {
+    pub(super) fn record_error(&self, cause: String) {
         let mut causes = self.causes.lock().unwrap_or_else(PoisonError::into_inner);
         let known = causes.len() < CAUSES || causes.contains_key(&cause);
         let cause = if known { cause } else { String::from("something else") };
@@ -110,9 +110,9 @@ mod tests {
     fn causes_of_errors_are_counted_and_bounded() {
         let counts = Counts::default();
         for n in 0..2 * CAUSES {
-            counts.blame(format!("cause {n}"));
+            counts.record_error(format!("cause {n}"));
         }
-        counts.blame(String::from("cause 3"));
+        counts.record_error(String::from("cause 3"));
         let causes = counts.causes();
         assert_eq!(causes[0], (String::from("something else"), CAUSES as u64));
         assert_eq!(causes[1], (String::from("cause 3"), 2));

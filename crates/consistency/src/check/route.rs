@@ -11,7 +11,7 @@ use wire::slot::{SLOTS, slot};
 use wire::value::Value;
 
 /// Timeout for the initial connection.
-const FIRST: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Slots are watched for unavailability in groups of this many.
 const GROUP: u16 = 1024;
 /// The default Sentinel port.
@@ -19,7 +19,7 @@ const SENTINEL: u16 = 26379;
 
 /// Options for a Sentinel deployment.
 #[derive(clap::Args, Debug)]
-pub(super) struct Watched {
+pub(super) struct SentinelOptions {
     /// Check the primary that these Sentinels monitor instead of a cluster:
     /// HOST:PORT[,HOST:PORT...]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', conflicts_with = "nodes")]
@@ -68,7 +68,7 @@ impl Route {
 /// later errors are only counted.
 pub(super) fn find(
     seeds: Vec<Address>,
-    watched: &Watched,
+    watched: &SentinelOptions,
     connector: Connector,
 ) -> Result<Arc<dyn Fn() -> Route + Send + Sync>, Error> {
     if watched.sentinel.is_empty() {
@@ -76,7 +76,8 @@ pub(super) fn find(
         if watched.sentinel_pass.is_some() || watched.master.is_some() {
             return Err("--master and --sentinel-pass require --sentinel".into());
         }
-        let read = ClusterClient::new(seeds.clone(), connector.with_timeout(FIRST)).refresh();
+        let read =
+            ClusterClient::new(seeds.clone(), connector.with_timeout(CONNECT_TIMEOUT)).refresh();
         read.map_err(|error| {
             format!("cannot read the slot map from any node: {}", error.with_advice("--pass"))
         })?;
@@ -88,14 +89,14 @@ pub(super) fn find(
     let password = watched.sentinel_pass.clone().map(String::into_bytes);
     let of_sentinels =
         connector.with_credentials(password.map(|password| Credentials { user: None, password }));
-    let first = Sentinels::new(addresses.clone(), of_sentinels.with_timeout(FIRST));
+    let first = Sentinels::new(addresses.clone(), of_sentinels.with_timeout(CONNECT_TIMEOUT));
     let name = name(first, watched.master.as_deref())?;
     let mut sentinels = Sentinels::new(addresses, of_sentinels);
     sentinels.discover(&name);
     let unusable = format!("the Sentinels know '{name}', but it cannot be used");
     let client = move || SentinelClient::new(sentinels.clone(), name.clone(), connector.clone());
     // A failover may be under way just now.
-    retry(FIRST, || client().connect(), |error| !error.is_authentication())
+    retry(CONNECT_TIMEOUT, || client().connect(), |error| !error.is_authentication())
         .map_err(|error| format!("{unusable}: {}", error.with_advice("--pass")))?;
     Ok(Arc::new(move || Route::Watched(client())))
 }

@@ -1,7 +1,7 @@
 //! Detects from its first bytes whether a file is a manifest, an RDB file or RESP commands.
 
 use super::Failure;
-use super::words::{named, why};
+use super::messages::{named, why};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read};

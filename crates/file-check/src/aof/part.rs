@@ -1,7 +1,7 @@
 //! Checks one file of an AOF in a single streaming pass, and truncates it on request.
 
-use super::words::{hint, named, reason, why};
-use super::{Failure, Task, tell};
+use super::messages::{hint, named, reason, why};
+use super::{Failure, Task, print_line};
 use crate::rdb;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -46,20 +46,24 @@ impl Part<'_> {
         let (sound, stop) = self.read(&file, task.until, lines)?;
         match (stop.map(|stop| stop.why), task.until) {
             (Some(Reason::BadTime), _) => return Err(b"Invalid timestamp annotation".to_vec()),
-            (Some(Reason::Late), Some(time)) => return self.end_at(&file, sound, time),
+            (Some(Reason::PastTimestamp), Some(time)) => return self.end_at(&file, sound, time),
             _ => {}
         }
         if let Some(text) = stop.and_then(|stop| reason(stop, self.name, self.path)) {
-            tell(&text);
+            print_line(&text);
         }
         if let Some(time) = task.until.filter(|_| sound == size) {
-            tell(&named("Truncate nothing in AOF ", self.name, &format!(" to timestamp {time}")));
+            print_line(&named(
+                "Truncate nothing in AOF ",
+                self.name,
+                &format!(" to timestamp {time}"),
+            ));
             return Ok(Verdict::Sound);
         }
         // It may have grown while it was read.
         let diff = size.cast_signed() - sound.cast_signed();
         let counts = format!(", size={size}, ok_up_to={sound}, ok_up_to_line={lines}, diff={diff}");
-        tell(&named("AOF analyzed: filename=", self.name, &counts));
+        print_line(&named("AOF analyzed: filename=", self.name, &counts));
         if let Some(hint) = stop.and_then(hint) {
             eprintln!("{hint}");
         }
@@ -91,13 +95,13 @@ impl Part<'_> {
             if !rdb::check(self.name, Ok(&mut file)).map_err(failed)? {
                 return Err(b"RDB preamble of AOF file is not sane, aborting.".to_vec());
             }
-            tell(b"RDB preamble is OK, proceeding with AOF tail...");
+            print_line(b"RDB preamble is OK, proceeding with AOF tail...");
         }
         let begin = file.stream_position().map_err(failed)?;
         let mut checker = Checker::new(begin, until);
         let stop = feed(&mut checker, &mut file).map_err(failed)?;
         *lines += checker.lines();
-        Ok((checker.sound(), stop))
+        Ok((checker.valid_up_to(), stop))
     }
 
     /// Truncates the file for `--truncate-to-timestamp`.
@@ -132,7 +136,7 @@ impl Part<'_> {
         }
         let lost = size - sound;
         let plan = format!(" from {size} bytes, with {lost} bytes, to {sound} bytes");
-        tell(&named("This will shrink the AOF ", self.name, &plan));
+        print_line(&named("This will shrink the AOF ", self.name, &plan));
         let mut out = io::stdout();
         let _ = out.write_all(b"Continue? [y/N]: ").and_then(|()| out.flush());
         let mut answer = [0];

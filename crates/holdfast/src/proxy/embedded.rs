@@ -5,8 +5,8 @@ use crate::addresses;
 use client::Target;
 use machine::{Address, Level, ListenOn};
 use node::config::Config;
-use proxy::{Front, Relay, RelaySetup, Seeds, Servers};
-use shell::{Driver, LogSink, Post};
+use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
+use shell::{Driver, LogSink, Mailboxes};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::thread;
 
@@ -43,10 +43,10 @@ pub(crate) fn reserve_files(
 pub(crate) fn start(
     config: &Config,
     files: u64,
-    post: Post,
+    post: Mailboxes,
     log: LogSink,
 ) -> Result<Address, String> {
-    let (port, bound) = (config.cluster.ports.proxy, addresses::bound(config));
+    let (port, bound) = (config.cluster.ports.proxy, addresses::bind_addresses(config));
     for (ip, _) in bound.iter().filter(|(_, must)| *must) {
         if let Err(error) = TcpListener::bind((*ip, port)) {
             let why = tool_client::reason(&error);
@@ -55,21 +55,22 @@ pub(crate) fn start(
     }
     let node = Target { host: own_address(&bound).to_string(), port: config.port };
     let on = |(ip, must): &(IpAddr, bool)| (ListenOn::Tcp(SocketAddr::new(*ip, port)), *must);
-    let front = Front {
+    let front = Frontend {
         listen: bound.iter().map(on).collect(),
         backlog: config.process.tcp_backlog,
         admission: config.admission.clone(),
         filters_commands: false,
-        servers: Servers::Cluster(Seeds { nodes: vec![node], credentials: None }),
+        servers: BackendConfig::Cluster(Seeds { nodes: vec![node], credentials: None }),
     };
     let relay = Relay::new(RelaySetup {
-        fronts: vec![front],
+        frontends: vec![front],
         files: files as usize,
         version: wire::REDIS_VERSION,
         statistics: None,
         host: String::new(),
     });
-    let options = shell::Options { log, post, address: PROXY, ..shell::Options::default() };
+    let options =
+        shell::Options { log, mailboxes: post, address: PROXY, ..shell::Options::default() };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
     let run = move || {
         shell::allocator::excluded(|| {

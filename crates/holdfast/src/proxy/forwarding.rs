@@ -3,7 +3,7 @@
 
 use machine::Address;
 use proxy::{Forwarder, Setup};
-use shell::{Driver, LogSink, Options, Post, SPARE_FILES};
+use shell::{Driver, LogSink, Mailboxes, Options, SPARE_FILES};
 use std::thread;
 
 /// The Sentinel's address in the process.
@@ -28,8 +28,8 @@ pub(crate) fn available_files(wanted: u64) -> Result<u64, std::io::Error> {
 }
 
 /// Starts the forwarder thread. If it stops, the process exits so that a supervisor notices.
-pub(crate) fn start(setup: Setup, post: Post, log: LogSink) -> std::io::Result<()> {
-    let options = Options { log, post, address: FORWARDER, ..Options::default() };
+pub(crate) fn start(setup: Setup, post: Mailboxes, log: LogSink) -> std::io::Result<()> {
+    let options = Options { log, mailboxes: post, address: FORWARDER, ..Options::default() };
     let mut driver = Driver::new(Forwarder::new(setup), options)?;
     thread::Builder::new().name("forwarder".into()).spawn(move || {
         shell::allocator::counted(|| {

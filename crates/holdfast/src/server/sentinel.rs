@@ -1,40 +1,40 @@
 //! `holdfast sentinel`: runs a Sentinel. Argument parsing and process setup are the server's.
 
-use super::{Logs, allow_clients, enter_folder, supervisor};
-use crate::addresses::bound;
+use super::{Logs, adjust_open_files_limit, enter_dir, supervisor};
+use crate::addresses::bind_addresses;
 use crate::process::{PRIVATE_VARIABLES, PidFile};
 use crate::proxy::forwarding;
 use machine::{Level, ListenOn};
-use node::config::{Config, Foreign};
+use node::config::{Config, SentinelLine};
 use rustix::fs::{Access, access};
-use sentinel::{Place, Sentinel, Settings, Setup, Words};
-use shell::{ChildOptions, Driver, Options, Post};
+use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
+use shell::{ChildOptions, Driver, Mailboxes, Options};
 use std::net::SocketAddr;
 
 /// Runs a Sentinel until shutdown.
 pub(crate) fn run(
     mut config: Config,
-    lines: &[Foreign],
+    lines: &[SentinelLine],
 ) -> Result<i32, Box<dyn std::error::Error>> {
-    enter_folder(&config)?;
+    enter_dir(&config)?;
     let words: Vec<Words> = lines.iter().map(|line| line.words.clone()).collect();
     let may_run = |path: &str| access(path, Access::EXEC_OK).is_ok();
     let settings = Settings::read(&words, &may_run);
     let settings = settings.map_err(|(line, why)| lines[line].refused(&why))?;
     let logs = Logs::new(&config, 'X');
-    let mut log = logs.sink(logs.least())?;
+    let mut log = logs.sink(logs.min_level())?;
     if let Err(why) = keeps_state(&config.process.source.path) {
         log(Level::Warning, &why);
         return Err(why.into());
     }
     let _pid_file = PidFile::write(&config);
-    allow_clients(&mut config, &mut log)?;
+    adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
     let mut seed = [0; 8];
     let mut run_id = [0; 20];
     getrandom::fill(&mut seed)?;
     getrandom::fill(&mut run_id)?;
-    let place = Place {
+    let place = ServerConfig {
         listen: listeners(&config),
         backlog: config.process.tcp_backlog,
         port: config.port,
@@ -46,19 +46,19 @@ pub(crate) fn run(
         path: config.process.source.path.clone(),
         forwarder: Some(forwarding::FORWARDER),
     };
-    let post = Post::new();
+    let post = Mailboxes::new();
     let forwarder = proxy::Setup {
-        bind: bound(&config),
+        bind: bind_addresses(&config),
         backlog: place.backlog,
         source: place.source,
         clients: clients_with_proxy as usize,
     };
-    forwarding::start(forwarder, post.clone(), logs.sink(logs.least())?)?;
-    let machine = Sentinel::new(Setup { settings, place, seed: u64::from_le_bytes(seed) });
+    forwarding::start(forwarder, post.clone(), logs.sink(logs.min_level())?)?;
+    let machine = Sentinel::new(Setup { settings, server: place, seed: u64::from_le_bytes(seed) });
     let options = Options {
         log,
-        ready: supervisor::teller(&config.process.face.supervised),
-        post,
+        ready: supervisor::ready_notifier(&config.process.system.supervised),
+        mailboxes: post,
         address: forwarding::SENTINEL,
         memory: Some(shell::allocator::ALLOCATOR),
         signals: true,
@@ -85,7 +85,7 @@ fn listeners(config: &Config) -> Vec<(ListenOn, bool)> {
     let mut listeners = Vec::new();
     if config.port > 0 {
         let on = |ip| ListenOn::Tcp(SocketAddr::new(ip, config.port));
-        listeners.extend(bound(config).into_iter().map(|(ip, must)| (on(ip), must)));
+        listeners.extend(bind_addresses(config).into_iter().map(|(ip, must)| (on(ip), must)));
     }
     let process = &config.process;
     if !process.unixsocket.is_empty() {

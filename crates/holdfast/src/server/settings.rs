@@ -1,7 +1,7 @@
 //! Builds the configuration from redis-server's arguments: a file, standard input and flags.
 
 use crate::process::path_of;
-use node::config::{self, Config, Foreign};
+use node::config::{self, Config, SentinelLine};
 use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 pub(crate) struct Settings {
     pub(crate) config: Config,
     /// The `sentinel ...` directives.
-    pub(crate) sentinel: Vec<Foreign>,
+    pub(crate) sentinel: Vec<SentinelLine>,
     /// Standard input was consumed, so a re-executed process cannot read it.
     pub(crate) from_stdin: bool,
 }
@@ -71,7 +71,7 @@ fn read_file(file: &Path) -> Result<Vec<u8>, String> {
         let why = why.split(" (os error").next().unwrap_or_default();
         format!("Fatal error, can't open config file '{}': {why}", path.display())
     })?;
-    Ok(wire::saved::plain(&text).into_owned())
+    Ok(wire::text_file::normalize(&text).into_owned())
 }
 
 /// Reads the files that an `include` pattern matches, sorted by name. A glob may match none.

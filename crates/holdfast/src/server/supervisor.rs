@@ -10,7 +10,7 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 const JOB: &str = "UPSTART_JOB";
 
 /// Returns the readiness callback for a value of `supervised`.
-pub(crate) fn teller(supervised: &str) -> Box<dyn FnMut() + Send> {
+pub(crate) fn ready_notifier(supervised: &str) -> Box<dyn FnMut() + Send> {
     let given = |name| std::env::var_os(name).is_some();
     let (systemd, upstart) = match supervised {
         "systemd" => (true, false),

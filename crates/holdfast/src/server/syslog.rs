@@ -9,7 +9,7 @@ use std::path::Path;
 const SOCKET: &str = "/dev/log";
 
 /// Wraps `own` to also send lines at level `least` or above to syslog (RFC 3164).
-pub(crate) fn beside(mut own: LogSink, least: Level, ident: &str, facility: &str) -> LogSink {
+pub(crate) fn tee(mut own: LogSink, least: Level, ident: &str, facility: &str) -> LogSink {
     let socket = UnixDatagram::unbound();
     let (ident, facility) = (String::from(ident), code(facility));
     Box::new(move |level, text| {

@@ -2,7 +2,7 @@
 //!
 //! Settings are right or wrong as they are for nutcracker, but for cases that are listed.
 
-use proxy::pools::Settings;
+use proxy::pools::NutcrackerConfig;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -101,7 +101,7 @@ fn verdicts(path: &Path, (old, new): (&str, &str)) -> (bool, bool) {
     fs::write(path, &file).expect("a file");
     let output = Command::new("nutcracker").arg("-t").arg("-c").arg(path).output();
     let theirs = output.expect("nutcracker").status.success();
-    (theirs, Settings::read(file.as_bytes()).is_ok())
+    (theirs, NutcrackerConfig::read(file.as_bytes()).is_ok())
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! nutcracker passes requests on to servers that answer with their own address, and each answer is
 //! compared with what our ring says of the same file.
 
-use proxy::pools::{Distribution, Place, Pool, Ring, Settings};
+use proxy::pools::{Distribution, Endpoint, NutcrackerConfig, Pool, Ring};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -80,7 +80,7 @@ fn unix_server(path: &Path) -> String {
 }
 
 /// nutcracker with a file, and the same file as we read it.
-fn nutcracker(dir: TestDir, file: &str) -> (Server, Settings) {
+fn nutcracker(dir: TestDir, file: &str) -> (Server, NutcrackerConfig) {
     let path = dir.path("nutcracker.yml");
     std::fs::write(&path, file).expect("a file");
     let server = Server::run(dir, |_, port| {
@@ -89,7 +89,7 @@ fn nutcracker(dir: TestDir, file: &str) -> (Server, Settings) {
         command.arg(port.to_string());
         command
     });
-    (server, Settings::read(file.as_bytes()).expect("a good file"))
+    (server, NutcrackerConfig::read(file.as_bytes()).expect("a good file"))
 }
 
 /// Keys as programs have them, and some that are any bytes at all.
@@ -110,7 +110,7 @@ fn keys() -> Vec<Vec<u8>> {
 
 /// Who answers for each key in a pool.
 fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
-    let Place::Unix(path) = &pool.listen.place else { panic!("not a path") };
+    let Endpoint::Unix(path) = &pool.listen.endpoint else { panic!("not a path") };
     let mut stream = until("the pool listens", || UnixStream::connect(path).ok());
     stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let requests: Vec<u8> = keys.iter().flat_map(|key| request(&[b"GET", &key[..]])).collect();
@@ -133,11 +133,11 @@ fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
 fn compare(pool: &Pool, ring: &Ring, keys: &[Vec<u8>]) -> Vec<u32> {
     let mut seen = vec![0; pool.servers.len()];
     for (key, answer) in keys.iter().zip(answers(pool, keys)) {
-        let at = ring.place(key, 0).expect("a live server");
+        let at = ring.server_for(key, 0).expect("a live server");
         seen[at] += 1;
-        let place = match &pool.servers[at].place {
-            Place::Tcp(target) => format!("+{}:{}", target.host, target.port),
-            Place::Unix(path) => format!("+{path}"),
+        let place = match &pool.servers[at].endpoint {
+            Endpoint::Tcp(target) => format!("+{}:{}", target.host, target.port),
+            Endpoint::Unix(path) => format!("+{path}"),
         };
         assert_eq!(place, answer, "{} in pool {}", key.escape_ascii(), pool.name);
     }
@@ -204,7 +204,7 @@ fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
     for pool in &settings.pools {
         let live: Vec<bool> = pool.servers.iter().map(|server| server.name != "a").collect();
         let mut ring = Ring::new(pool);
-        let lost = |key: &&Vec<u8>| ring.place(key, 0).is_some_and(|at| !live[at]);
+        let lost = |key: &&Vec<u8>| ring.server_for(key, 0).is_some_and(|at| !live[at]);
         let lost = keys.iter().find(lost).expect("a key of the missing server").clone();
         // The first request finds that the server is missing.
         until("the server is left out", || {

@@ -79,7 +79,7 @@ fn arguments_of_commands_are_those_of_redis() {
     // 7.2 has given these more.
     let newer = ["zrank", "zrevrank"];
     let mut some = 0;
-    for row in command::all().iter().filter(|row| row.built) {
+    for row in command::all().iter().filter(|row| row.implemented) {
         let name = row.full_name().to_string();
         let wanted = arguments(&mut theirs, &name);
         if wanted.is_some() && !newer.contains(&&*name) {

@@ -21,7 +21,7 @@ pub(super) struct Process {
     pub(super) dir: PathBuf,
     args: Vec<String>,
     /// Extra arguments that may change between starts.
-    pub(super) for_now: Vec<String>,
+    pub(super) extra_args: Vec<String>,
     /// Directives that it reads from standard input, which the process list does not show.
     secrets: Vec<u8>,
     child: Option<Child>,
@@ -48,7 +48,7 @@ impl Process {
             port,
             dir,
             args,
-            for_now: Vec::new(),
+            extra_args: Vec::new(),
             secrets: Vec::new(),
             child: None,
             started: Instant::now(),
@@ -73,13 +73,13 @@ impl Process {
     pub(super) fn spawn(&mut self) -> io::Result<()> {
         let mut child = Command::new(std::env::current_exe()?)
             .args(&self.args)
-            .args(&self.for_now)
+            .args(&self.extra_args)
             .args((!self.secrets.is_empty()).then_some("-"))
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(File::options().create(true).append(true).open(self.dir.join("node.err"))?)
             .spawn()?;
-        // The write fails only if the process has exited, which `death` reports.
+        // The write fails only if the process has exited, which `exit_reason` reports.
         let _ = child.stdin.take().map(|mut input| input.write_all(&self.secrets));
         self.child = Some(child);
         self.started = Instant::now();
@@ -98,7 +98,7 @@ impl Process {
     }
 
     /// Why the process is not running, if it is not.
-    pub(super) fn death(&mut self) -> Option<String> {
+    pub(super) fn exit_reason(&mut self) -> Option<String> {
         let Some(child) = &mut self.child else {
             return Some(format!("{} {} is not running", self.what, self.port));
         };
@@ -111,9 +111,9 @@ impl Process {
     }
 
     /// Checks the process and restarts it when due. Returns a message if its state changed.
-    pub(super) fn tend(&mut self, restart: bool) -> Option<String> {
+    pub(super) fn supervise(&mut self, restart: bool) -> Option<String> {
         if self.child.is_some() {
-            let why = self.death()?;
+            let why = self.exit_reason()?;
             if !restart {
                 return Some(why);
             }
@@ -146,7 +146,7 @@ pub(super) fn stop(processes: &mut [Process]) {
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
         }
     }
-    wait_until(STOP, || processes.iter_mut().all(|process| process.death().is_some()));
+    wait_until(STOP, || processes.iter_mut().all(|process| process.exit_reason().is_some()));
     for child in processes.iter_mut().filter_map(|process| process.child.as_mut()) {
         let _ = child.kill();
         let _ = child.wait();

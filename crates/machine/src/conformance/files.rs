@@ -114,8 +114,8 @@ pub(super) fn order(_: &[IpAddr]) -> Machines {
 pub(super) fn logs(_: &[IpAddr]) -> Machines {
     ends_in_waves(|| {
         let before = alloc::vec![
-            (FileOp::MakeFolder { path: "folder".into() }, DONE),
-            (FileOp::MakeFolder { path: "folder".into() }, DONE),
+            (FileOp::CreateDir { path: "folder".into() }, DONE),
+            (FileOp::CreateDir { path: "folder".into() }, DONE),
             (FileOp::Replace { path: "conf".into(), data: b"text".to_vec() }, DONE),
             (FileOp::Link { from: "conf".into(), to: "folder/log".into() }, DONE),
             (FileOp::Link { from: "none".into(), to: "folder/no".into() }, NOT_FOUND),

@@ -106,7 +106,7 @@ pub(super) fn bodies(ips: &[IpAddr]) -> Machines {
             at += GAP;
             out.consumed(GAP);
             if let Some(len) = LENGTHS.get(next) {
-                out.want(*len);
+                out.request_body(*len);
                 wanted = Some(*len);
                 next += 1;
             } else {

@@ -91,7 +91,7 @@ pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
             got += bytes.len();
             out.consumed(bytes.len());
         }
-        Event::Finished { conn } => {
+        Event::HalfClosed { conn } => {
             cx.check(got == LEN, "bytes were lost before the end of them");
             told += 1;
             out.queue(conn, b"bye");
@@ -134,7 +134,7 @@ pub(super) fn resume_at_eof(ips: &[IpAddr]) -> Machines {
             }
             cx.wake_in(Span::millis(1));
         }
-        Event::Finished { conn } => {
+        Event::HalfClosed { conn } => {
             cx.check(!resumed, "the end of input overtook the unconsumed bytes");
             if offers >= OFFERS {
                 out.close(conn);
@@ -157,7 +157,7 @@ pub(super) fn resume_at_eof(ips: &[IpAddr]) -> Machines {
 pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
     let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { .. } => out.keep_half_open(),
-        Event::Finished { conn } => {
+        Event::HalfClosed { conn } => {
             out.queue(conn, b"bye");
             out.close_after_flush(conn);
         }
@@ -313,7 +313,7 @@ pub(super) fn letters(_: &[IpAddr]) -> Machines {
         if let Event::Started = event {
             (0..COUNT).for_each(|n| say(1, n, out));
         }
-        if let Event::Mail { from, letter } = event {
+        if let Event::Message { from, letter } = event {
             cx.check(from.0 == 1, "from another sender");
             cx.check(matches!(letter.downcast_ref(), Some(Note::Word(COUNT))), "another letter");
             cx.pass();

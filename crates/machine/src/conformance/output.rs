@@ -1,7 +1,7 @@
 //! Output: order among connections, gates, drained queues.
 
 use super::probe::{Cx, client, server};
-use crate::{Event, FileOp, Gate, Machine, Out, Span};
+use crate::{Event, FileOp, Machine, Out, OutputBarrier, Span};
 use alloc::{boxed::Box, vec::Vec};
 use core::net::IpAddr;
 
@@ -86,9 +86,9 @@ pub(super) fn gates(ips: &[IpAddr]) -> Machines {
             let asked = out.file(op);
             ticket = Some(asked);
             out.queue(conn, b"a");
-            out.gate(conn, Gate::Ticket(asked));
+            out.gate(conn, OutputBarrier::Ticket(asked));
             out.queue(conn, b"b");
-            out.gate(conn, Gate::Offset(10));
+            out.gate(conn, OutputBarrier::Offset(10));
             out.queue(conn, b"c");
         }
         Event::FileDone { ticket: done, result } => {
@@ -126,7 +126,7 @@ pub(super) fn failed_gate(ips: &[IpAddr]) -> Machines {
         Event::Accepted { conn, .. } => {
             let missing = out.file(FileOp::Remove { path: "missing".into() });
             out.queue(conn, b"a");
-            out.gate(conn, Gate::Ticket(missing));
+            out.gate(conn, OutputBarrier::Ticket(missing));
             out.queue(conn, b"b");
             at = Some(conn);
         }
@@ -152,14 +152,14 @@ pub(super) fn drained(ips: &[IpAddr]) -> Machines {
     let script = move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { conn, .. } => {
             out.queue(conn, &alloc::vec![7; LEN]);
-            out.tell_drained(conn);
+            out.notify_when_drained(conn);
         }
         Event::Drained { conn } => {
             told += 1;
             cx.check(out.queued(conn) == 0, "drained with bytes left");
             match told {
                 // Nothing is queued: it comes all the same.
-                1 => out.tell_drained(conn),
+                1 => out.notify_when_drained(conn),
                 2 => {
                     out.close_after_flush(conn);
                     cx.pass();

@@ -75,10 +75,10 @@ impl<S: Script> Machine for Probe<S> {
         self.cx.now = now;
         let give_up = *self.give_up.get_or_insert(now.mono + TIME_LIMIT);
         match event {
-            Event::Mail { letter, from } => match letter.downcast::<Note>() {
+            Event::Message { letter, from } => match letter.downcast::<Note>() {
                 Ok(note) if matches!(*note, Note::Passed) => self.passed += 1,
                 Ok(note) if matches!(*note, Note::Failed) => self.cx.fail("another one failed"),
-                Ok(note) => (self.script)(&mut self.cx, Event::Mail { from, letter: note }, out),
+                Ok(note) => (self.script)(&mut self.cx, Event::Message { from, letter: note }, out),
                 Err(_) => self.cx.fail("a letter of an unknown type"),
             },
             event => {
@@ -96,7 +96,7 @@ impl<S: Script> Machine for Probe<S> {
         self.report(out);
     }
 
-    fn expect(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
+    fn prefetch(&self, inputs: &[(ConnId, &[u8])]) -> u32 {
         let lasts = |(_, bytes): &(ConnId, &[u8])| bytes.first() == Some(&LASTS);
         (0..).zip(inputs).map(|(at, input)| u32::from(lasts(input)) << at).sum()
     }
@@ -115,7 +115,7 @@ impl<S> Probe<S> {
                 self.reported = true;
                 // One of the letters is to itself.
                 for other in 0..self.count {
-                    out.mail(Address(other), Box::new(Note::Passed));
+                    out.send_message(Address(other), Box::new(Note::Passed));
                 }
             }
             Some(Ok(())) => {}
@@ -123,7 +123,7 @@ impl<S> Probe<S> {
             Some(Err(why)) => {
                 self.failed = true;
                 for other in 0..self.count {
-                    out.mail(Address(other), Box::new(Note::Failed));
+                    out.send_message(Address(other), Box::new(Note::Failed));
                 }
                 out.log(Level::Warning, format_args!("{why}"));
                 out.act(Action::Exit { status: 1 });
@@ -142,7 +142,7 @@ pub(super) fn server(ip: IpAddr, mut script: impl Script + 'static) -> Box<dyn M
         match &event {
             Event::Started => listen(ip, out),
             Event::Listening { address: Some(address), .. } => {
-                out.mail(Address(1), Box::new(Note::Listening(*address)));
+                out.send_message(Address(1), Box::new(Note::Listening(*address)));
             }
             Event::ListenFailed { .. } => cx.fail("cannot listen"),
             _ => {}
@@ -154,7 +154,7 @@ pub(super) fn server(ip: IpAddr, mut script: impl Script + 'static) -> Box<dyn M
 /// A machine that connects to where machine 0 listens, `times` times, and runs `script`.
 pub(super) fn client(times: u64, mut script: impl Script + 'static) -> Box<dyn Machine + Send> {
     probe(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| {
-        if let Event::Mail { letter, .. } = &event
+        if let Event::Message { letter, .. } = &event
             && let Some(Note::Listening(to)) = letter.downcast_ref()
         {
             for token in 0..times {
@@ -176,12 +176,12 @@ pub(super) fn listen(ip: IpAddr, out: &mut Out) {
 
 /// Sends a word to another probe.
 pub(super) fn say(to: u32, word: u32, out: &mut Out) {
-    out.mail(Address(to), Box::new(Note::Word(word)));
+    out.send_message(Address(to), Box::new(Note::Word(word)));
 }
 
 /// The word in a letter, if the event is one.
 pub(super) fn word(event: &Event<'_>) -> Option<u32> {
-    let Event::Mail { letter, .. } = event else { return None };
+    let Event::Message { letter, .. } = event else { return None };
     match letter.downcast_ref()? {
         Note::Word(word) => Some(*word),
         _ => None,

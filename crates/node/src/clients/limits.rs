@@ -1,20 +1,20 @@
 //! Enforces `timeout`, `client-output-buffer-limit` and `maxmemory-clients`.
 
 use super::output::counted;
-use super::{figures, kind};
+use super::{client_stats, kind};
 use crate::config::{Config, OutputLimit};
-use crate::serving::Serving;
-use front::{Kind, Session, Sessions};
+use crate::primary::ReplicaLinks;
+use front::{ClientType, Session, Sessions};
 use machine::{ConnId, Instant, Level, Out, Span};
-use replication::Stage;
+use replication::ReplicaState;
 use std::collections::BTreeMap;
 
 /// The lowest effective `maxmemory-clients`. Below it, no client could even correct the setting.
-const LEAST_FOR_CLIENTS: u64 = 128 << 10;
+const MIN_MAXMEMORY_CLIENTS: u64 = 128 << 10;
 
 /// Soft-limit timers and disconnection counters.
 #[derive(Default)]
-pub(crate) struct Limits {
+pub(crate) struct ClientLimits {
     /// When each client exceeded its soft output limit.
     over: BTreeMap<ConnId, Instant>,
     /// `client_output_buffer_limit_disconnections`.
@@ -26,51 +26,51 @@ pub(crate) struct Limits {
 }
 
 /// The sessions and configuration that the limits are checked against.
-pub(crate) struct Limited<'n> {
+pub(crate) struct LimitContext<'n> {
     pub(crate) sessions: &'n mut Sessions,
-    pub(crate) serving: &'n Serving,
+    pub(crate) serving: &'n ReplicaLinks,
     pub(crate) config: &'n Config,
     /// The current replication offset.
     pub(crate) end: u64,
 }
 
-impl Limited<'_> {
-    fn kind(&self, session: &Session) -> Kind {
+impl LimitContext<'_> {
+    fn kind(&self, session: &Session) -> ClientType {
         kind(session, self.serving)
     }
 
-    fn limit(&self, kind: Kind) -> OutputLimit {
+    fn limit(&self, kind: ClientType) -> OutputLimit {
         let limits = self.config.clients.output;
         match kind {
             // A limit below the backlog size would abort a partial resync that has just started.
-            Kind::Replica if limits.replica.hard > 0 => OutputLimit {
+            ClientType::Replica if limits.replica.hard > 0 => OutputLimit {
                 hard: limits.replica.hard.max(self.config.repl_backlog_size),
                 ..limits.replica
             },
-            Kind::Replica => limits.replica,
-            Kind::Pubsub => limits.pubsub,
-            Kind::Normal | Kind::Primary => limits.normal,
+            ClientType::Replica => limits.replica,
+            ClientType::Pubsub => limits.pubsub,
+            ClientType::Normal | ClientType::Primary => limits.normal,
         }
     }
 
     /// Returns a client's output buffer size. For a replica this is the unsent replication stream,
     /// excluding the snapshot, which is produced no faster than the replica reads it.
-    fn output(&self, conn: ConnId, kind: Kind, out: &Out) -> u64 {
+    fn output(&self, conn: ConnId, kind: ClientType, out: &Out) -> u64 {
         let queued = out.queued(conn) as u64;
         match self.serving.replicas().get(conn) {
-            Some(replica) if kind == Kind::Replica => match replica.stage {
-                Stage::Online => queued + self.end.saturating_sub(replica.position),
-                Stage::Waiting | Stage::Introduced => 0,
-                _ => self.end.saturating_sub(replica.position),
+            Some(replica) if kind == ClientType::Replica => match replica.stage {
+                ReplicaState::Online => queued + self.end.saturating_sub(replica.offset),
+                ReplicaState::WaitBgsaveStart | ReplicaState::Handshake => 0,
+                _ => self.end.saturating_sub(replica.offset),
             },
             _ => counted(queued),
         }
     }
 }
 
-impl Limits {
+impl ClientLimits {
     /// Runs the periodic checks, a few times a second.
-    pub(crate) fn check(&mut self, clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
+    pub(crate) fn check(&mut self, clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
         self.check_outputs(clients, now, out);
         self.evict(clients, out);
         if now.since(self.swept) >= Span::secs(1) {
@@ -80,7 +80,7 @@ impl Limits {
     }
 
     /// Closes clients that exceed the hard output limit, or the soft limit for too long.
-    fn check_outputs(&mut self, clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
+    fn check_outputs(&mut self, clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
         let mut over = Vec::new();
         for session in clients.sessions.iter().filter(|session| !session.closing) {
             let kind = clients.kind(session);
@@ -105,11 +105,16 @@ impl Limits {
 
     /// Closes a client right after its requests if their replies exceed the hard limit.
     #[cold]
-    pub(crate) fn check_output(&mut self, conn: ConnId, clients: &mut Limited<'_>, out: &mut Out) {
+    pub(crate) fn check_output(
+        &mut self,
+        conn: ConnId,
+        clients: &mut LimitContext<'_>,
+        out: &mut Out,
+    ) {
         let Some(session) = clients.sessions.get(conn) else { return };
         let kind = clients.kind(session);
         let hard = clients.limit(kind).hard;
-        let counts = matches!(kind, Kind::Normal | Kind::Pubsub) && hard > 0;
+        let counts = matches!(kind, ClientType::Normal | ClientType::Pubsub) && hard > 0;
         if counts && counted(out.queued(conn) as u64) >= hard {
             self.overflow(conn, clients.sessions, out);
         }
@@ -127,26 +132,27 @@ impl Limits {
             ),
         );
         self.overflowed += 1;
-        sessions.hang_up(conn, out);
+        sessions.disconnect(conn, out);
     }
 
     /// Closes the largest clients until the total is within `maxmemory-clients`. Returns the bytes
     /// that they used.
-    pub(crate) fn evict(&mut self, clients: &mut Limited<'_>, out: &mut Out) -> u64 {
+    pub(crate) fn evict(&mut self, clients: &mut LimitContext<'_>, out: &mut Out) -> u64 {
         let config = clients.config;
         let limit = config.clients.max_memory.bytes(config.memory.limit);
         if limit == 0 {
             return 0;
         }
-        let limit = limit.max(LEAST_FOR_CLIENTS);
+        let limit = limit.max(MIN_MAXMEMORY_CLIENTS);
         let mut closed = 0;
         let may_go = |session: &&Session| {
             let kind = clients.kind(session);
             !session.closing
                 && !session.modes.no_evict
-                && matches!(kind, Kind::Normal | Kind::Pubsub)
+                && matches!(kind, ClientType::Normal | ClientType::Pubsub)
         };
-        let size = |session: &Session| figures(session, Kind::Normal, out).footprint(session);
+        let size =
+            |session: &Session| client_stats(session, ClientType::Normal, out).footprint(session);
         let others = clients.sessions.iter().filter(may_go);
         let mut sizes: Vec<(u64, ConnId)> =
             others.map(|session| (size(session) as u64, session.conn)).collect();
@@ -159,7 +165,7 @@ impl Limits {
             closed += size;
             out.log(Level::Notice, format_args!("Evicting client of {size} bytes"));
             self.evicted += 1;
-            clients.sessions.hang_up(conn, out);
+            clients.sessions.disconnect(conn, out);
         }
         closed
     }
@@ -176,7 +182,7 @@ impl Limits {
 }
 
 /// Closes clients that have been idle for `timeout` seconds.
-fn check_idle(clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
+fn check_idle(clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
     let limit = clients.config.clients.timeout;
     if limit == 0 {
         return;
@@ -186,11 +192,11 @@ fn check_idle(clients: &mut Limited<'_>, now: Instant, out: &mut Out) {
             && !session.waiting.is_on()
             && !session.closing
             && !session.modes.monitor
-            && clients.kind(session) == Kind::Normal
+            && clients.kind(session) == ClientType::Normal
     };
     let idle: Vec<ConnId> = clients.sessions.iter().filter(idle).map(|s| s.conn).collect();
     for conn in idle {
         out.log(Level::Verbose, format_args!("Closing idle client"));
-        clients.sessions.hang_up(conn, out);
+        clients.sessions.disconnect(conn, out);
     }
 }

@@ -1,6 +1,6 @@
 //! MONITOR: a line for each command that ran.
 
-use super::shown;
+use super::redacted_args;
 use front::Session;
 use machine::{ConnId, Out, Peer, UnixMicros};
 use wire::command::{Command, CommandId, flag};
@@ -28,7 +28,7 @@ impl Monitors {
 
     /// Sends an executed command to the monitors. If its own session is one, that copy goes to
     /// `buffer`.
-    pub(crate) fn show(
+    pub(crate) fn feed(
         &self,
         row: &Command,
         (session, args): (&Session, &[&[u8]]),
@@ -37,13 +37,13 @@ impl Monitors {
         out: &mut Out,
     ) {
         if !row.flags.has(flag::SKIP_MONITOR) && !row.flags.has(flag::ADMIN) {
-            self.tell(row, (session, args), now, buffer, out);
+            self.feed_always(row, (session, args), now, buffer, out);
         }
     }
 
     /// Sends a command to the monitors regardless of its flags. Used for a script, before the
     /// commands that it runs.
-    pub(crate) fn tell(
+    pub(crate) fn feed_always(
         &self,
         row: &Command,
         (session, args): (&Session, &[&[u8]]),
@@ -73,7 +73,7 @@ fn line(id: CommandId, session: &Session, args: &[&[u8]], micros: u64) -> Vec<u8
     };
     let (seconds, rest) = (micros / 1_000_000, micros % 1_000_000);
     let mut line = format!("+{seconds}.{rest:06} [{} {peer}]", session.db).into_bytes();
-    for arg in shown(id, args) {
+    for arg in redacted_args(id, args) {
         line.push(b' ');
         words::quote(arg, &mut line);
     }

@@ -1,20 +1,20 @@
 //! Converts queued output into Redis's output buffer accounting, for limits and CLIENT LIST.
 
 /// The size of Redis's static reply buffer, which does not count towards limits.
-const INNER: u64 = 16 << 10;
+const STATIC_BUFFER: u64 = 16 << 10;
 /// Further output is counted in whole blocks of this size.
-const PIECE: u64 = 20 << 10;
+const REPLY_BLOCK: u64 = 20 << 10;
 
 /// Returns the bytes that count towards the output buffer limits.
 pub(super) fn counted(queued: u64) -> u64 {
-    queued.saturating_sub(INNER).next_multiple_of(PIECE)
+    queued.saturating_sub(STATIC_BUFFER).next_multiple_of(REPLY_BLOCK)
 }
 
 /// Returns `obl`, `omem` and `oll`.
 pub(super) fn listed(queued: usize) -> (usize, usize, usize) {
     let queued = queued as u64;
     let counted = counted(queued);
-    (queued.min(INNER) as usize, counted as usize, (counted / PIECE) as usize)
+    (queued.min(STATIC_BUFFER) as usize, counted as usize, (counted / REPLY_BLOCK) as usize)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! The proxy could send CLUSTER SLOTS, but that command may be renamed or disabled.
 
-use super::nodes;
+use super::topology_replies;
 use crate::config::Config;
 use client::SlotMap;
 use cluster::Topology;
@@ -21,16 +21,16 @@ impl ProxyFeed {
     }
 
     pub(crate) fn send_settings(&self, config: &Config, out: &mut Out) {
-        out.mail(self.address, Box::new(config.admission.clone()));
+        out.send_message(self.address, Box::new(config.admission.clone()));
     }
 
     /// Sends the slot map if it has changed.
     pub(crate) fn send_slots(&mut self, topology: &Topology, config: &Config, out: &mut Out) {
         let (mut map, endpoint) = (Vec::new(), &config.cluster.announce.endpoint);
-        nodes::slots(topology, endpoint, &mut Reply::new(&mut map, Protocol::Resp2));
+        topology_replies::slots(topology, endpoint, &mut Reply::new(&mut map, Protocol::Resp2));
         if map != self.sent {
             self.sent.clone_from(&map);
-            out.mail(self.address, Box::new(SlotMap(map)));
+            out.send_message(self.address, Box::new(SlotMap(map)));
         }
     }
 }

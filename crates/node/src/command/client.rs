@@ -1,9 +1,9 @@
 //! MONITOR, and the CLIENT subcommands that need server state.
 
-use crate::clients::{Listing, Listings, figures, kind};
+use crate::clients::{ClientList, ClientLists, client_stats, kind};
 use crate::node::Node;
-use crate::request::Visit;
-use front::{Figures, Filter, Kind, Session, describe};
+use crate::request::RequestContext;
+use front::{ClientFilter, ClientStats, ClientType, Session, describe};
 use machine::{ConnId, Now, Out, Span};
 use replication::Target;
 use wire::command::CommandId;
@@ -13,7 +13,7 @@ use wire::request::encode;
 
 /// Client counts for INFO.
 #[derive(Default)]
-pub(super) struct Census {
+pub(super) struct ClientCounts {
     /// Without replicas.
     pub(super) connected: usize,
     /// Blocked clients, and those of them that have a timeout.
@@ -30,15 +30,15 @@ pub(super) struct Census {
 
 impl Node {
     /// Counts the clients, including the caller.
-    pub(super) fn census(&self) -> Census {
+    pub(super) fn count_clients(&self) -> ClientCounts {
         let (waiting, bounded) = self.waits.count();
-        let replicas = self.serving.replicas().iter().count();
+        let replicas = self.replica_links.replicas().iter().count();
         let (blocked, timed) = self.blocking.count();
-        let mut census = Census {
+        let mut census = ClientCounts {
             connected: self.sessions.len().saturating_sub(replicas).max(1),
             blocked: waiting + self.pause.waiting() + self.migrations.waiting() + blocked,
             timed: bounded + timed,
-            ..Census::default()
+            ..ClientCounts::default()
         };
         for session in self.sessions.iter() {
             let watched = session.transaction.watched.len();
@@ -60,18 +60,18 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match id {
             CommandId::ClientInfo => {
-                let figures = self.own_figures(session, args, reply.position(), visit);
+                let figures = self.own_client_stats(session, args, reply.position(), visit);
                 let mut text = Vec::new();
                 describe(session, &figures, visit.now.mono, &mut text);
                 Reply::new(visit.buffer, session.protocol).verbatim(*b"txt", &text);
             }
             CommandId::ClientList => self.client_list(session, args, visit),
-            CommandId::ClientKill => match Filter::of_kill(&args[2..]) {
+            CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..]) {
                 Ok(filter) => {
                     let killed = self.kill(&filter, session, visit);
                     let mut reply = Reply::new(visit.buffer, session.protocol);
@@ -100,17 +100,17 @@ impl Node {
 
     /// Returns the statistics of the calling session, whose output buffer of `buffered` bytes is
     /// borrowed.
-    fn own_figures(
+    fn own_client_stats(
         &self,
         session: &Session,
         args: &[&[u8]],
         buffered: usize,
-        visit: &Visit<'_>,
-    ) -> Figures {
+        visit: &RequestContext<'_>,
+    ) -> ClientStats {
         let mut framed = Vec::new();
         encode(args, &mut framed);
-        let kind = kind(session, &self.serving);
-        let mut figures = figures(session, kind, visit.out);
+        let kind = kind(session, &self.replica_links);
+        let mut figures = client_stats(session, kind, visit.out);
         figures.request = (framed.len(), args.iter().map(|arg| arg.len()).sum());
         figures.output.0 = buffered;
         figures.held += buffered;
@@ -119,25 +119,32 @@ impl Node {
     }
 
     /// Closes the clients that match the filter, and returns their number.
-    fn kill(&mut self, filter: &Filter, session: &mut Session, visit: &mut Visit<'_>) -> i64 {
+    fn kill(
+        &mut self,
+        filter: &ClientFilter,
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) -> i64 {
         let now = visit.now.mono;
         let mut killed = 0;
-        if filter.myself && filter.takes(session, kind(session, &self.serving), now) {
+        if filter.includes_caller
+            && filter.matches(session, kind(session, &self.replica_links), now)
+        {
             // The caller gets its reply first.
             session.closing = true;
             killed += 1;
         }
         let takes = |other: &&Session| {
-            !other.closing && filter.takes(other, kind(other, &self.serving), now)
+            !other.closing && filter.matches(other, kind(other, &self.replica_links), now)
         };
         let others: Vec<ConnId> = self.sessions.iter().filter(takes).map(|s| s.conn).collect();
         for conn in others {
             killed += 1;
             // Its postponed request must not run if the pause ends before the connection closes.
             self.pause.forget(conn);
-            self.sessions.hang_up(conn, visit.out);
+            self.sessions.disconnect(conn, visit.out);
         }
-        if self.is_link_meant(filter) {
+        if self.matches_primary_link(filter) {
             killed += 1;
             self.drop_link(visit.now, visit.out);
         }
@@ -145,10 +152,10 @@ impl Node {
     }
 
     /// Whether the filter matches the link to the primary, by type or address.
-    fn is_link_meant(&self, filter: &Filter) -> bool {
-        let target = self.following.target().filter(|_| self.following.conn().is_some());
+    fn matches_primary_link(&self, filter: &ClientFilter) -> bool {
+        let target = self.primary_link.target().filter(|_| self.primary_link.conn().is_some());
         let Some(Target { host, port }) = target else { return false };
-        let named = filter.kind == Some(Kind::Primary);
+        let named = filter.kind == Some(ClientType::Primary);
         let other = filter.kind.is_some() && !named;
         let restricted = filter.ids.is_some() || filter.laddr.is_some() || filter.max_age.is_some();
         match &filter.addr {
@@ -183,7 +190,7 @@ impl Node {
     fn end_block(&mut self, conn: ConnId, failing: bool, out: &mut Out) -> bool {
         let error: &[u8] = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n";
         let answering = (&mut self.sessions, &mut self.statistics);
-        self.blocking.end(conn, failing.then_some(error), answering, out)
+        self.blocking.unblock(conn, failing.then_some(error), answering, out)
     }
 
     /// CLIENT PAUSE.
@@ -216,38 +223,49 @@ impl Node {
     }
 
     /// CLIENT LIST.
-    fn client_list(&mut self, session: &mut Session, args: &[&[u8]], visit: &mut Visit<'_>) {
-        let filter = match Filter::of_list(&args[2..]) {
+    fn client_list(
+        &mut self,
+        session: &mut Session,
+        args: &[&[u8]],
+        visit: &mut RequestContext<'_>,
+    ) {
+        let filter = match ClientFilter::parse_list(&args[2..]) {
             Ok(filter) => filter,
             Err(error) => return Reply::new(visit.buffer, session.protocol).error(&error),
         };
         let mut own = Vec::new();
         let now = visit.now.mono;
-        if filter.takes(session, kind(session, &self.serving), now) {
-            let figures = self.own_figures(session, args, visit.buffer.len(), visit);
+        if filter.matches(session, kind(session, &self.replica_links), now) {
+            let figures = self.own_client_stats(session, args, visit.buffer.len(), visit);
             describe(session, &figures, now, &mut own);
         }
         let text = if let Some(ids) = &filter.ids {
             self.list_ids(ids, session, &own, visit)
         } else {
-            let listing = Listing::new(session, filter, own, self.sessions.last_id());
+            let listing = ClientList::new(session, filter, own, self.sessions.last_id());
             // A transaction must complete in one event-loop iteration.
-            if !Listings::is_short(&self.sessions) && session.transaction.running.is_none() {
+            if !ClientLists::is_short(&self.sessions) && session.transaction.running.is_none() {
                 return self.listings.begin(listing, session, visit.out);
             }
-            listing.complete(&self.sessions, &self.serving, now, visit.out)
+            listing.complete(&self.sessions, &self.replica_links, now, visit.out)
         };
         Reply::new(visit.buffer, session.protocol).verbatim(*b"txt", &text);
     }
 
     /// Returns the CLIENT LIST lines for these IDs, in the given order.
-    fn list_ids(&self, ids: &[u64], session: &Session, own: &[u8], visit: &Visit<'_>) -> Vec<u8> {
+    fn list_ids(
+        &self,
+        ids: &[u64],
+        session: &Session,
+        own: &[u8],
+        visit: &RequestContext<'_>,
+    ) -> Vec<u8> {
         let mut text = Vec::new();
         for id in ids {
             if *id == session.id {
                 text.extend_from_slice(own);
             } else if let Some(other) = self.sessions.by_id(*id).filter(|other| !other.closing) {
-                let figures = figures(other, kind(other, &self.serving), visit.out);
+                let figures = client_stats(other, kind(other, &self.replica_links), visit.out);
                 describe(other, &figures, visit.now.mono, &mut text);
             }
         }
@@ -255,12 +273,12 @@ impl Node {
     }
 
     /// MONITOR.
-    pub(super) fn monitor(&mut self, session: &mut Session, visit: &mut Visit<'_>) {
+    pub(super) fn monitor(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         if session.transaction.running.is_some() {
             return reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
         }
-        if session.modes.monitor || self.serving.is_attached(session.conn) {
+        if session.modes.monitor || self.replica_links.is_attached(session.conn) {
             return;
         }
         session.modes.monitor = true;

@@ -1,14 +1,14 @@
 //! CLUSTER: queries are answered from the current topology, and changes go to the control plane.
 
-use crate::clustering::{assigned_slot, nodes, slot_number};
+use crate::clustering::{assigned_slot, slot_number, topology_replies};
 use crate::node::Node;
-use crate::request::Visit;
-use cluster::mail::Held;
-use cluster::topology::NOBODY;
+use crate::request::RequestContext;
+use cluster::message::DataPlaneState;
+use cluster::topology::UNASSIGNED;
 use cluster::{NodeId, Topology};
 use front::{Mode, Queue, Session};
 use machine::Out;
-use store::keyspace::Place;
+use store::keyspace::DbSlot;
 use wire::command::CommandId;
 use wire::number;
 use wire::reply::{Protocol, Reply};
@@ -23,7 +23,7 @@ impl Node {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let Some(clustering) = &self.clustering else {
@@ -37,12 +37,12 @@ impl Node {
             CommandId::ClusterMyid => reply.bulk(topology.me().id.as_str().as_bytes()),
             CommandId::ClusterMyshardid => reply.bulk(topology.me().shard.as_str().as_bytes()),
             CommandId::ClusterNodes => {
-                reply.verbatim(*b"txt", nodes::nodes(&topology).as_bytes());
+                reply.verbatim(*b"txt", topology_replies::nodes(&topology).as_bytes());
             }
-            CommandId::ClusterSlots => nodes::slots(&topology, prefer, &mut reply),
-            CommandId::ClusterShards => nodes::shards(&topology, prefer, &mut reply),
+            CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, &mut reply),
+            CommandId::ClusterShards => topology_replies::shards(&topology, prefer, &mut reply),
             CommandId::ClusterInfo => {
-                let unleased = clustering.lacks_lease(visit.now.mono) && !self.pause.is_handover();
+                let unleased = clustering.lacks_lease(visit.now.mono) && !self.pause.is_failover();
                 reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
@@ -77,14 +77,14 @@ impl Node {
     }
 
     fn keys_in(&self, slot: u16) -> usize {
-        self.data.keyspace.table(Place::new(0, slot)).map_or(0, |table| table.len())
+        self.data.keyspace.table(DbSlot::new(0, slot)).map_or(0, |table| table.len())
     }
 
     /// Forwards a CLUSTER command to the control plane. The client waits for the reply.
     fn ask_cluster(&mut self, args: &[&[u8]], session: &mut Session, out: &mut Out) {
-        let command = (words(args), self.held_for(args));
+        let command = (words(args), self.dataset_facts(args));
         if let Some(clustering) = &mut self.clustering {
-            clustering.ask(command, session, out);
+            clustering.submit_command(command, session, out);
         }
     }
 
@@ -93,24 +93,24 @@ impl Node {
         let mut commands = Vec::new();
         for index in 0..queue.requests.len() {
             let (_, args, _) = queue.requests.get(index);
-            commands.push((words(&args), self.held_for(&args)));
+            commands.push((words(&args), self.dataset_facts(&args)));
         }
         if let Some(clustering) = &mut self.clustering {
-            clustering.ask_all(commands, session, out);
+            clustering.submit_transaction(commands, session, out);
         }
     }
 
     /// Returns the facts about the dataset that the control plane needs for a command. They stay
     /// valid until its reply.
-    fn held_for(&mut self, args: &[&[u8]]) -> Held {
+    fn dataset_facts(&mut self, args: &[&[u8]]) -> DataPlaneState {
         let slot = assigned_slot(args);
         if let (Some(slot), Some(clustering)) = (slot, &self.clustering) {
             self.migrations.close_slot(clustering.next_number(), slot);
         }
-        Held {
-            nothing: self.data.keyspace.is_empty(),
-            in_slot: slot.map_or(0, |slot| self.keys_in(slot) as u64),
-            alone: self.serving.replicas().is_empty()
+        DataPlaneState {
+            no_keys: self.data.keyspace.is_empty(),
+            keys_in_slot: slot.map_or(0, |slot| self.keys_in(slot) as u64),
+            no_replicas: self.replica_links.replicas().is_empty()
                 && self.clustering.as_ref().is_none_or(|it| it.live_replicas() == 0),
         }
     }
@@ -125,7 +125,7 @@ impl Node {
         };
         let count = count.min(self.keys_in(slot));
         reply.array(count);
-        let Some(table) = self.data.keyspace.table(Place::new(0, slot)) else { return };
+        let Some(table) = self.data.keyspace.table(DbSlot::new(0, slot)) else { return };
         let (mut position, mut left) = (0, count);
         while left > 0 {
             position = table.scan(position, |entry| {
@@ -154,8 +154,10 @@ fn replicas(topology: &Topology, id: &[u8], reply: &mut Reply<'_>) {
     if node.primary.is_some() {
         return reply.error("ERR The specified node is not a master");
     }
-    let lines: Vec<String> =
-        topology.replicas(node.id).map(|replica| nodes::line(topology, replica)).collect();
+    let lines: Vec<String> = topology
+        .replicas(node.id)
+        .map(|replica| topology_replies::line(topology, replica))
+        .collect();
     reply.array(lines.len());
     lines.iter().for_each(|line| reply.bulk(line.as_bytes()));
 }
@@ -163,7 +165,7 @@ fn replicas(topology: &Topology, id: &[u8], reply: &mut Reply<'_>) {
 /// CLUSTER INFO. `unleased`: this node rejects writes because it has no lease.
 fn info(topology: &Topology, unleased: bool) -> String {
     let mut counts = [0; 4];
-    for owner in topology.owners.iter().filter(|owner| **owner != NOBODY) {
+    for owner in topology.owners.iter().filter(|owner| **owner != UNASSIGNED) {
         let owner = &topology.nodes[usize::from(*owner)];
         counts[0] += 1;
         let state = if owner.fail {

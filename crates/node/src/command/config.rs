@@ -1,22 +1,22 @@
 //! CONFIG GET, SET and REWRITE.
 
-use crate::config::{Access, Change, Config, Extent, Row, find, matching};
-use crate::files::Tried;
-use crate::listening::refusal;
+use crate::config::{Access, Change, Config, Directive, Extent, find, matching};
+use crate::listeners::rebind_error;
 use crate::node::Node;
-use crate::request::{LOADING, Visit};
+use crate::persistence::DirCheckResult;
+use crate::request::{LOADING, RequestContext};
 use front::{Awaited, Session};
 use machine::{ConnId, FileError, FileOutput, Level, Out, Ticket};
 use std::path::{Path, PathBuf};
 use wire::reply::Reply;
 
 /// The directives that cannot change while loading.
-const SETTLED: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
+const FIXED_WHILE_LOADING: [&str; 3] = ["appendonly", "dir", "repl-diskless-load"];
 
 /// The prefix of the error for `dir`. The cause is appended.
-const NO_DIR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
+const DIR_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
 /// The append-only file cannot be turned on.
-const NO_LOG: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable \
+const AOF_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable \
     to turn on AOF. Check server logs.";
 
 impl Node {
@@ -25,13 +25,13 @@ impl Node {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         if !words.len().is_multiple_of(2) {
             return reply.error("ERR syntax error");
         }
-        let loading = self.is_unsettled();
+        let loading = self.may_replace_dataset();
         let mut config = self.config.clone();
         let mut changes = Vec::new();
         for (index, pair) in words.chunks_exact(2).enumerate() {
@@ -48,13 +48,13 @@ impl Node {
                 Err(String::from("can't set immutable config"))
             } else if let Err(denied) = self.config.admission.check_directive(pair[0], session) {
                 return reply.error(&denied);
-            } else if loading && SETTLED.contains(&directive.name) {
+            } else if loading && FIXED_WHILE_LOADING.contains(&directive.name) {
                 return reply.error(LOADING);
             } else if before.any(|other| is_same(other[0], directive)) {
                 Err(String::from("duplicate parameter"))
             } else {
                 changes.push((directive, pair[1].into()));
-                config.set(directive, &[pair[1]]).and_then(|()| self.can_serve(&config))
+                config.set(directive, &[pair[1]]).and_then(|()| self.check_maxclients(&config))
             };
             if let Err(why) = result {
                 return reply.error(&format!(
@@ -67,22 +67,22 @@ impl Node {
         if config.process.dir != self.config.process.dir {
             let begun = self.change_dir(&config, asked, alone, visit.out);
             return match begun {
-                Ok(()) => session.waiting.begin(Awaited::Folder),
-                Err(why) => reply.error(&format!("{NO_DIR}{why}")),
+                Ok(()) => session.waiting.begin(Awaited::Directory),
+                Err(why) => reply.error(&format!("{DIR_ERROR}{why}")),
             };
         }
         // A transaction must complete in one event-loop iteration, so it cannot test the directory.
         if alone && config.aof.on && !self.config.aof.on {
-            session.waiting.begin(Awaited::Folder);
-            return self.files.trials().begin(asked, &config.aof, visit.out);
+            session.waiting.begin(Awaited::Directory);
+            return self.files.dir_checks().begin(asked, &config.aof, visit.out);
         }
         let announced = asked.1.iter().any(|(row, _)| row.name.starts_with("cluster-announce-"));
-        match self.pursue(config, asked, alone, visit.out) {
+        match self.try_apply_config(config, asked, alone, visit.out) {
             Ok(Some(awaited)) => session.waiting.begin(awaited),
             Ok(None) => match &mut self.clustering {
                 // The reply waits until CLUSTER NODES shows the new settings.
                 Some(clustering) if announced && alone && clustering.topology().is_some() => {
-                    clustering.await_picture(session, visit.out);
+                    clustering.await_topology(session, visit.out);
                 }
                 _ => reply.ok(),
             },
@@ -111,13 +111,13 @@ impl Node {
         for (_, value) in changes.iter_mut().filter(|(row, _)| row.name == "dir") {
             *value = path.as_bytes().into();
         }
-        self.files.trials().enter((conn, changes), path, out);
+        self.files.dir_checks().enter((conn, changes), path, out);
         Ok(())
     }
 
     /// Applies a client's settings, or returns what the client must wait for until they apply.
     /// `alone`: outside a transaction, which cannot wait.
-    fn pursue(
+    fn try_apply_config(
         &mut self,
         config: Config,
         asked: (ConnId, Vec<Change>),
@@ -126,17 +126,17 @@ impl Node {
     ) -> Result<Option<Awaited>, String> {
         if (config.port, &config.bind) != (self.config.port, &self.config.bind) {
             if !alone {
-                return Err(refusal(self.config.port != config.port));
+                return Err(rebind_error(self.config.port != config.port));
             }
-            if self.listeners.move_to(&config, &self.config, asked, out)? {
+            if self.listeners.start_rebind(&config, &self.config, asked, out)? {
                 return Ok(Some(Awaited::Listeners));
             }
         } else if alone && self.oom.is_wanted(&config, &self.config) {
-            self.oom.wish(asked.0, asked.1);
-            self.grant_wishes(out);
-            return Ok(Some(Awaited::Score));
+            self.oom.request_change(asked.0, asked.1);
+            self.advance_oom_updates(out);
+            return Ok(Some(Awaited::OomScore));
         }
-        self.adopt(config, out);
+        self.apply_config(config, out);
         Ok(None)
     }
 
@@ -147,34 +147,34 @@ impl Node {
         result: &Result<FileOutput, FileError>,
         out: &mut Out,
     ) {
-        let Some(tried) = self.files.trials().step(ticket, result, out) else { return };
-        let Tried { conn, changes, is_for_dir, failed } = tried;
+        let Some(tried) = self.files.dir_checks().step(ticket, result, out) else { return };
+        let DirCheckResult { conn, changes, is_for_dir, failed } = tried;
         if let Some(clustering) = self.clustering.as_ref().filter(|_| is_for_dir) {
             clustering.save_config(out);
         }
         let pursued = match failed {
-            Some(why) if is_for_dir => Err(format!("{NO_DIR}{}", wire::words::one_line(&why))),
+            Some(why) if is_for_dir => Err(format!("{DIR_ERROR}{}", wire::words::one_line(&why))),
             Some(why) => {
                 out.log(Level::Warning, format_args!("Unable to turn on AOF: {why}"));
-                Err(String::from(NO_LOG))
+                Err(String::from(AOF_ERROR))
             }
-            None => self.pursue(self.config.with(&changes), (conn, changes), true, out),
+            None => self.try_apply_config(self.config.with(&changes), (conn, changes), true, out),
         };
         let reply = match pursued {
             Ok(Some(awaited)) => {
                 if let Some(session) = self.sessions.get_mut(conn) {
                     session.waiting.begin(awaited);
                 }
-                return self.sessions.end_wait(conn, Awaited::Folder, out);
+                return self.sessions.end_wait(conn, Awaited::Directory, out);
             }
             Ok(None) => String::from("+OK\r\n"),
             Err(why) => format!("-{why}\r\n"),
         };
-        self.sessions.answer_late(conn, Awaited::Folder, reply.as_bytes(), out);
+        self.sessions.reply_deferred(conn, Awaited::Directory, reply.as_bytes(), out);
     }
 
     /// Rejects a `maxclients` above the file descriptor limit.
-    fn can_serve(&self, config: &Config) -> Result<(), String> {
+    fn check_maxclients(&self, config: &Config) -> Result<(), String> {
         let (wanted, possible) = (config.admission.max_clients, config.clients.possible);
         if wanted <= self.config.admission.max_clients || u64::from(wanted) <= possible {
             return Ok(());
@@ -190,7 +190,7 @@ impl Node {
         &mut self,
         extent: Extent,
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let path = self.config.process.source.path.clone();
         if path.is_empty() {
@@ -224,6 +224,6 @@ pub(super) fn get(config: &Config, patterns: &[&[u8]], reply: &mut Reply<'_>) {
 }
 
 /// Whether `name` is this directive or an alias of it.
-fn is_same(name: &[u8], directive: &Row) -> bool {
+fn is_same(name: &[u8], directive: &Directive) -> bool {
     std::str::from_utf8(name).ok().and_then(find).is_some_and(|other| other.name == directive.name)
 }

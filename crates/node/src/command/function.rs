@@ -1,8 +1,8 @@
 //! FUNCTION and FCALL.
 
 use crate::node::Node;
-use crate::request::Visit;
-use crate::scripting::{Callee, Policy, Rules};
+use crate::request::RequestContext;
+use crate::scripting::{Callee, RestorePolicy, ScriptRules};
 use front::Session;
 use machine::Now;
 use script::Function;
@@ -18,10 +18,10 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let shown = (&*session, args);
-        self.monitors.tell(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
+        self.monitors.feed_always(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
         match self.prepare_function(id, session, args, visit) {
             Ok((callee, keys, rules)) => {
                 let row = command::get(id);
@@ -37,10 +37,10 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
-    ) -> Result<(Callee, usize, Rules), String> {
+        visit: &mut RequestContext<'_>,
+    ) -> Result<(Callee, usize, ScriptRules), String> {
         let libraries = self.scripting.libraries();
-        libraries.follow(&self.data.keyspace.functions, visit.out);
+        libraries.sync(&self.data.keyspace.functions, visit.out);
         let function = libraries.find(args[1]).ok_or("ERR Function not found")?;
         let (flags, script) = (function.flags, function.script);
         let callee = Callee { name: function.name.clone(), script, function: true };
@@ -59,7 +59,7 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let reply = &mut reply;
@@ -68,7 +68,7 @@ impl Node {
         }
         let texts = &mut self.data.keyspace.functions;
         let libraries = self.scripting.libraries();
-        libraries.follow(texts, visit.out);
+        libraries.sync(texts, visit.out);
         let changed = match (id, &args[2..]) {
             (CommandId::FunctionLoad, [options @ .., text]) => {
                 match options.iter().find(|word| !word.eq_ignore_ascii_case(b"replace")) {
@@ -76,8 +76,11 @@ impl Node {
                         Err(format!("Unknown option given: {}", String::from_utf8_lossy(word)))
                     }
                     None => {
-                        let policy =
-                            if options.is_empty() { Policy::Append } else { Policy::Replace };
+                        let policy = if options.is_empty() {
+                            RestorePolicy::Append
+                        } else {
+                            RestorePolicy::Replace
+                        };
                         libraries.load(text, policy, texts, visit.out).map(Some)
                     }
                 }
@@ -116,7 +119,7 @@ impl Node {
     /// FUNCTION STATS.
     fn function_stats(&mut self, now: Now, reply: &mut Reply<'_>) {
         if self.scripting.paused().is_some_and(|run| !run.callee.function) {
-            return reply.error(self.busy_running());
+            return reply.error(self.busy_error());
         }
         reply.map(2);
         reply.bulk(b"running_script");
@@ -203,13 +206,13 @@ fn list_options<'a>(words: &[&'a [u8]]) -> Result<(Option<&'a [u8]>, bool), Stri
     Ok((pattern, with_code))
 }
 
-fn restore_policy(words: &[&[u8]]) -> Result<Policy, String> {
+fn restore_policy(words: &[&[u8]]) -> Result<RestorePolicy, String> {
     let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     match words {
-        [] => Ok(Policy::Append),
-        [word] if is(word, "append") => Ok(Policy::Append),
-        [word] if is(word, "replace") => Ok(Policy::Replace),
-        [word] if is(word, "flush") => Ok(Policy::Flush),
+        [] => Ok(RestorePolicy::Append),
+        [word] if is(word, "append") => Ok(RestorePolicy::Append),
+        [word] if is(word, "replace") => Ok(RestorePolicy::Replace),
+        [word] if is(word, "flush") => Ok(RestorePolicy::Flush),
         [_] => {
             Err("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
                 .into())

@@ -1,6 +1,6 @@
 //! The INFO command and its sections.
 
-use crate::memory::Figures;
+use crate::memory::MemoryStats;
 use crate::node::Node;
 use crate::statistics::Field;
 use crate::{REDIS_VERSION, VERSION, config};
@@ -35,7 +35,7 @@ impl Node {
     }
 
     /// Returns the latest cluster bus counters from the control plane.
-    pub(crate) fn bus_traffic(&self) -> cluster::Traffic {
+    pub(crate) fn bus_traffic(&self) -> cluster::BusStats {
         let topology = self.clustering.as_ref().and_then(|clustering| clustering.topology());
         topology.map(|topology| topology.traffic).unwrap_or_default()
     }
@@ -65,7 +65,7 @@ impl Node {
         text
     }
 
-    fn section(&self, name: &str, memory: &Figures, now: Now, out: &Out, text: &mut String) {
+    fn section(&self, name: &str, memory: &MemoryStats, now: Now, out: &Out, text: &mut String) {
         let title = match name {
             "cpu" => String::from("CPU"),
             _ => name[..1].to_ascii_uppercase() + &name[1..],
@@ -128,7 +128,7 @@ impl Node {
         // Redis reports this when it was not built with GCC.
         field("gcc_version", &"0.0.0");
         field("process_id", &self.vitals.pid);
-        field("process_supervised", &self.config.process.face.supervised);
+        field("process_supervised", &self.config.process.system.supervised);
         field("run_id", &self.run_id);
         field("tcp_port", &self.config.port);
         field("server_time_usec", &now.wall.0);
@@ -139,7 +139,7 @@ impl Node {
         let hz = config::find("hz").map(|row| self.config.value(row)).unwrap_or_default();
         field("configured_hz", &String::from_utf8_lossy(hz.as_ref()));
         field("lru_clock", &(now.wall.secs() & 0xFF_FFFF));
-        if let Some(until) = self.ending.deadline() {
+        if let Some(until) = self.shutdown.deadline() {
             field("shutdown_in_milliseconds", &until.since(now.mono).as_millis());
         }
         field("executable", &self.vitals.executable);
@@ -148,7 +148,7 @@ impl Node {
     }
 
     fn clients_section(&self, out: &Out, field: &mut Field<'_>) {
-        let clients = self.census();
+        let clients = self.count_clients();
         field("connected_clients", &clients.connected);
         field("cluster_connections", &self.bus_traffic().connections);
         field("maxclients", &self.config.admission.max_clients);
@@ -165,9 +165,9 @@ impl Node {
     }
 
     fn persistence_section(&self, now: Now, field: &mut Field<'_>) {
-        let saving = self.snapshot.is_on();
+        let saving = self.snapshot.is_running();
         let (taken, all) = if saving { self.data.keyspace.snapshot_progress() } else { (0, 0) };
-        let aside = self.following.reads_aside();
+        let aside = self.primary_link.diskless_load_state();
         let [held, peak, last_saved] = self.snapshot.held();
         let (loaded, expired) = self.files.loaded();
         field("loading", &u8::from(self.is_loading()));
@@ -214,7 +214,7 @@ impl Node {
         field("instantaneous_input_repl_kbps", &kilobytes(3));
         field("instantaneous_output_repl_kbps", &kilobytes(4));
         field("rejected_connections", &statistics.rejected_connections);
-        let [full, partial, refused] = self.serving.counts();
+        let [full, partial, refused] = self.replica_links.counts();
         field("sync_full", &full);
         field("sync_partial_ok", &partial);
         field("sync_partial_err", &refused);
@@ -238,10 +238,10 @@ impl Node {
         field("tracking_total_keys", &keys);
         field("tracking_total_items", &items);
         field("tracking_total_prefixes", &prefixes);
-        for name in NOTHING {
+        for name in ALWAYS_ZERO {
             field(name, &0);
         }
-        field("slave_expires_tracked_keys", &self.data.own_keys.len());
+        field("slave_expires_tracked_keys", &self.data.local_keys.len());
         field("migrate_cached_sockets", &self.migrations.connections());
         field("total_error_replies", &statistics.error_replies);
         field("unexpected_error_replies", &statistics.unexpected);
@@ -289,7 +289,7 @@ impl Node {
     }
 
     fn latency_section(&self, field: &mut Field<'_>) {
-        let slow = &self.config.slow;
+        let slow = &self.config.latency;
         if !slow.tracked {
             return;
         }
@@ -328,7 +328,7 @@ const BUILD: u64 = {
 };
 
 /// Fields that are always 0: there is no fork or defragmentation, and one thread serves clients.
-const NOTHING: &[&str] = &[
+const ALWAYS_ZERO: &[&str] = &[
     "latest_fork_usec",
     "total_forks",
     "active_defrag_hits",

@@ -1,8 +1,8 @@
 //! The LATENCY command.
 
 use crate::node::Node;
-use crate::request::Visit;
-use crate::statistics::{advise, draw};
+use crate::request::RequestContext;
+use crate::statistics::{latency_doctor, latency_graph};
 use front::Session;
 use wire::command::CommandId;
 use wire::reply::Reply;
@@ -32,7 +32,7 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let now = visit.now.wall.secs();
@@ -44,7 +44,7 @@ impl Node {
             CommandId::LatencyReset => reply.integer(latency.reset(&args[2..]) as i64),
             CommandId::LatencyGraph => match latency.find(args[2]) {
                 Some((event, series)) => {
-                    reply.verbatim(*b"txt", draw(event, series, now).as_bytes());
+                    reply.verbatim(*b"txt", latency_graph(event, series, now).as_bytes());
                 }
                 None => reply.error(&format!(
                     "ERR No samples available for event '{}'",
@@ -52,7 +52,7 @@ impl Node {
                 )),
             },
             CommandId::LatencyDoctor => {
-                let text = advise(latency, self.config.slow.watch_from, now);
+                let text = latency_doctor(latency, self.config.latency.monitor_threshold, now);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
             _ => {

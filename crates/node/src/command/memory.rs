@@ -1,8 +1,8 @@
 //! MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE.
 
-use crate::memory::Figures;
+use crate::memory::MemoryStats;
 use crate::node::Node;
-use crate::request::Visit;
+use crate::request::RequestContext;
 use front::Session;
 use machine::{Action, Out};
 use wire::command::CommandId;
@@ -14,7 +14,7 @@ impl Node {
         &mut self,
         id: CommandId,
         session: &Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let figures = self.measure_memory(session, visit.out);
         let mut reply = Reply::new(visit.buffer, session.protocol);
@@ -30,12 +30,12 @@ impl Node {
     }
 
     /// Measures memory use. `asking` is the caller's session, which is out of the table.
-    pub(super) fn measure_memory(&mut self, asking: &Session, out: &mut Out) -> Figures {
-        self.scripting.libraries().follow(&self.data.keyspace.functions, out);
+    pub(super) fn measure_memory(&mut self, asking: &Session, out: &mut Out) -> MemoryStats {
+        self.scripting.libraries().sync(&self.data.keyspace.functions, out);
         let clients = (&self.sessions, asking);
         let process = (&self.vitals, self.statistics.memory_peak);
         let keyspace = &self.data.keyspace;
-        let figures = self.memory.measure(keyspace, &self.beside(), clients, process, out);
+        let figures = self.memory.measure(keyspace, &self.memory_overhead(), clients, process, out);
         self.vitals.memory_allocated = figures.used();
         self.statistics.memory_peak = figures.peak();
         figures

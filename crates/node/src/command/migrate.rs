@@ -1,10 +1,10 @@
 //! MIGRATE: starts the transfer, and deletes the keys once the target has them.
 
-use crate::clustering::Clustering;
-use crate::migrate::{Arrival, Words};
+use crate::clustering::ClusterState;
+use crate::migrate::{MigrateOptions, MigrateResult};
 use crate::node::Node;
-use crate::request::Visit;
-use front::{Awaited, Session, Written};
+use crate::request::RequestContext;
+use front::{Awaited, LastWrite, Session};
 use machine::{ConnId, Now, Out};
 use std::sync::Arc;
 use store::events::Event;
@@ -15,8 +15,13 @@ const CLUSTER_DOWN: &str = "-CLUSTERDOWN The cluster is down";
 
 impl Node {
     /// MIGRATE.
-    pub(super) fn migrate(&mut self, args: &[&[u8]], session: &mut Session, visit: &mut Visit<'_>) {
-        let (words, keys) = match Words::read(args) {
+    pub(super) fn migrate(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let (words, keys) = match MigrateOptions::read(args) {
             Ok(read) => read,
             Err(error) => return Reply::new(visit.buffer, session.protocol).error(error),
         };
@@ -26,32 +31,32 @@ impl Node {
                 .error("ERR Command not allowed inside a transaction");
         }
         let keys: Vec<Vec<u8>> =
-            keys.into_iter().filter(|key| self.is_here(session.db, key, visit)).collect();
+            keys.into_iter().filter(|key| self.key_exists(session.db, key, visit)).collect();
         if keys.is_empty() {
             return Reply::new(visit.buffer, session.protocol).simple("NOKEY");
         }
-        session.waiting.begin(Awaited::Target);
+        session.waiting.begin(Awaited::MigrateTarget);
         let (asked, keys) = ((session.conn, words), (session.db, keys));
         self.migrations.begin(asked, keys, &self.data.keyspace, visit.now, visit.out);
     }
 
     /// Whether a key exists. The lookup counts as a read.
-    fn is_here(&mut self, db: u32, key: &[u8], visit: &Visit<'_>) -> bool {
-        let (place, hash) = (self.data.place(db, key), self.data.keyspace.hash(key));
+    fn key_exists(&mut self, db: u32, key: &[u8], visit: &RequestContext<'_>) -> bool {
+        let (place, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
         let when = (visit.now, visit.stamp);
         self.data.at(place, when, &self.config.memory.thresholds).read(hash, key).is_some()
     }
 
     /// Completes finished migrations and runs the requests that waited for their keys.
-    pub(crate) fn settle_arrivals(&mut self, now: Now, out: &mut Out) {
+    pub(crate) fn finish_migrations(&mut self, now: Now, out: &mut Out) {
         if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
             // A successor may have migrated these keys since, and the target have newer values.
             self.migrations.abort_all(CLUSTER_DOWN, out);
         }
         while !self.pause.is_on()
-            && let Some(arrival) = self.migrations.take_arrival()
+            && let Some(arrival) = self.migrations.take_result()
         {
-            self.settle(arrival, now, out);
+            self.finish_migration(arrival, now, out);
         }
         for held in self.migrations.take_held() {
             self.run_held(&held, Awaited::Keys, now, out);
@@ -59,8 +64,8 @@ impl Node {
     }
 
     /// Deletes the migrated keys and replies to the client.
-    fn settle(&mut self, arrival: Arrival, now: Now, out: &mut Out) {
-        let Arrival { asker, mut reply, db, moved } = arrival;
+    fn finish_migration(&mut self, arrival: MigrateResult, now: Now, out: &mut Out) {
+        let MigrateResult { client: asker, mut reply, db, moved } = arrival;
         if !moved.is_empty() {
             match self.may_remove(now) {
                 Ok(()) => self.remove_moved(db, &moved, asker),
@@ -72,12 +77,12 @@ impl Node {
         }
         reply += "\r\n";
         if let Some(asker) = asker {
-            self.sessions.answer_late(asker, Awaited::Target, reply.as_bytes(), out);
+            self.sessions.reply_deferred(asker, Awaited::MigrateTarget, reply.as_bytes(), out);
         }
     }
 
     fn may_remove(&self, now: Now) -> Result<(), &'static str> {
-        if self.following.is_on() {
+        if self.primary_link.is_replica() {
             return Err("-UNBLOCKED force unblock from blocking operation, \
                         instance state changed (master -> replica?)");
         }
@@ -90,10 +95,10 @@ impl Node {
     fn remove_moved(&mut self, db: u32, moved: &[Arc<[u8]>], asker: Option<ConnId>) {
         let mut removed: Vec<&[u8]> = vec![b"DEL"];
         for key in moved {
-            let (place, hash) = (self.data.place(db, key), self.data.keyspace.hash(key));
+            let (place, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
             let edit = self.data.keyspace.edit_existing(place, hash, key);
             if edit.is_some_and(|mut edit| edit.remove()) {
-                self.data.effects.happened(Event::DEL, db, key);
+                self.data.effects.notify(Event::DEL, db, key);
                 removed.push(key);
             }
         }
@@ -102,9 +107,10 @@ impl Node {
         }
         self.data.effects.command(removed.len() as u64 - 1, &removed);
         self.commit(db, &[], &[]);
-        let batch = if self.files.aof().is_on() { self.files.aof_mut().wrote(None) } else { 0 };
-        let commit = self.clustering.as_mut().map_or(0, Clustering::keys_migrated);
-        let written = Written { position: Some(self.stream.end()), batch, commit };
+        let batch =
+            if self.files.aof().is_on() { self.files.aof_mut().record_write(None) } else { 0 };
+        let commit = self.clustering.as_mut().map_or(0, ClusterState::keys_migrated);
+        let written = LastWrite { offset: Some(self.stream.end()), batch, commit };
         if let Some(session) = asker.and_then(|asker| self.sessions.get_mut(asker)) {
             session.written = written;
             if let Some(clustering) = &mut self.clustering {

@@ -1,11 +1,11 @@
 //! REPLICAOF, FAILOVER, REPLCONF, PSYNC, SYNC, ROLE and the replication section of INFO.
 
 use crate::node::Node;
-use crate::recovery::WAYS_OUT;
-use crate::request::Visit;
+use crate::recovery::REFUSAL_HINT;
+use crate::request::RequestContext;
 use front::Session;
 use machine::{Action, Level, Now};
-use replication::{Answer, Link, ReplicationId, Target, Verdict};
+use replication::{Link, PsyncDecision, ReplconfReply, ReplicationId, Target};
 use std::fmt::{Display, Write};
 use wire::number;
 use wire::reply::Reply;
@@ -13,12 +13,17 @@ use wire::reply::Reply;
 /// Role changes.
 impl Node {
     /// REPLICAOF and SLAVEOF.
-    pub(super) fn replicaof(&mut self, args: &[&[u8]], session: &Session, visit: &mut Visit<'_>) {
+    pub(super) fn replicaof(
+        &mut self,
+        args: &[&[u8]],
+        session: &Session,
+        visit: &mut RequestContext<'_>,
+    ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         if self.clustering.is_some() {
             return reply.error("ERR REPLICAOF not allowed in cluster mode.");
         }
-        if self.handover.is_on() {
+        if self.failover.is_on() {
             return reply.error("ERR REPLICAOF not allowed while failing over.");
         }
         if args[1].eq_ignore_ascii_case(b"no") && args[2].eq_ignore_ascii_case(b"one") {
@@ -30,7 +35,7 @@ impl Node {
             return reply.error("ERR Invalid master port");
         };
         let target = Target { host: String::from_utf8_lossy(args[1]).into_owned(), port };
-        if self.following.target() == Some(&target) && self.following.refused().is_none() {
+        if self.primary_link.target() == Some(&target) && self.primary_link.refused().is_none() {
             visit.out.log(
                 Level::Notice,
                 format_args!(
@@ -41,12 +46,17 @@ impl Node {
             return reply.simple("OK Already connected to specified master");
         }
         reply.ok();
-        self.follow(target, visit.now, visit.out);
+        self.replicate_from(target, visit.now, visit.out);
     }
 
     /// FAILOVER.
-    pub(super) fn failover(&mut self, words: &[&[u8]], session: &Session, visit: &mut Visit<'_>) {
-        let result = self.begin_handover(words, visit.now, visit.out);
+    pub(super) fn failover(
+        &mut self,
+        words: &[&[u8]],
+        session: &Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let result = self.begin_failover(words, visit.now, visit.out);
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match result {
             Ok(()) => reply.ok(),
@@ -55,22 +65,22 @@ impl Node {
     }
 
     /// PSYNC FAILOVER: promotes this replica at its primary's request.
-    fn take_over(
+    fn psync_failover(
         &mut self,
         id: &[u8],
         session: &Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
         let id = String::from_utf8_lossy(id).into_owned();
         visit.out.log(Level::Warning, format_args!("Failover request received for replid {id}."));
         if self.clustering.is_some() {
             return Err("ERR PSYNC FAILOVER not allowed in cluster mode.");
         }
-        if !self.following.is_on() {
+        if !self.primary_link.is_replica() {
             return Err("ERR PSYNC FAILOVER can't be sent to a master.");
         }
         let ours = self.stream.identity().id;
-        if !self.stream.is_placed() || !id.eq_ignore_ascii_case(ours.as_str()) {
+        if !self.stream.is_synced() || !id.eq_ignore_ascii_case(ours.as_str()) {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
         }
         let remote = session.remote();
@@ -82,32 +92,42 @@ impl Node {
 /// Commands that replicas send.
 impl Node {
     /// REPLCONF.
-    pub(super) fn replconf(&mut self, args: &[&[u8]], session: &Session, visit: &mut Visit<'_>) {
-        let answer = self.serving.replconf(session.conn, &args[1..], visit.now.mono);
+    pub(super) fn replconf(
+        &mut self,
+        args: &[&[u8]],
+        session: &Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let answer = self.replica_links.replconf(session.conn, &args[1..], visit.now.mono);
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match answer {
-            Answer::Ok => reply.ok(),
-            Answer::Error(text) => reply.error(&text),
+            ReplconfReply::Ok => reply.ok(),
+            ReplconfReply::Error(text) => reply.error(&text),
             // Only this node's primary may send GETACK, which is handled where its stream is
             // applied.
-            Answer::Silence | Answer::Acknowledge => {}
+            ReplconfReply::NoReply | ReplconfReply::Acknowledge => {}
         }
         self.replica_introduced(session, visit.now, visit.out);
     }
 
     /// PSYNC: accepts a partial resync, or queues the replica for a full one.
-    pub(super) fn psync(&mut self, args: &[&[u8]], session: &mut Session, visit: &mut Visit<'_>) {
-        if self.serving.is_attached(session.conn) {
+    pub(super) fn psync(
+        &mut self,
+        args: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        if self.replica_links.is_attached(session.conn) {
             // Already a replica: a reply would corrupt its stream.
             return;
         }
         let word = args.get(3).filter(|word| word.eq_ignore_ascii_case(b"failover"));
         if word.is_some()
-            && let Err(why) = self.take_over(args[1], session, visit)
+            && let Err(why) = self.psync_failover(args[1], session, visit)
         {
             return Reply::new(visit.buffer, session.protocol).error(why);
         }
-        if let Some(why) = self.no_sync_now(session, visit) {
+        if let Some(why) = self.sync_rejection(session, visit) {
             return Reply::new(visit.buffer, session.protocol).error(why);
         }
         if let Some(loss) = self.check_replica(session, visit.now, visit.out) {
@@ -115,7 +135,7 @@ impl Node {
             return Reply::new(visit.buffer, session.protocol)
                 .error(&replication::loss_error(loss));
         }
-        let who = self.serving.name(session);
+        let who = self.replica_links.name(session);
         visit.out.log(Level::Notice, format_args!("Replica {who} asks for synchronization"));
         let Some(next) = number::parse_i64(args[2]) else {
             visit.out.log(
@@ -128,12 +148,12 @@ impl Node {
         // PSYNC names the next byte it wants, counted from one.
         let next = next.checked_sub(1).and_then(|next| u64::try_from(next).ok());
         let asked = ReplicationId::parse(args[1]).zip(next);
-        let placed = self.become_source(session, visit);
+        let placed = self.attach_replica(session, visit);
         let place = asked.filter(|_| placed);
-        match self.serving.psync(session.conn, place, &self.stream, visit.now.mono) {
-            Verdict::Continue => {
+        match self.replica_links.psync(session.conn, place, &self.stream, visit.now.mono) {
+            PsyncDecision::Continue => {
                 let id = self.stream.identity().id;
-                let line = match self.serving.knows_new_names(session.conn) {
+                let line = match self.replica_links.supports_psync2(session.conn) {
                     true => format!("+CONTINUE {id}\r\n"),
                     false => String::from("+CONTINUE\r\n"),
                 };
@@ -143,61 +163,65 @@ impl Node {
                     format_args!("Partial resynchronization request from {who} accepted."),
                 );
             }
-            Verdict::Full if args[1] != b"?" => {
-                self.serving.refused_partial(&who, asked, &self.stream, visit.out);
+            PsyncDecision::Full if args[1] != b"?" => {
+                self.replica_links.refused_partial(&who, asked, &self.stream, visit.out);
             }
-            Verdict::Full => {}
+            PsyncDecision::Full => {}
         }
     }
 
     /// SYNC: a full sync for clients that predate PSYNC.
-    pub(super) fn sync(&mut self, session: &mut Session, visit: &mut Visit<'_>) {
-        if self.serving.is_attached(session.conn) {
+    pub(super) fn sync(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
+        if self.replica_links.is_attached(session.conn) {
             return;
         }
-        if let Some(why) = self.no_sync_now(session, visit) {
+        if let Some(why) = self.sync_rejection(session, visit) {
             return Reply::new(visit.buffer, session.protocol).error(why);
         }
-        let who = self.serving.name(session);
+        let who = self.replica_links.name(session);
         visit.out.log(Level::Notice, format_args!("Replica {who} asks for synchronization"));
-        self.become_source(session, visit);
-        self.serving.sync(session.conn, visit.now.mono);
+        self.attach_replica(session, visit);
+        self.replica_links.sync(session.conn, visit.now.mono);
     }
 
     /// Returns the error reply if this node cannot serve a sync now.
-    fn no_sync_now(&self, session: &Session, visit: &Visit<'_>) -> Option<&'static str> {
+    fn sync_rejection(
+        &self,
+        session: &Session,
+        visit: &RequestContext<'_>,
+    ) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
         if recovering || self.recovery.is_undecided() {
             return Some("LOADING this primary does not know yet whether its data is current");
         }
-        if self.handover.is_on() {
+        if self.failover.is_on() {
             return Some("NOMASTERLINK Can't SYNC while failing over");
         }
-        let linked = !self.following.is_on() || self.following.is_up();
+        let linked = !self.primary_link.is_replica() || self.primary_link.is_up();
         // A restarted primary copies back its lost writes while the link to it is down.
-        if !linked && !self.serving.has_returned(session.conn) {
+        if !linked && !self.replica_links.is_recovering_primary(session.conn) {
             return Some("NOMASTERLINK Can't SYNC while not connected with my master");
         }
         // Pending replies would be mistaken for part of the snapshot.
         if !visit.buffer.is_empty() || visit.out.queued(session.conn) > 0 {
             return Some("ERR SYNC and PSYNC are invalid with pending output");
         }
-        let endless = self.serving.wants_endless(session.conn);
+        let endless = self.replica_links.wants_filter_without_eof(session.conn);
         endless.then_some("ERR Filtered replica requires EOF capability")
     }
 
     /// Creates the backlog and marks the connection as a replica's. Returns whether the dataset
     /// already belonged to the replication ID.
-    fn become_source(&mut self, session: &mut Session, visit: &mut Visit<'_>) -> bool {
-        self.keep_stream();
+    fn attach_replica(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) -> bool {
+        self.ensure_backlog();
         session.modes.replica = true;
         session.set_gates();
         visit.out.set_first(session.conn, true);
-        if self.config.repl.gathered {
-            visit.out.act(Action::GatherOutput { conn: session.conn, on: true });
+        if self.config.repl.disable_nodelay {
+            visit.out.act(Action::SetNagle { conn: session.conn, on: true });
         }
         visit.out.hold_writes(true);
-        self.stream.take_place()
+        self.stream.mark_synced()
     }
 }
 
@@ -206,18 +230,18 @@ impl Node {
     /// ROLE.
     pub(super) fn role(&self, reply: &mut Reply<'_>) {
         let end = self.stream.end() as i64;
-        if let Some(link) = self.following.link() {
+        if let Some(link) = self.primary_link.link() {
             reply.array(5);
             reply.bulk(b"slave");
             reply.bulk(link.target().host.as_bytes());
             reply.integer(i64::from(link.target().port));
             reply.bulk(link.state_name().as_bytes());
-            return reply.integer(if self.stream.is_placed() { end } else { -1 });
+            return reply.integer(if self.stream.is_synced() { end } else { -1 });
         }
         reply.array(3);
         reply.bulk(b"master");
         reply.integer(end);
-        self.serving.list(&self.sessions, reply);
+        self.replica_links.reply_role(&self.sessions, reply);
     }
 
     /// Returns the replication section of INFO, as `name:value` lines.
@@ -227,22 +251,22 @@ impl Node {
             // Writing to a String cannot fail.
             let _ = write!(text, "{name}:{value}\r\n");
         };
-        match self.following.link() {
+        match self.primary_link.link() {
             None => line("role", &"master"),
             Some(link) => self.link_lines(link, now, &mut line),
         }
-        line("connected_slaves", &self.serving.replicas().iter().count());
-        if self.config.repl.good_least > 0 && self.config.repl.good_lag > 0 {
-            line("min_slaves_good_slaves", &self.serving.good());
+        line("connected_slaves", &self.replica_links.replicas().iter().count());
+        if self.config.repl.min_replicas > 0 && self.config.repl.max_lag > 0 {
+            line("min_slaves_good_slaves", &self.replica_links.good());
         }
-        let replicas = self.serving.lines(&self.sessions, now.mono);
+        let replicas = self.replica_links.info_lines(&self.sessions, now.mono);
         for replica in replicas.lines() {
             if let Some((name, value)) = replica.split_once(':') {
                 line(name, &value);
             }
         }
         self.recovery.info(&mut line);
-        line("master_failover_state", &self.handover.name());
+        line("master_failover_state", &self.failover.name());
         line("master_replid", &self.stream.identity().id);
         match self.stream.identity().previous {
             Some((id, upto)) => {
@@ -267,15 +291,15 @@ impl Node {
     }
     /// Writes the INFO fields about the link to the primary.
     fn link_lines(&self, link: &Link, now: Now, line: &mut dyn FnMut(&str, &dyn Display)) {
-        let up = link.is_following();
+        let up = link.is_streaming();
         line("role", &"slave");
         line("master_host", &wire::words::one_line(&link.target().host));
         line("master_port", &link.target().port);
         line("master_link_status", &if up { "up" } else { "down" });
-        let heard = now.mono.since(link.heard()).as_millis() / 1000;
+        let heard = now.mono.since(link.last_io()).as_millis() / 1000;
         line("master_last_io_seconds_ago", &if up { heard as i64 } else { -1 });
         line("master_sync_in_progress", &u8::from(link.is_syncing()));
-        let paused = self.following.paused() as u64;
+        let paused = self.primary_link.paused() as u64;
         line("slave_read_repl_offset", &(self.stream.end() + paused));
         line("slave_repl_offset", &self.stream.confirmed());
         if let Some(progress) = link.progress() {
@@ -292,10 +316,10 @@ impl Node {
             let seconds = now.mono.since(since).as_millis() / 1000;
             line("master_link_down_since_seconds", &seconds);
         }
-        if let Some(loss) = self.following.refused() {
+        if let Some(loss) = self.primary_link.refused() {
             line("master_refused", &loss.name());
             if self.clustering.is_none() {
-                line("master_refused_hint", &WAYS_OUT);
+                line("master_refused_hint", &REFUSAL_HINT);
             }
         }
         if self.stream.has_diverged() {

@@ -1,7 +1,7 @@
 //! Cluster directives, and the control plane's configuration that is derived from them.
 
 use super::kind::one;
-use super::{Config, Refusal};
+use super::{Config, ConfigError};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Cluster mode.
@@ -159,7 +159,7 @@ pub fn control(config: &Config) -> cluster::Config {
 }
 
 /// Validates a host name as Redis does.
-pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, Refusal> {
+pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let name = one(words)?;
     if name.len() >= 256 {
         return Err(String::from("Hostnames must be less than 256 characters"));
@@ -173,7 +173,7 @@ pub(super) fn hostname(_: &str, words: &[&str]) -> Result<String, Refusal> {
 }
 
 /// Validates `cluster-announce-human-nodename`.
-pub(super) fn human_name(_: &str, words: &[&str]) -> Result<String, Refusal> {
+pub(super) fn human_name(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     let name = one(words)?;
     match wire::bus::is_human_name(name) {
         true => Ok(name.into()),

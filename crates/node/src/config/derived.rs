@@ -1,14 +1,14 @@
 //! Values that are computed from the configuration.
 
-use super::{Config, Row};
+use super::{Config, Directive};
 use machine::Now;
-use store::access::Stamp;
-use store::evict::Order;
+use store::access::AccessClock;
+use store::evict::EvictionOrder;
 use store::rdb::{Options, Usage};
 use wire::number;
 
 /// A directive and its new value.
-pub(crate) type Change = (&'static Row, Vec<u8>);
+pub(crate) type Change = (&'static Directive, Vec<u8>);
 
 impl Config {
     /// A copy with these changes applied. They have been validated already.
@@ -49,8 +49,8 @@ impl Config {
 
     /// The LRU or LFU stamp for keys that are accessed now.
     #[inline]
-    pub(crate) fn stamp(&self, now: Now) -> Stamp {
-        Stamp::new(now.wall.millis(), self.memory.policy.order == Some(Order::Seldom))
+    pub(crate) fn stamp(&self, now: Now) -> AccessClock {
+        AccessClock::new(now.wall.millis(), self.memory.policy.order == Some(EvictionOrder::Lfu))
     }
 
     /// The options for a snapshot that starts now.
@@ -60,8 +60,8 @@ impl Config {
             compress: self.rdb.compression,
             checksum: self.rdb.checksum,
             usage: match self.memory.policy.order {
-                Some(Order::Idle) => Usage::Idle(stamp),
-                Some(Order::Seldom) => Usage::Frequency(stamp, self.memory.lfu_decay),
+                Some(EvictionOrder::Lru) => Usage::Idle(stamp),
+                Some(EvictionOrder::Lfu) => Usage::Frequency(stamp, self.memory.lfu_decay),
                 _ => Usage::Nothing,
             },
         }

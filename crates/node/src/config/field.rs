@@ -1,7 +1,7 @@
 //! Conversions between the typed fields of [`Config`](super::Config) and their text.
 
 use front::Allowed;
-use store::evict::Order;
+use store::evict::EvictionOrder;
 use wire::number;
 
 /// A typed value with a normalised byte form.
@@ -83,7 +83,7 @@ numbers!(u16, u32, u64, usize, i64);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Policy {
     /// The eviction order; `None` for `noeviction`.
-    pub order: Option<Order>,
+    pub order: Option<EvictionOrder>,
     /// Whether only keys with a TTL are evicted.
     pub volatile: bool,
 }
@@ -107,13 +107,13 @@ impl Policy {
     /// Its name.
     pub fn name(self) -> &'static str {
         match (self.volatile, self.order) {
-            (true, Some(Order::Idle)) => "volatile-lru",
-            (true, Some(Order::Seldom)) => "volatile-lfu",
-            (true, Some(Order::Random)) => "volatile-random",
-            (_, Some(Order::Soonest)) => "volatile-ttl",
-            (false, Some(Order::Idle)) => "allkeys-lru",
-            (false, Some(Order::Seldom)) => "allkeys-lfu",
-            (false, Some(Order::Random)) => "allkeys-random",
+            (true, Some(EvictionOrder::Lru)) => "volatile-lru",
+            (true, Some(EvictionOrder::Lfu)) => "volatile-lfu",
+            (true, Some(EvictionOrder::Random)) => "volatile-random",
+            (_, Some(EvictionOrder::Ttl)) => "volatile-ttl",
+            (false, Some(EvictionOrder::Lru)) => "allkeys-lru",
+            (false, Some(EvictionOrder::Lfu)) => "allkeys-lfu",
+            (false, Some(EvictionOrder::Random)) => "allkeys-random",
             (_, None) => "noeviction",
         }
     }
@@ -126,10 +126,10 @@ impl Text for Policy {
 
     fn take(&mut self, text: &str) {
         let order = match text.rsplit('-').next() {
-            Some("lru") => Some(Order::Idle),
-            Some("lfu") => Some(Order::Seldom),
-            Some("random") => Some(Order::Random),
-            Some("ttl") => Some(Order::Soonest),
+            Some("lru") => Some(EvictionOrder::Lru),
+            Some("lfu") => Some(EvictionOrder::Lfu),
+            Some("random") => Some(EvictionOrder::Random),
+            Some("ttl") => Some(EvictionOrder::Ttl),
             _ => None,
         };
         *self = Policy { order, volatile: text.starts_with("volatile") };
@@ -156,36 +156,36 @@ impl Text for Allowed {
 
 /// Bytes, or a percentage of `maxmemory`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Share {
+pub enum SizeOrPercent {
     /// A number of bytes.
     Bytes(u64),
     /// A percentage.
     Percent(u64),
 }
 
-impl Share {
+impl SizeOrPercent {
     /// The limit in bytes, where `of` is `maxmemory`; 0 means no limit.
     pub fn bytes(self, of: u64) -> u64 {
         match self {
-            Share::Bytes(bytes) => bytes,
-            Share::Percent(percent) => (u128::from(of) * u128::from(percent) / 100) as u64,
+            SizeOrPercent::Bytes(bytes) => bytes,
+            SizeOrPercent::Percent(percent) => (u128::from(of) * u128::from(percent) / 100) as u64,
         }
     }
 }
 
-impl Text for Share {
+impl Text for SizeOrPercent {
     fn show(&self) -> String {
         match self {
-            Share::Bytes(bytes) => bytes.to_string(),
-            Share::Percent(percent) => format!("{percent}%"),
+            SizeOrPercent::Bytes(bytes) => bytes.to_string(),
+            SizeOrPercent::Percent(percent) => format!("{percent}%"),
         }
     }
 
     fn take(&mut self, text: &str) {
         let value = |text: &str| number::parse_u64(text.as_bytes()).unwrap_or(0);
         *self = match text.strip_suffix('%') {
-            Some(percent) => Share::Percent(value(percent)),
-            None => Share::Bytes(value(text)),
+            Some(percent) => SizeOrPercent::Percent(value(percent)),
+            None => SizeOrPercent::Bytes(value(text)),
         };
     }
 }
@@ -254,9 +254,9 @@ mod tests {
 
     #[test]
     fn a_percentage_is_of_the_whole_there_is() {
-        assert_eq!(Share::Percent(5).bytes(2000), 100);
-        assert_eq!(Share::Percent(100).bytes(u64::MAX), u64::MAX);
-        assert_eq!(Share::Percent(5).bytes(0), 0);
-        assert_eq!(Share::Bytes(7).bytes(2000), 7);
+        assert_eq!(SizeOrPercent::Percent(5).bytes(2000), 100);
+        assert_eq!(SizeOrPercent::Percent(100).bytes(u64::MAX), u64::MAX);
+        assert_eq!(SizeOrPercent::Percent(5).bytes(0), 0);
+        assert_eq!(SizeOrPercent::Bytes(7).bytes(2000), 7);
     }
 }

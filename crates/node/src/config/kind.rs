@@ -1,6 +1,6 @@
 //! The value types of directives: validation and normalisation.
 
-use super::Refusal;
+use super::ConfigError;
 use wire::number;
 
 /// The type of a directive.
@@ -27,7 +27,7 @@ pub enum Kind {
     /// Any words.
     Words,
     /// A function that computes the new value from the current one and the arguments.
-    Special(fn(&str, &[&str]) -> Result<String, Refusal>),
+    Special(fn(&str, &[&str]) -> Result<String, ConfigError>),
 }
 
 impl Kind {
@@ -35,7 +35,7 @@ impl Kind {
     ///
     /// # Errors
     /// Redis's error message for an invalid value.
-    pub fn normal(self, current: &[u8], words: &[&[u8]]) -> Result<Vec<u8>, Refusal> {
+    pub fn normalize(self, current: &[u8], words: &[&[u8]]) -> Result<Vec<u8>, ConfigError> {
         if let Kind::Bytes = self {
             return one(words).map(<[u8]>::to_vec);
         }
@@ -44,7 +44,7 @@ impl Kind {
         self.normal_text(&String::from_utf8_lossy(current), &words).map(String::into_bytes)
     }
 
-    fn normal_text(self, current: &str, words: &[&str]) -> Result<String, Refusal> {
+    fn normal_text(self, current: &str, words: &[&str]) -> Result<String, ConfigError> {
         match self {
             Kind::Bool => boolean(words),
             Kind::Int(least, most) => integer(words, least, most),
@@ -99,18 +99,18 @@ impl Kind {
     }
 }
 
-pub(super) fn wrong_number() -> Refusal {
+pub(super) fn wrong_number() -> ConfigError {
     String::from("wrong number of arguments")
 }
 
-pub(super) fn one<'w, T: ?Sized>(words: &[&'w T]) -> Result<&'w T, Refusal> {
+pub(super) fn one<'w, T: ?Sized>(words: &[&'w T]) -> Result<&'w T, ConfigError> {
     match words {
         [word] => Ok(word),
         _ => Err(wrong_number()),
     }
 }
 
-fn boolean(words: &[&str]) -> Result<String, Refusal> {
+fn boolean(words: &[&str]) -> Result<String, ConfigError> {
     let word = one(words)?.to_ascii_lowercase();
     match word.as_str() {
         "yes" | "no" => Ok(word),
@@ -118,7 +118,7 @@ fn boolean(words: &[&str]) -> Result<String, Refusal> {
     }
 }
 
-fn integer(words: &[&str], least: i64, most: i64) -> Result<String, Refusal> {
+fn integer(words: &[&str], least: i64, most: i64) -> Result<String, ConfigError> {
     let value = number::parse_i64(one(words)?.as_bytes())
         .ok_or_else(|| String::from("argument couldn't be parsed into an integer"))?;
     if !(least..=most).contains(&value) {
@@ -127,7 +127,7 @@ fn integer(words: &[&str], least: i64, most: i64) -> Result<String, Refusal> {
     Ok(value.to_string())
 }
 
-fn octal(words: &[&str]) -> Result<String, Refusal> {
+fn octal(words: &[&str]) -> Result<String, ConfigError> {
     let value = u32::from_str_radix(one(words)?, 8)
         .map_err(|_| String::from("argument couldn't be parsed as an octal number"))?;
     if value > 0o777 {
@@ -136,7 +136,7 @@ fn octal(words: &[&str]) -> Result<String, Refusal> {
     Ok(format!("{value:o}"))
 }
 
-fn memory(words: &[&str], least: u64, most: u64) -> Result<String, Refusal> {
+fn memory(words: &[&str], least: u64, most: u64) -> Result<String, ConfigError> {
     let value =
         amount(one(words)?).ok_or_else(|| String::from("argument must be a memory value"))?;
     if !(least..=most).contains(&value) {
@@ -150,7 +150,7 @@ pub(super) fn amount(word: &str) -> Option<u64> {
     if word.is_empty() { Some(0) } else { number::parse_memory(word.as_bytes()) }
 }
 
-fn memory_or_percent(words: &[&str]) -> Result<String, Refusal> {
+fn memory_or_percent(words: &[&str]) -> Result<String, ConfigError> {
     let Some(percent) = one(words)?.strip_suffix('%') else {
         return memory(words, 0, i64::MAX as u64)
             .map_err(|_| String::from("argument must be a memory or percent value"));

@@ -1,6 +1,6 @@
 //! Generates docs/reference/configuration.md from the directive table and `descriptions.txt`.
 
-use super::{Access, GROUPS, Kind, Row, State, rows};
+use super::{Access, Directive, GROUPS, Kind, Support, rows};
 
 const INTRODUCTION: &str = include_str!("reference_introduction.txt");
 /// One line per supported directive: `name | unit or syntax | description`.
@@ -15,7 +15,7 @@ const HOLDFAST_ONLY: [&str; 4] = [
 
 /// The configuration reference, in Markdown.
 pub fn reference_page() -> String {
-    let is_own = |row: &&Row| HOLDFAST_ONLY.contains(&row.name);
+    let is_own = |row: &&Directive| HOLDFAST_ONLY.contains(&row.name);
     let mut page = String::from(INTRODUCTION);
     page += &supported_table("Holdfast's own directives", rows().filter(is_own));
     for (heading, group) in GROUPS {
@@ -23,11 +23,11 @@ pub fn reference_page() -> String {
     }
     page += "\n## Unsupported directives\n\n| Directive | Default | Support |\n|---|---|---|\n";
     for row in rows() {
-        let support = match row.state {
-            State::Obeyed(_) => continue,
-            State::Ignored => String::from("ignored"),
-            State::Moot(why) => format!("not applicable: {why}"),
-            State::Refused(why) => format!("rejected: {why}"),
+        let support = match row.support {
+            Support::Supported(_) => continue,
+            Support::Ignored => String::from("ignored"),
+            Support::NotApplicable(why) => format!("not applicable: {why}"),
+            Support::Rejected(why) => format!("rejected: {why}"),
         };
         page += &format!("| {} | {} | {support} |\n", names(row), default_value(row));
     }
@@ -35,7 +35,7 @@ pub fn reference_page() -> String {
 }
 
 /// A section for the supported directives among `rows`; empty if there are none.
-fn supported_table<'r>(heading: &str, rows: impl Iterator<Item = &'r Row>) -> String {
+fn supported_table<'r>(heading: &str, rows: impl Iterator<Item = &'r Directive>) -> String {
     let lines: String = rows.filter_map(supported_line).collect();
     if lines.is_empty() {
         return lines;
@@ -46,7 +46,7 @@ fn supported_table<'r>(heading: &str, rows: impl Iterator<Item = &'r Row>) -> St
     )
 }
 
-fn supported_line(row: &Row) -> Option<String> {
+fn supported_line(row: &Directive) -> Option<String> {
     let (unit, description) = describe(row.name)?;
     let value = match (row.kind, unit) {
         (kind, "") => kind.name(),
@@ -68,12 +68,12 @@ fn describe(name: &str) -> Option<(&'static str, &'static str)> {
     line.split_once('|').map(|(unit, description)| (unit.trim(), description.trim()))
 }
 
-fn names(row: &Row) -> String {
+fn names(row: &Directive) -> String {
     let alias = row.alias.map(|alias| format!(", `{alias}`")).unwrap_or_default();
     format!("`{}`{alias}", row.name)
 }
 
-fn default_value(row: &Row) -> String {
+fn default_value(row: &Directive) -> String {
     if row.default.is_empty() { String::from("empty") } else { format!("`{}`", row.default) }
 }
 
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn exactly_the_supported_directives_are_described() {
-        let is_supported = |row: &&Row| matches!(row.state, State::Obeyed(_));
+        let is_supported = |row: &&Directive| matches!(row.support, Support::Supported(_));
         for row in rows() {
             assert_eq!(describe(row.name).is_some(), is_supported(&row), "{}", row.name);
         }

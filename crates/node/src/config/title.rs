@@ -10,13 +10,13 @@ pub fn title(config: &Config) -> String {
         0 if !process.unixsocket.is_empty() => process.unixsocket.clone(),
         port => format!("{first}:{port}"),
     };
-    let (program, mode) = match (process.face.sentinel, config.cluster.enabled) {
+    let (program, mode) = match (process.system.sentinel, config.cluster.enabled) {
         (true, _) => ("redis-sentinel", "[sentinel]"),
         (false, true) => ("redis-server", "[cluster]"),
         (false, false) => ("redis-server", ""),
     };
     let title = process
-        .face
+        .system
         .title
         .replace("{title}", program)
         .replace("{listen-addr}", &address)

@@ -1,17 +1,17 @@
 //! The MEMORY DOCTOR report.
 
-use super::Figures;
+use super::MemoryStats;
 use std::fmt::Write;
 
 /// Below this usage no diagnosis is made.
-const LITTLE: u64 = 5 << 20;
+const MIN_USED: u64 = 5 << 20;
 /// Differences below this are noise.
 const NOISE: i64 = 10 << 20;
 
-impl Figures {
+impl MemoryStats {
     /// Returns the MEMORY DOCTOR report. Scripts match the beginnings of its sentences.
     pub(crate) fn diagnosis(&self) -> String {
-        if self.used < LITTLE {
+        if self.used < MIN_USED {
             return String::from(
                 "Hi Sam, this instance is empty or is using very little memory: there is nothing \
                  to be found in it yet. Come back when it holds more data.\n",
@@ -34,7 +34,7 @@ impl Figures {
     }
 
     fn issues(&self) -> Vec<String> {
-        let [inside, kept, beside, whole] = self.gaps();
+        let [inside, kept, beside, whole] = self.overheads();
         let peak = self.peak as f64 / self.used as f64;
         let each = |(bytes, count): (u64, u64)| bytes.checked_div(count).unwrap_or(0);
         let found = [

@@ -2,11 +2,11 @@
 
 use super::record::Record;
 use machine::{Level, Out};
-use replication::{Identity, Introduction, ReplicationId, Target};
+use replication::{Handshake, ReplicationId, ReplicationIds, Target};
 use restart::{Relation, Retained};
 
 /// A replica's first handshake after the restart.
-struct Answer {
+struct ReplicaReport {
     replica: Target,
     /// Its replication ID and offset, if it may supply data.
     data: Option<(ReplicationId, u64)>,
@@ -17,16 +17,20 @@ struct Answer {
 /// The state of one recovery: this node's retained writes and the replicas' reports.
 pub(super) struct Attempt {
     /// The replication IDs of the previous process, if they were recorded.
-    history: Option<Identity>,
+    history: Option<ReplicationIds>,
     /// How much this node has of that history.
     pub(super) retained: Retained,
-    answers: Vec<Answer>,
+    answers: Vec<ReplicaReport>,
     /// The replication ID of this process. What replicas have under it came from this node.
     own: ReplicationId,
 }
 
 impl Attempt {
-    pub(super) fn new(history: Option<Identity>, retained: Retained, own: ReplicationId) -> Self {
+    pub(super) fn new(
+        history: Option<ReplicationIds>,
+        retained: Retained,
+        own: ReplicationId,
+    ) -> Self {
         Attempt { history, retained, answers: Vec::new(), own }
     }
 
@@ -36,19 +40,19 @@ impl Attempt {
     }
 
     /// A replica's replication ID and offset, if it may supply data.
-    pub(super) fn usable_data(&self, says: &Introduction) -> Option<(ReplicationId, u64)> {
+    pub(super) fn usable_data(&self, says: &Handshake) -> Option<(ReplicationId, u64)> {
         // Older versions report no relation.
         let relation = says.claim.map_or(Relation::New, |claim| claim.holding.relation);
-        says.place.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
+        says.data_offset.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
             restart::is_source(relation, self.history.map(|history| history.shares(*id, *offset)))
         })
     }
 
     /// Notes a handshake. It replaces an earlier one: the replica may have restarted since.
-    pub(super) fn answer(&mut self, replica: Target, says: &Introduction, out: &mut Out) {
+    pub(super) fn answer(&mut self, replica: Target, says: &Handshake, out: &mut Out) {
         let data = self.usable_data(says);
         let earlier = self.answers.iter().position(|answer| answer.replica == replica);
-        let earlier: Option<Answer> =
+        let earlier: Option<ReplicaReport> =
             earlier.map(|at| self.answers.remove(at)).filter(|it| it.data == data);
         if let (None, Some((id, offset))) = (&earlier, data) {
             let Target { host, port } = &replica;
@@ -57,7 +61,7 @@ impl Attempt {
                 format_args!("Replica {host}:{port} is at offset {offset} of replication ID {id}"),
             );
         }
-        self.answers.push(earlier.unwrap_or(Answer { replica, data, failed: false }));
+        self.answers.push(earlier.unwrap_or(ReplicaReport { replica, data, failed: false }));
     }
 
     /// How many replicas have answered.
@@ -73,7 +77,7 @@ impl Attempt {
     }
 
     /// The answers of replicas that are ahead of this node, with their IDs and offsets.
-    fn ahead(&self) -> impl Iterator<Item = (&Answer, ReplicationId, u64)> {
+    fn ahead(&self) -> impl Iterator<Item = (&ReplicaReport, ReplicationId, u64)> {
         let all = self.answers.iter().filter_map(|it| it.data.map(|(id, offset)| (it, id, offset)));
         all.filter(|(.., offset)| self.retained.is_behind(*offset))
     }
@@ -104,7 +108,7 @@ impl Attempt {
     pub(super) fn record_gaps(&self, record: &mut Record) {
         let mut ids: Vec<ReplicationId> = Vec::new();
         match self.history {
-            Some(Identity { id, previous, .. }) => {
+            Some(ReplicationIds { id, previous, .. }) => {
                 let previous = previous.filter(|(_, upto)| self.retained.is_behind(*upto));
                 ids.extend(previous.map(|(id, _)| id).into_iter().chain([id]));
             }

@@ -4,7 +4,7 @@
 //! docs/reference/files.md describes the format. Readers ignore lines that they do not know, so
 //! older versions still find `history`, `previous` and `replicas`.
 
-use replication::{Identity, ReplicationId, Target};
+use replication::{ReplicationId, ReplicationIds, Target};
 use restart::Retained;
 use std::fmt;
 use std::str::FromStr;
@@ -54,7 +54,7 @@ pub(super) struct FileVersion {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Record {
     /// The node's replication IDs; none if the file was unreadable.
-    pub(super) history: Option<Identity>,
+    pub(super) history: Option<ReplicationIds>,
     /// A primary's Holdfast replicas, connected or not.
     pub(super) replicas: Vec<Target>,
     /// Their number. The first format has no addresses.
@@ -115,7 +115,7 @@ impl Record {
         let id = |at: usize| ReplicationId::parse(words.get(at)?.as_bytes());
         let target = || Some(Target { host: (*words.get(1)?).into(), port: number(words, 2)? });
         match words.first().copied().unwrap_or_default() {
-            "history" => self.history = Some(Identity::new(id(1)?)),
+            "history" => self.history = Some(ReplicationIds::new(id(1)?)),
             "previous" => *previous = Some((id(1)?, number(words, 2)?)),
             "replicas" => self.replica_count = number(words, 1)?,
             "replica" => self.replicas.push(target()?),

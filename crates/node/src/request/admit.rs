@@ -1,8 +1,8 @@
 //! The slow path of admission, which finds the error for a rejected command. The fast path is one
 //! AND in `execute`.
 
-use super::Visit;
-use crate::clustering::Refusal;
+use super::RequestContext;
+use crate::clustering::RouteError;
 use crate::node::Node;
 use front::{Session, gate};
 use script::Flags;
@@ -10,23 +10,23 @@ use wire::command::{Command, CommandId};
 
 /// Why a request is rejected.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Refused {
+pub(crate) enum CommandRejection {
     /// An ordinary error.
-    Because(String),
+    Error(String),
     /// A cluster redirect, or the cluster cannot serve the keys.
-    Elsewhere(String),
+    Redirect(String),
 }
 
-impl From<Refusal> for Refused {
-    fn from(refusal: Refusal) -> Self {
-        Refused::Elsewhere(refusal.to_string())
+impl From<RouteError> for CommandRejection {
+    fn from(refusal: RouteError) -> Self {
+        CommandRejection::Redirect(refusal.to_string())
     }
 }
 
-impl Refused {
+impl CommandRejection {
     /// Returns the error reply.
     pub(crate) fn text(&self) -> &str {
-        let (Refused::Because(text) | Refused::Elsewhere(text)) = self;
+        let (CommandRejection::Error(text) | CommandRejection::Redirect(text)) = self;
         text
     }
 }
@@ -37,9 +37,9 @@ pub(crate) fn refusal(
     session: &Session,
     closed: u32,
     demands: u32,
-    reasons: Reasons,
+    reasons: GateReasons,
 ) -> Option<&'static str> {
-    let shut = demands & (session.closed | closed);
+    let shut = demands & (session.closed_gates | closed);
     GATES
         .iter()
         .find(|(bit, applies, _)| shut & bit != 0 && applies(reasons))
@@ -48,13 +48,13 @@ pub(crate) fn refusal(
 
 /// The states behind admission checks that have more than one possible cause.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reasons {
+pub(crate) struct GateReasons {
     /// The append-only file cannot be written.
-    pub(crate) unwritten: bool,
+    pub(crate) aof_failed: bool,
     /// The last save failed.
     pub(crate) misconf: bool,
     /// Fewer than `min-replicas-to-write` good replicas are connected.
-    pub(crate) lonely: bool,
+    pub(crate) too_few_replicas: bool,
     /// This node is a read-only replica.
     pub(crate) readonly: bool,
     /// This replica could not apply a command of its primary.
@@ -91,22 +91,22 @@ impl Node {
 
     /// Evicts if needed, and returns `demands` with the memory check set only if memory is
     /// exhausted.
-    pub(super) fn weigh_memory(
+    pub(super) fn check_memory(
         &mut self,
         id: CommandId,
         demands: u32,
         session: &Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) -> u32 {
         use CommandId::{Discard, Exec, Quit, Reset};
         // Queueing uses memory, whatever the command.
         let queued = session.transaction.queue.is_some()
             && !matches!(id, Discard | Exec | Quit | Reset)
             && session.is_authenticated();
-        if self.closed & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
+        if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
             return demands;
         }
-        if self.has_room(visit.now, visit.out) {
+        if self.ensure_memory(visit.now, visit.out) {
             demands & !gate::MEMORY
         } else {
             demands | gate::MEMORY
@@ -114,20 +114,21 @@ impl Node {
     }
 
     /// Returns the current causes of closed gates.
-    pub(crate) fn reasons(&self) -> Reasons {
-        Reasons {
-            unwritten: self.files.aof().broken().is_some(),
+    pub(crate) fn reasons(&self) -> GateReasons {
+        GateReasons {
+            aof_failed: self.files.aof().write_error().is_some(),
             misconf: self.files.is_misconfigured(&self.config),
-            lonely: !self.following.is_on() && self.serving.lacks_replicas(&self.config.repl),
+            too_few_replicas: !self.primary_link.is_replica()
+                && self.replica_links.lacks_replicas(&self.config.repl),
             diverged: self.stream.has_diverged(),
-            readonly: self.following.is_on()
+            readonly: self.primary_link.is_replica()
                 && self.config.replica_read_only
                 && !self.pause.hides_role(),
         }
     }
 }
 
-type Gate = (u32, fn(Reasons) -> bool, &'static str);
+type Gate = (u32, fn(GateReasons) -> bool, &'static str);
 
 /// The error while the dataset is loading.
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
@@ -139,7 +140,7 @@ const MISCONF: &str = "MISCONF Redis is configured to save RDB snapshots, but it
     error.";
 
 /// The prefix of the error for a failed AOF write. The cause is appended.
-pub(crate) const UNWRITTEN: &str = "MISCONF Errors writing to the AOF file: ";
+pub(crate) const AOF_WRITE_ERROR: &str = "MISCONF Errors writing to the AOF file: ";
 
 /// Gates and their errors, in the order in which Redis checks them after
 /// [`Admission::check`](front::Admission::check).
@@ -147,11 +148,15 @@ const GATES: [Gate; 14] = [
     (gate::SINGLE, |_| true, "ERR Command not allowed inside a transaction"),
     (gate::MEMORY, |_| true, "OOM command not allowed when used memory > 'maxmemory'."),
     (gate::WRITE, |reasons| reasons.misconf, MISCONF),
-    (gate::WRITE, |reasons| reasons.unwritten, UNWRITTEN),
+    (gate::WRITE, |reasons| reasons.aof_failed, AOF_WRITE_ERROR),
     // Health checks and Sentinels only send PING.
-    (gate::SOUND, |reasons| reasons.unwritten && !reasons.misconf, UNWRITTEN),
-    (gate::SOUND, |_| true, MISCONF),
-    (gate::WRITE, |reasons| reasons.lonely, "NOREPLICAS Not enough good replicas to write."),
+    (gate::HEALTHY, |reasons| reasons.aof_failed && !reasons.misconf, AOF_WRITE_ERROR),
+    (gate::HEALTHY, |_| true, MISCONF),
+    (
+        gate::WRITE,
+        |reasons| reasons.too_few_replicas,
+        "NOREPLICAS Not enough good replicas to write.",
+    ),
     (
         gate::WRITE,
         |reasons| reasons.readonly,

@@ -1,9 +1,9 @@
 //! Blocking commands (BLPOP, XREAD BLOCK and others): blocks clients and serves them when keys are
 //! ready.
 
-use super::{Call, Visit};
+use super::{Call, RequestContext};
+use crate::blocked::{BlockedClient, DbKey, DelayedRequest};
 use crate::node::Node;
-use crate::waiting::{Held, Name, Waiter};
 use front::{Awaited, Requests, Session};
 use machine::{ConnId, Now, Out, Span};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ impl Node {
         session: &mut Session,
         call: &Call<'_>,
         start: usize,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) -> bool {
         let Some(block) = self.data.block.take() else { return false };
         if session.transaction.running.is_some() {
@@ -30,7 +30,7 @@ impl Node {
         block.with_request(args, |later| {
             requests.push(row, later, if later == args { call.request.bodies } else { &[] });
         });
-        let mut keys = BTreeMap::<Name, Vec<_>>::new();
+        let mut keys = BTreeMap::<DbKey, Vec<_>>::new();
         for (key, want) in args.get(block.keys).unwrap_or_default().iter().zip(block.wants) {
             keys.entry((Box::from(*key), session.db)).or_default().push(want);
         }
@@ -41,15 +41,15 @@ impl Node {
         let mut nothing = Vec::new();
         Reply::new(&mut nothing, session.protocol).null_array();
         session.waiting.begin_with(Awaited::Elements, args);
-        let waiter = Waiter { requests, keys, nothing, deadline };
+        let waiter = BlockedClient { requests, keys, timeout_reply: nothing, deadline };
         self.blocking.add(session.conn, waiter);
-        self.derive_listening();
+        self.update_key_event_filter();
         true
     }
 
     /// Serves clients blocked on keys that were written, unless a transaction or script is running.
     #[inline]
-    pub(super) fn serve_ready(&mut self, session: &Session, visit: &mut Visit<'_>) {
+    pub(super) fn serve_ready(&mut self, session: &Session, visit: &mut RequestContext<'_>) {
         if self.blocking.is_ready()
             && session.transaction.running.is_none()
             && self.scripting.paused().is_none()
@@ -82,11 +82,11 @@ impl Node {
     /// expired.
     fn next_served(
         &mut self,
-        name @ (key, db): &Name,
+        name @ (key, db): &DbKey,
         waiting: &mut impl Iterator<Item = ConnId>,
         now: Now,
-    ) -> Option<Held> {
-        let (place, hash) = (self.data.place(*db, key), self.data.keyspace.hash(key));
+    ) -> Option<DelayedRequest> {
+        let (place, hash) = (self.data.db_slot(*db, key), self.data.keyspace.hash(key));
         let when = (now, self.config.stamp(now));
         let mut data = self.data.at(place, when, &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());

@@ -1,22 +1,22 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
-use super::admit::{self, Refused, UNWRITTEN};
-use crate::clients::shown;
-use crate::clustering::Here;
+use super::admit::{self, AOF_WRITE_ERROR, CommandRejection};
+use crate::clients::redacted_args;
+use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
-use front::{Awaited, Login, Replies, Session, Spoken, admission, gate};
+use front::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use machine::{Level, Now, Out};
-use store::access::Stamp;
+use store::access::AccessClock;
 use store::command::{Context, Data, Handler, Request};
-use store::effects::Taken;
-use store::keyspace::Place;
+use store::effects::EffectsSummary;
+use store::keyspace::DbSlot;
 use wire::command::{self, Command, CommandId};
 use wire::reply::Reply;
 
 /// The node's precomputed dispatch data for a command.
 #[derive(Clone, Copy)]
-pub(crate) struct Spec {
+pub(crate) struct CommandDispatch {
     /// The admission checks that it must pass.
     pub(crate) demands: u32,
     /// Its handler, if it works on data.
@@ -26,10 +26,10 @@ pub(crate) struct Spec {
 }
 
 /// The specs of all commands, at the index of their ids.
-pub(crate) fn specs() -> Vec<Spec> {
+pub(crate) fn specs() -> Vec<CommandDispatch> {
     command::all()
         .iter()
-        .map(|row| Spec {
+        .map(|row| CommandDispatch {
             demands: gate::demands(row),
             handler: store::command::handler(row.id),
             brief: row.flags.has(command::flag::FAST) || row.complexity.starts_with("O(1)"),
@@ -38,7 +38,7 @@ pub(crate) fn specs() -> Vec<Spec> {
 }
 
 /// The context shared by consecutive requests of one connection.
-pub(crate) struct Visit<'t> {
+pub(crate) struct RequestContext<'t> {
     pub(crate) now: Now,
     pub(crate) out: &'t mut Out,
     /// Where replies go.
@@ -46,7 +46,7 @@ pub(crate) struct Visit<'t> {
     /// The tick counter at the end of the last command.
     pub(crate) ticks: u64,
     /// The LRU or LFU stamp for accessed keys.
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: AccessClock,
     /// The tick counter when `now` was read.
     pub(crate) read_at: u64,
 }
@@ -69,7 +69,7 @@ impl Node {
         &mut self,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let row = match self.resolve(session, call, visit) {
             Ok(row) => row,
@@ -78,9 +78,9 @@ impl Node {
         };
         session.last = Some(row.id);
         // `resolve` has already checked memory.
-        let closed = (session.closed | self.closed) & !gate::MEMORY;
+        let closed = (session.closed_gates | self.active_gates) & !gate::MEMORY;
         if closed & self.specs[row.id as usize].demands != 0 {
-            return self.detour(row, session, call, visit);
+            return self.execute_slow_path(row, session, call, visit);
         }
         self.run(row, session, call, visit);
     }
@@ -92,24 +92,24 @@ impl Node {
         row: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let start = visit.buffer.len();
         match self.specs[row.id as usize].handler {
             Some(handler) => {
-                let place = Place::new(session.db, call.slot);
+                let place = DbSlot::new(session.db, call.slot);
                 self.apply(handler, session, place, &call.request, visit);
             }
-            None => self.other(row.id, session, call.request.args, visit),
+            None => self.run_non_data_command(row.id, session, call.request.args, visit),
         }
         if self.data.effects.changes() != 0 {
             let taken = self.commit_taking(session.db, call.request.args, call.raw);
-            session.written.position = Some(self.stream.end());
+            session.written.offset = Some(self.stream.end());
             if self.files.aof().is_on() && !self.stream.is_muted() {
                 let key = row.one_key.then_some(call.request.hash);
-                session.written.batch = self.files.aof_mut().wrote(key);
+                session.written.batch = self.files.aof_mut().record_write(key);
             }
-            if self.following.is_on() {
+            if self.primary_link.is_replica() {
                 self.wrote_locally(row, session.db, taken, call.request.args);
             }
             if self.files.aof().is_backed_up() {
@@ -126,10 +126,10 @@ impl Node {
                 }
             }
         } else {
-            if !self.data.effects.happenings().is_empty() {
-                self.tell_happenings();
+            if !self.data.effects.key_events().is_empty() {
+                self.dispatch_key_events();
             }
-            if self.files.aof().guards_reads() && self.specs[row.id as usize].handler.is_some() {
+            if self.files.aof().reads_may_wait() && self.specs[row.id as usize].handler.is_some() {
                 self.guard_read(row, session, call, start, visit);
             }
         }
@@ -146,8 +146,14 @@ impl Node {
 
     /// Handles a client's write to a writable replica.
     #[cold]
-    fn wrote_locally(&mut self, row: &'static Command, db: u32, taken: Taken, args: &[&[u8]]) {
-        self.data.own_keys.remember(row, db, args, &self.data.keyspace);
+    fn wrote_locally(
+        &mut self,
+        row: &'static Command,
+        db: u32,
+        taken: EffectsSummary,
+        args: &[&[u8]],
+    ) {
+        self.data.local_keys.remember(row, db, args, &self.data.keyspace);
         if !self.stream.is_muted() {
             self.log_local_write(db, taken, args);
         }
@@ -159,49 +165,58 @@ impl Node {
         &mut self,
         session: &Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
-    ) -> Result<&'static Command, Refused> {
+        visit: &mut RequestContext<'_>,
+    ) -> Result<&'static Command, CommandRejection> {
         let args = call.request.args;
-        let row = admission::resolve(call.row, args, |row| row.built).map_err(Refused::Because)?;
+        let row = admission::resolve(call.row, args, |row| row.implemented)
+            .map_err(CommandRejection::Error)?;
         let mut demands = self.specs[row.id as usize].demands;
-        let mut shut = self.stages.admit && (session.closed | self.closed) & demands != 0;
+        let mut shut =
+            self.stages.admit && (session.closed_gates | self.active_gates) & demands != 0;
         if shut {
             demands |= admit::demands_of_queue(row.id, session);
             if session.transaction.queue.is_some() {
                 demands |= self.demands_in_queue(row, args);
             }
-            demands = self.weigh_memory(row.id, demands, session, visit);
-            shut = (session.closed | self.closed) & demands != 0;
+            demands = self.check_memory(row.id, demands, session, visit);
+            shut = (session.closed_gates | self.active_gates) & demands != 0;
         }
         if shut {
             // Cluster routing precedes the remaining checks, so that a replica answers a write with
             // MOVED rather than READONLY.
             let first = gate::PROTECTED | gate::AUTH | gate::SINGLE | gate::LOADED;
             let first = if self.clustering.is_some() { first } else { !0 };
-            self.pass(row, session, demands & first)?;
+            self.check_gates(row, session, demands & first)?;
         }
         if let Some(clustering) = &self.clustering
             && demands & gate::KEYS != 0
         {
             if row.id == CommandId::Exec {
-                clustering.route_queue(session, &self.here(visit.now))?;
-            } else if !clustering.is_plain(row, call.slot, visit.now) && !self.blocking.is_serving()
+                clustering.route_transaction(session, &self.routing_context(visit.now))?;
+            } else if !clustering.is_fast_path(row, call.slot, visit.now)
+                && !self.blocking.is_serving()
             {
-                clustering.route(row, args, call.slot, session, &self.here(visit.now))?;
+                clustering.route(
+                    row,
+                    args,
+                    call.slot,
+                    session,
+                    &self.routing_context(visit.now),
+                )?;
             }
         }
         if shut {
-            self.pass(row, session, demands)?;
+            self.check_gates(row, session, demands)?;
         }
         Ok(row)
     }
 
     /// Returns the local state that cluster routing needs in addition to the topology.
-    pub(super) fn here(&self, now: Now) -> Here<'_> {
-        Here {
+    pub(super) fn routing_context(&self, now: Now) -> RouteContext<'_> {
+        RouteContext {
             keyspace: &self.data.keyspace,
             config: &self.config.cluster,
-            handover: self.pause.is_handover(),
+            handover: self.pause.is_failover(),
             scripting: &self.scripting,
             migrations: &self.migrations,
             now,
@@ -210,20 +225,21 @@ impl Node {
 
     /// Runs the admission checks in `demands`, and returns the first error.
     #[cold]
-    pub(super) fn pass(
+    pub(super) fn check_gates(
         &self,
         row: &Command,
         session: &Session,
         demands: u32,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), CommandRejection> {
         let denied = self.config.admission.check(demands, session).err();
-        match denied.or_else(|| admit::refusal(session, self.closed, demands, self.reasons())) {
-            Some(gate::SUBSCRIBED) => Err(Refused::Because(gate::subscribed(row))),
-            Some(UNWRITTEN) => {
-                let why = self.files.aof().broken().unwrap_or_default();
-                Err(Refused::Because(format!("{UNWRITTEN}{why}")))
+        match denied.or_else(|| admit::refusal(session, self.active_gates, demands, self.reasons()))
+        {
+            Some(gate::SUBSCRIBED) => Err(CommandRejection::Error(gate::subscribed(row))),
+            Some(AOF_WRITE_ERROR) => {
+                let why = self.files.aof().write_error().unwrap_or_default();
+                Err(CommandRejection::Error(format!("{AOF_WRITE_ERROR}{why}")))
             }
-            Some(error) => Err(Refused::Because(error.into())),
+            Some(error) => Err(CommandRejection::Error(error.into())),
             None => Ok(()),
         }
     }
@@ -234,23 +250,23 @@ impl Node {
         &mut self,
         session: &mut Session,
         call: &Call<'_>,
-        refused: &Refused,
-        visit: &mut Visit<'_>,
+        refused: &CommandRejection,
+        visit: &mut RequestContext<'_>,
     ) {
-        arm(session);
-        let row = meant(call);
+        arm_reply_skip(session);
+        let row = counted_command(call);
         let start = visit.buffer.len();
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let error = refused.text();
         if row.is_some_and(|row| row.id == CommandId::Exec) {
             self.end_transaction(session);
             match refused {
-                Refused::Because(_) => {
+                CommandRejection::Error(_) => {
                     let why = error.strip_prefix("ERR ").unwrap_or(error);
                     let text = format!("EXECABORT Transaction discarded because of: {why}");
                     reply.error(&text);
                 }
-                Refused::Elsewhere(_) => reply.error(error),
+                CommandRejection::Redirect(_) => reply.error(error),
             }
         } else {
             session.transaction.abort();
@@ -272,27 +288,27 @@ impl Node {
 
     /// The slow path for an admitted request: pauses, MULTI queueing, MONITOR and client modes.
     #[cold]
-    fn detour(
+    fn execute_slow_path(
         &mut self,
         row: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         if let Some(why) = self.busy(row) {
-            return self.refuse(session, call, &Refused::Because(why.into()), visit);
+            return self.refuse(session, call, &CommandRejection::Error(why.into()), visit);
         }
         if !self.scripting.is_slow() && self.hold_back(row, session, call) {
             return;
         }
-        arm(session);
+        arm_reply_skip(session);
         let start = visit.buffer.len();
         let replica = session.modes.replica;
         let demands = self.specs[row.id as usize].demands;
-        if session.closed & demands & gate::QUEUED != 0 {
+        if session.closed_gates & demands & gate::QUEUED != 0 {
             self.enqueue(row, session, call, visit);
         } else {
-            self.observe(row, session, call, visit);
+            self.run_observed(row, session, call, visit);
         }
         end_asking(Some(row.id), session);
         end_caching(row, session);
@@ -305,12 +321,12 @@ impl Node {
     }
 
     /// Runs a request with support for MONITOR, CLIENT TRACKING and CLIENT NO-TOUCH.
-    pub(crate) fn observe(
+    pub(crate) fn run_observed(
         &mut self,
         row: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let start = visit.buffer.len();
         let reads = row.flags.has(command::flag::READONLY) && row.id != CommandId::Touch;
@@ -324,17 +340,17 @@ impl Node {
             }
         }
         if session.modes.replies == Replies::None && !is_subscription(row.id) {
-            self.take_back(start, visit);
+            self.discard_reply(start, visit);
         }
         // Of a script, the keys that its commands read are tracked, not those that it declares.
         let calls = matches!(row.id, CommandId::EvalRo | CommandId::EvalshaRo | CommandId::FcallRo);
-        if session.hearing.tracked.is_some() && row.flags.has(command::flag::READONLY) && !calls {
+        if session.push.tracked.is_some() && row.flags.has(command::flag::READONLY) && !calls {
             self.remember_read(row, session, call.request.args);
         }
         // Monitors already saw a blocked request when it first arrived.
         if !shown {
             let request = (&*session, call.request.args);
-            self.monitors.show(row, request, visit.now.wall, visit.buffer, visit.out);
+            self.monitors.feed(row, request, visit.now.wall, visit.buffer, visit.out);
         }
     }
 
@@ -350,14 +366,19 @@ impl Node {
     }
 
     /// Discards the reply if CLIENT REPLY suppresses it.
-    pub(super) fn mute(&mut self, session: &mut Session, start: usize, visit: &mut Visit<'_>) {
+    pub(super) fn mute(
+        &mut self,
+        session: &mut Session,
+        start: usize,
+        visit: &mut RequestContext<'_>,
+    ) {
         match session.modes.replies {
             Replies::All | Replies::SkipNext => {}
-            Replies::None => self.take_back(start, visit),
+            Replies::None => self.discard_reply(start, visit),
             // The reply to skip is still pending.
             Replies::Skip if session.waiting.is_on() && visit.buffer.len() == start => {}
             Replies::Skip => {
-                self.take_back(start, visit);
+                self.discard_reply(start, visit);
                 session.modes.replies = Replies::All;
                 session.set_gates();
             }
@@ -373,20 +394,23 @@ impl Node {
         session: &mut Session,
         call: &Call<'_>,
         start: usize,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let (batch, aof) = (self.batch_read(row, &call.request), self.files.aof());
-        match aof.broken().filter(|_| batch > aof.safe() && self.data.block.is_none()) {
+        match aof
+            .write_error()
+            .filter(|_| batch > aof.released_batch() && self.data.block.is_none())
+        {
             Some(why) => {
-                let error = format!("{UNWRITTEN}{why}");
-                self.take_back(start, visit);
+                let error = format!("{AOF_WRITE_ERROR}{why}");
+                self.discard_reply(start, visit);
                 Reply::new(visit.buffer, session.protocol).error(&error);
             }
             None => session.written.batch = session.written.batch.max(batch),
         }
     }
 
-    fn take_back(&mut self, start: usize, visit: &mut Visit<'_>) {
+    fn discard_reply(&mut self, start: usize, visit: &mut RequestContext<'_>) {
         visit.buffer.truncate(start);
         self.data.splices.retain(|splice| splice.at <= start);
     }
@@ -398,7 +422,7 @@ impl Node {
         session: &mut Session,
         row: Option<&Command>,
         start: usize,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let Some(reply) = visit.buffer.get(start..).filter(|reply| !reply.is_empty()) else {
             return;
@@ -420,7 +444,7 @@ impl Node {
             Level::Warning,
             format_args!("Replica generated a reply to command '{name}', disconnecting it: {who}"),
         );
-        self.take_back(start, visit);
+        self.discard_reply(start, visit);
         session.closing = true;
         visit.out.close(session.conn);
     }
@@ -431,15 +455,15 @@ impl Node {
         &mut self,
         handler: Handler,
         session: &Session,
-        place: Place,
+        place: DbSlot,
         request: &Request<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let now = visit.now.wall.millis();
         let mut context = Context {
             data: Data {
                 keyspace: &mut self.data.keyspace,
-                place,
+                db_slot: place,
                 now,
                 access: visit.stamp,
                 expired: self.data.expired,
@@ -456,43 +480,43 @@ impl Node {
 
     /// Runs a connection or server command.
     #[cold]
-    fn other(
+    fn run_non_data_command(
         &mut self,
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         if matches!(id, CommandId::Publish | CommandId::Spublish) {
             return self.publish(id, args, session, visit);
         }
-        if self.subscriptions.has_post() && session.transaction.running.is_none() {
+        if self.subscriptions.has_pending() && session.transaction.running.is_none() {
             // Deliver earlier messages first, before this command can change the protocol or
             // subscriptions.
             self.send_messages(Some((session, visit.buffer)), visit.out);
         }
         let spoke = session.protocol;
-        let login = Login {
+        let login = ServerContext {
             admission: &self.config.admission,
             databases: self.config.databases,
             mode: self.mode(),
-            role: if self.following.is_on() { "replica" } else { "master" },
+            role: if self.primary_link.is_replica() { "replica" } else { "master" },
             version: crate::REDIS_VERSION,
         };
         let mut reply = Reply::new(visit.buffer, session.protocol);
-        let spoken = front::speak(id, args, session, login, &mut reply);
-        if spoken == Spoken::Foreign {
-            self.serve(id, session, args, visit);
-            self.derive_gates();
+        let spoken = front::connection_command(id, args, session, login, &mut reply);
+        if spoken == Handled::No {
+            self.run_server_command(id, session, args, visit);
+            self.update_gates();
         } else if id == CommandId::Reset && !session.modes.replica {
             self.end_transaction(session);
             self.monitors.forget(session.conn);
             self.subscriptions.forget(session);
             self.tracking.end(session);
-            self.derive_gates();
+            self.update_gates();
         }
         if session.protocol != spoke {
-            self.subscriptions.respeak(session);
+            self.subscriptions.update_protocol(session);
         }
     }
 
@@ -504,7 +528,7 @@ impl Node {
         session: &Session,
         args: &[&[u8]],
         start: usize,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         if !self.stages.statistics {
             return;
@@ -513,16 +537,16 @@ impl Node {
         let spent = now.wrapping_sub(visit.ticks);
         visit.ticks = now;
         self.statistics.processed += 1;
-        self.statistics.ran(row.id, spent);
+        self.statistics.record_call(row.id, spent);
         if visit.buffer.get(start) == Some(&b'-') {
-            if self.scripting.take_told() {
+            if self.scripting.take_error_counted() {
                 self.statistics.failed_again(row.id);
             } else {
                 self.statistics.failed(row.id, &visit.buffer[start..]);
             }
         }
         if spent >= self.statistics.thresholds.notable {
-            self.note(row, session, args, spent, visit.now);
+            self.record_slow_command(row, session, args, spent, visit.now);
         }
         if now.wrapping_sub(visit.read_at) >= self.statistics.thresholds.millisecond {
             self.advance_clock(now, session, visit);
@@ -532,7 +556,12 @@ impl Node {
     /// Advances the cached time after slow commands, or keys would expire too late and new timeouts
     /// too early. As in Redis, time is frozen within a transaction or script.
     #[cold]
-    pub(super) fn advance_clock(&self, ticks: u64, session: &Session, visit: &mut Visit<'_>) {
+    pub(super) fn advance_clock(
+        &self,
+        ticks: u64,
+        session: &Session,
+        visit: &mut RequestContext<'_>,
+    ) {
         if session.transaction.running.is_none() && self.stages.clock {
             let micros = self.statistics.micros(ticks.wrapping_sub(visit.read_at)) as u64;
             visit.now.mono = visit.now.mono + machine::Span::micros(micros);
@@ -542,34 +571,41 @@ impl Node {
     }
 
     #[cold]
-    fn note(&mut self, row: &Command, session: &Session, args: &[&[u8]], spent: u64, now: Now) {
+    fn record_slow_command(
+        &mut self,
+        row: &Command,
+        session: &Session,
+        args: &[&[u8]],
+        spent: u64,
+        now: Now,
+    ) {
         let fast = row.flags.has(command::flag::FAST);
         let event = if fast { "fast-command" } else { "command" };
-        self.statistics.watch(event, spent, &self.config.slow, now.wall.secs());
+        self.statistics.record_latency(event, spent, &self.config.latency, now.wall.secs());
         if spent < self.slowlog.threshold || row.flags.has(command::flag::SKIP_SLOWLOG) {
             return;
         }
         let micros = self.statistics.micros(spent) as u64;
         let who = (session.remote(), session.label.name.clone());
-        let most = self.config.slow.log_len;
-        let args: Vec<&[u8]> = shown(row.id, args).collect();
+        let most = self.config.latency.log_len;
+        let args: Vec<&[u8]> = redacted_args(row.id, args).collect();
         self.slowlog.add(&args, now.wall.secs(), micros, who, most);
     }
 }
 
 /// Returns the command or subcommand that a rejected request is counted for, if it exists.
-fn meant(call: &Call<'_>) -> Option<&'static Command> {
-    let row = call.row.filter(|row| row.built)?;
+fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
+    let row = call.row.filter(|row| row.implemented)?;
     match call.request.args.get(1) {
         Some(word) if !row.subcommands.is_empty() => {
-            command::lookup_sub(row, word).filter(|row| row.built)
+            command::lookup_sub(row, word).filter(|row| row.implemented)
         }
         _ => Some(row),
     }
 }
 
 /// After CLIENT REPLY SKIP, marks the current reply as the one to skip.
-fn arm(session: &mut Session) {
+fn arm_reply_skip(session: &mut Session) {
     if session.modes.replies == Replies::SkipNext {
         session.modes.replies = Replies::Skip;
     }
@@ -587,7 +623,7 @@ fn end_asking(id: Option<CommandId>, session: &mut Session) {
 /// CLIENT CACHING holds for one command, or for one transaction.
 fn end_caching(row: &Command, session: &mut Session) {
     let goes_on = row.parent == Some(CommandId::Client) || session.transaction.queue.is_some();
-    if let Some(tracked) = session.hearing.tracked.as_mut().filter(|_| !goes_on) {
+    if let Some(tracked) = session.push.tracked.as_mut().filter(|_| !goes_on) {
         tracked.caching = false;
     }
 }

@@ -4,11 +4,13 @@
 //! yields; until it ends nothing else touches the data, as during CLIENT PAUSE. After
 //! `busy-reply-threshold`, other clients get BUSY errors instead of waiting.
 
-use super::caller::Caller;
-use super::{Call, Visit, admit};
+use super::script_host::ScriptHost;
+use super::{Call, RequestContext, admit};
+use crate::blocked::hold;
 use crate::node::Node;
-use crate::scripting::{Callee, Name, Own, Rest, Rules, Run};
-use crate::waiting::hold;
+use crate::scripting::{
+    Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState, ScriptSha,
+};
 use front::{Awaited, Requests, Session, gate};
 use machine::{Level, Now, Out};
 use script::{Flags, Outcome, digest};
@@ -33,10 +35,10 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let shown = (&*session, args);
-        self.monitors.tell(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
+        self.monitors.feed_always(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
         let by_name = matches!(id, CommandId::Evalsha | CommandId::EvalshaRo);
         let read_only = matches!(id, CommandId::EvalRo | CommandId::EvalshaRo);
         let prepared = self.prepare(args, by_name, read_only, session, visit);
@@ -59,14 +61,14 @@ impl Node {
         by_name: bool,
         read_only: bool,
         session: &Session,
-        visit: &mut Visit<'_>,
-    ) -> Result<(Callee, usize, Rules), String> {
+        visit: &mut RequestContext<'_>,
+    ) -> Result<(Callee, usize, ScriptRules), String> {
         let name = if by_name {
-            Name::try_from(args[1]).map(|name| name.to_ascii_lowercase()).unwrap_or_default()
+            ScriptSha::try_from(args[1]).map(|name| name.to_ascii_lowercase()).unwrap_or_default()
         } else {
             digest(args[1]).into_bytes()
         };
-        let Ok(name) = Name::try_from(name) else {
+        let Ok(name) = ScriptSha::try_from(name) else {
             return Err(String::from("NOSCRIPT No matching script. Please use EVAL."));
         };
         let keys = match number::parse_i64(args[2]) {
@@ -91,9 +93,10 @@ impl Node {
         flags: Flags,
         read_only: bool,
         session: &Session,
-        visit: &mut Visit<'_>,
-    ) -> Result<Rules, String> {
-        let short = self.closed & gate::MEMORY != 0 && !self.has_room(visit.now, visit.out);
+        visit: &mut RequestContext<'_>,
+    ) -> Result<ScriptRules, String> {
+        let short =
+            self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(visit.now, visit.out);
         let mut demands = admit::demands_of_script(flags);
         if !flags.declared {
             demands |= gate::FRESH;
@@ -101,10 +104,10 @@ impl Node {
         if !short {
             demands &= !gate::MEMORY;
         }
-        let passed = self.pass(command::get(CommandId::Eval), session, demands);
+        let passed = self.check_gates(command::get(CommandId::Eval), session, demands);
         passed.map_err(|refused| refused.text().to_owned())?;
         if !flags.declared {
-            return Ok(Rules { read_only, short, one_slot: false });
+            return Ok(ScriptRules { read_only, oom: short, one_slot: false });
         }
         if flags.no_cluster && self.clustering.is_some() {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
@@ -112,9 +115,9 @@ impl Node {
         if read_only && !flags.no_writes {
             return Err("ERR Can not execute a script with write flag using *_ro command.".into());
         }
-        Ok(Rules {
+        Ok(ScriptRules {
             read_only: read_only || flags.no_writes,
-            short: short && !flags.allow_oom,
+            oom: short && !flags.allow_oom,
             one_slot: !flags.allow_cross_slot,
         })
     }
@@ -125,9 +128,9 @@ impl Node {
         row: &'static Command,
         callee: Callee,
         (keys, args): (usize, &[&[u8]]),
-        rules: Rules,
+        rules: ScriptRules,
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let Some(mut engine) = self.scripting.take_engine(callee.function) else {
             return Reply::new(visit.buffer, session.protocol)
@@ -135,16 +138,16 @@ impl Node {
         };
         let within = session.transaction.running.is_some();
         let (keys, values) = args[3..].split_at(keys);
-        let mut run = Run {
+        let mut run = ScriptRun {
             conn: session.conn,
             callee,
             rules,
             slot: keys.first().filter(|_| rules.one_slot).map(|key| self.data.slot(key)),
             wrote: false,
-            within,
+            in_transaction: within,
             began: visit.now,
             ticks: visit.ticks,
-            own: Own::of(session),
+            own: ScriptSessionState::of(session),
             request: Requests::default(),
             orphan: None,
             rest: None,
@@ -158,11 +161,11 @@ impl Node {
         let called = run.callee.clone();
         let call = script::Call { name: &called.name, keys, args: values };
         let when = (visit.now, visit.stamp);
-        let mut caller = Caller::new(self, session, &mut run, (visit.out, when));
+        let mut caller = ScriptHost::new(self, session, &mut run, (visit.out, when));
         let outcome = engine.start(&called.script, call, &mut caller, &mut reply);
         run.own.swap(session);
         self.scripting.put_back(engine);
-        self.scripting.set_told(outcome == Outcome::Failed);
+        self.scripting.set_error_counted(outcome == Outcome::Failed);
         if outcome == Outcome::Paused {
             run.request.push(row, args, &[]);
             session.waiting.begin_with(Awaited::Script, args);
@@ -177,14 +180,14 @@ impl Node {
     }
 
     /// Propagates the effects of a finished script.
-    fn end_script(&mut self, run: &Run, session: &mut Session) {
+    fn end_script(&mut self, run: &ScriptRun, session: &mut Session) {
         self.stream.set_muted(false);
-        if !run.within {
+        if !run.in_transaction {
             session.transaction.running = None;
             self.stream.end_transaction();
         }
         if run.wrote {
-            session.written.position = Some(self.stream.end());
+            session.written.offset = Some(self.stream.end());
             if let Some(clustering) = &mut self.clustering {
                 clustering.note_writer(session.conn);
             }
@@ -202,25 +205,25 @@ impl Node {
             self.scripting.put_back(engine);
             return false;
         };
-        let acting = std::mem::replace(&mut self.acting, session.id);
+        let acting = std::mem::replace(&mut self.current_client, session.id);
         let mut buffer = if gone { Vec::new() } else { out.take_reply(run.conn) };
         let before = buffer.len();
         let mut reply = Reply::new(&mut buffer, session.protocol);
         run.own.swap(&mut session);
         let (name, stamp) = (run.callee.name.clone(), self.config.stamp(now));
-        let mut caller = Caller::new(self, &mut session, &mut run, (out, (now, stamp)));
-        let outcome = engine.go_on(&name, &mut caller, &mut reply);
+        let mut caller = ScriptHost::new(self, &mut session, &mut run, (out, (now, stamp)));
+        let outcome = engine.resume(&name, &mut caller, &mut reply);
         run.own.swap(&mut session);
         self.scripting.put_back(engine);
-        self.acting = acting;
-        self.scripting.set_told(outcome == Outcome::Failed);
+        self.current_client = acting;
+        self.scripting.set_error_counted(outcome == Outcome::Failed);
         if outcome == Outcome::Paused {
             out.more_work(SHARE);
             if !gone {
                 // Earlier replies may still be unsent.
                 out.put_reply(run.conn, buffer, before);
             }
-            self.keep_on(run, session, gone);
+            self.suspend_script(run, session, gone);
             self.check_slow(now, out);
             return true;
         }
@@ -231,14 +234,15 @@ impl Node {
         self.scripting.set_slow(false);
         session.waiting.end(Awaited::Script);
         let (ticks, read_at) = (run.ticks, out.ticks());
-        let mut visit = Visit { now, out, buffer: &mut buffer, ticks, stamp, read_at };
+        let mut visit = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at };
         self.measure(row, &session, &args, before, &mut visit);
         if let Some(rest) = run.rest.take() {
-            self.resume_transaction(Rest { orphaned: gone, ..rest }, &mut session, &mut visit);
+            let rest = PendingTransaction { orphaned: gone, ..rest };
+            self.resume_transaction(rest, &mut session, &mut visit);
         }
         if self.stream.end() != position && self.files.aof().is_on() {
             // The AOF batches of the iterations in which it wrote did not contain its effects.
-            session.written.batch = self.files.aof_mut().wrote(None);
+            session.written.batch = self.files.aof_mut().record_write(None);
         }
         self.mute(&mut session, before, &mut visit);
         if gone {
@@ -247,7 +251,7 @@ impl Node {
             if !session.waiting.is_on() {
                 out.act(machine::Action::ResumeReads { conn: run.conn });
             }
-            self.hand_over(session, buffer, before, out);
+            self.finish_requests(session, buffer, before, out);
         }
         if self.scripting.paused().is_some() {
             return true;
@@ -257,7 +261,12 @@ impl Node {
     }
 
     /// Continues the transaction in which a script had yielded.
-    fn resume_transaction(&mut self, rest: Rest, session: &mut Session, visit: &mut Visit<'_>) {
+    fn resume_transaction(
+        &mut self,
+        rest: PendingTransaction,
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
         self.exec_rest(rest, session, visit);
         if !session.waiting.is_for(Awaited::Script) {
             // An error among the replies does not count as a failure of EXEC.
@@ -281,19 +290,19 @@ impl Node {
         if self.blocking.is_ready() {
             self.serve_waiters(now, out);
         }
-        if self.following.may_switch() {
+        if self.primary_link.may_switch() {
             self.switch_data(now, out);
         }
-        for letter in self.scripting.take_letters() {
-            self.mail(Box::new(letter), now, out);
+        for letter in self.scripting.take_deferred_messages() {
+            self.on_control_message(Box::new(letter), now, out);
         }
-        if let Some(signal) = self.ending.take_signal() {
-            self.obey(signal, now, out);
+        if let Some(signal) = self.shutdown.take_signal() {
+            self.shut_down_on_signal(signal, now, out);
         }
     }
 
     /// Stores a script that has yielded again.
-    fn keep_on(&mut self, mut run: Box<Run>, session: Box<Session>, gone: bool) {
+    fn suspend_script(&mut self, mut run: Box<ScriptRun>, session: Box<Session>, gone: bool) {
         if gone {
             run.orphan = Some(session);
         } else {
@@ -313,7 +322,7 @@ impl Node {
                 "Slow script detected: still in execution after {} milliseconds. You can try \
                  killing the script using the {} command. Script name is: {}.",
                 now.mono.since(run.began.mono).0 / 1_000_000,
-                run.callee.killer(),
+                run.callee.kill_command(),
                 run.callee.name
             ),
         );
@@ -326,11 +335,11 @@ impl Node {
     /// Returns the BUSY error if a slow script keeps this command from running.
     pub(super) fn busy(&self, row: &Command) -> Option<&'static str> {
         let refused = self.scripting.is_slow() && !row.flags.has(flag::ALLOW_BUSY);
-        refused.then(|| self.busy_running())
+        refused.then(|| self.busy_error())
     }
 
     /// Returns the BUSY error for the running script or function.
-    pub(crate) fn busy_running(&self) -> &'static str {
+    pub(crate) fn busy_error(&self) -> &'static str {
         BUSY[usize::from(self.scripting.paused().is_some_and(|run| run.callee.function))]
     }
 
@@ -343,7 +352,7 @@ impl Node {
                  You can either wait the script termination or kill the server in a hard way using \
                  the SHUTDOWN NOSAVE command.",
             ),
-            Some(run) if run.callee.function != function => reply.error(self.busy_running()),
+            Some(run) if run.callee.function != function => reply.error(self.busy_error()),
             Some(_) => {
                 self.scripting.kill();
                 reply.ok();
@@ -357,13 +366,13 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         match id {
             CommandId::ScriptLoad => {
                 let name = digest(args[2]);
-                let Ok(known) = Name::try_from(name.as_bytes()) else { return };
+                let Ok(known) = ScriptSha::try_from(name.as_bytes()) else { return };
                 match self.scripting.find(&known, Some(args[2]), crate::REDIS_VERSION) {
                     Ok(_) => {
                         self.scripting.keep(&known);
@@ -375,7 +384,7 @@ impl Node {
             CommandId::ScriptExists => {
                 reply.array(args.len() - 2);
                 for name in &args[2..] {
-                    reply.integer(i64::from(self.scripting.knows(name)));
+                    reply.integer(i64::from(self.scripting.has_script(name)));
                 }
             }
             CommandId::ScriptFlush => match &args[2..] {
@@ -405,13 +414,13 @@ impl Node {
         row: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         // Set aside the large values that belong to the enclosing reply.
         let outer = std::mem::take(&mut self.data.splices);
         let start = visit.buffer.len();
         self.data.counters.in_script = true;
-        self.observe(row, session, call, visit);
+        self.run_observed(row, session, call, visit);
         self.data.counters.in_script = false;
         for splice in std::mem::replace(&mut self.data.splices, outer).into_iter().rev() {
             let at = splice.at.max(start);
@@ -423,15 +432,15 @@ impl Node {
     /// Looks up a script's request. Also returns whether it uses a `rename-command` name.
     pub(super) fn look_up<'a>(&self, db: u32, args: &'a [&'a [u8]]) -> Option<(Call<'a>, bool)> {
         let ahead = self.look_ahead(db, args);
-        let row = ahead.row.filter(|row| row.built)?;
+        let row = ahead.row.filter(|row| row.implemented)?;
         let row = match args.get(1) {
             Some(word) if !row.subcommands.is_empty() => {
-                command::lookup_sub(row, word).filter(|row| row.built)?
+                command::lookup_sub(row, word).filter(|row| row.implemented)?
             }
             _ => row,
         };
         let request = Request { args, hash: ahead.hash, bodies: &[] };
-        let call = Call { row: Some(row), request, slot: ahead.place.slot(), raw: &[] };
+        let call = Call { row: Some(row), request, slot: ahead.db_slot.slot(), raw: &[] };
         Some((call, self.config.admission.renames.is_new(args[0])))
     }
 }

@@ -3,14 +3,14 @@
 //! Requests are admitted when they are queued and again, all together, at EXEC. Their effects enter
 //! the replication stream as one unit, so replicas and the AOF see all of a transaction or none.
 
-use super::ahead::Ahead;
-use super::{Call, Visit};
+use super::prefetch::Lookahead;
+use super::{Call, RequestContext};
 use crate::clustering::is_change;
 use crate::command::is_subscription;
 use crate::data::is_live;
 use crate::node::Node;
-use crate::scripting::Rest;
-use front::{Awaited, Queue, Session, Watching};
+use crate::scripting::PendingTransaction;
+use front::{Awaited, Queue, Session, WatchedKey};
 use machine::{Level, Now};
 use store::command::Request;
 use wire::command::{Command, CommandId};
@@ -23,7 +23,7 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(visit.buffer, session.protocol);
         let queueing = session.transaction.queue.is_some();
@@ -60,7 +60,7 @@ impl Node {
         row: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let Some(queue) = &mut session.transaction.queue else { return };
         Reply::new(visit.buffer, session.protocol).simple("QUEUED");
@@ -85,7 +85,7 @@ impl Node {
         }
     }
 
-    fn exec(&mut self, session: &mut Session, visit: &mut Visit<'_>) {
+    fn exec(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
         let changed = self.has_changed(session, visit.now);
         let Some(queue) = self.end_transaction(session) else {
             return Reply::new(visit.buffer, session.protocol).error("ERR EXEC without MULTI");
@@ -103,41 +103,41 @@ impl Node {
         }
         reply.array(count);
         self.stream.begin_transaction();
-        let rest = Rest { queue, next: 0, began: visit.ticks, orphaned: false };
+        let rest = PendingTransaction { queue, next: 0, began: visit.ticks, orphaned: false };
         self.exec_rest(rest, session, visit);
     }
 
     /// Runs the rest of a transaction. If a script in it yields, this continues after the script.
     pub(super) fn exec_rest(
         &mut self,
-        mut rest: Rest,
+        mut rest: PendingTransaction,
         session: &mut Session,
-        visit: &mut Visit<'_>,
+        visit: &mut RequestContext<'_>,
     ) {
         let (queue, count) = (&rest.queue, rest.queue.requests.len());
         session.transaction.running = Some(count);
         // WAIT and WAITAOF inside a transaction refer to earlier writes, because nothing propagates
         // before its end.
-        let (written, mut wrote) = (session.written.position, false);
+        let (written, mut wrote) = (session.written.offset, false);
         for index in rest.next..count {
             let (row, args, bodies) = queue.requests.get(index);
             if rest.orphaned && (is_subscription(row.id) || row.id == CommandId::ClientTracking) {
                 // The client is gone, and another one may have its connection ID.
                 continue;
             }
-            let Ahead { hash, place, .. } = self.look_ahead_as(row, session.db, &args);
+            let Lookahead { hash, db_slot: place, .. } = self.look_ahead_as(row, session.db, &args);
             let request = Request { args: &args, hash, bodies };
             let call = Call { row: Some(row), request, slot: place.slot(), raw: &[] };
-            self.observe(row, session, &call, visit);
+            self.run_observed(row, session, &call, visit);
             if session.waiting.is_for(Awaited::Script) {
                 rest.next = index + 1;
                 return self.scripting.keep_rest(rest);
             }
-            wrote |= std::mem::replace(&mut session.written.position, written) != written;
+            wrote |= std::mem::replace(&mut session.written.offset, written) != written;
         }
         session.transaction.running = None;
         if self.stream.end_transaction() || wrote {
-            session.written.position = Some(self.stream.end());
+            session.written.offset = Some(self.stream.end());
         }
         // EXEC's duration includes all its commands.
         visit.ticks = rest.began;
@@ -159,7 +159,7 @@ impl Node {
         }
         let touched = self.data.keyspace.watch(db, key);
         let live = is_live(&self.data.keyspace, db, key, now);
-        watched.push(Watching { db, key: key.into(), touched, live });
+        watched.push(WatchedKey { db, key: key.into(), touched, live });
     }
 
     fn unwatch(&mut self, session: &mut Session) {

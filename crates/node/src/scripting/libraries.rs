@@ -1,10 +1,10 @@
 //! Compiled function libraries.
 //!
 //! Their source code is part of the dataset and comes from clients, files and the primary. It is
-//! compiled lazily: call [`Libraries::follow`] before any other method.
+//! compiled lazily: call [`Libraries::sync`] before any other method.
 
 use machine::{Level, Out};
-use script::{Engine, Flags, Function, Script, title};
+use script::{Engine, Flags, Function, Script, library_header};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::functions::Functions;
@@ -26,8 +26,8 @@ pub(crate) struct Libraries {
 pub(crate) struct FunctionSizes {
     pub(crate) libraries: usize,
     pub(crate) functions: usize,
-    pub(crate) machine: usize,
-    pub(crate) texts: usize,
+    pub(crate) vm: usize,
+    pub(crate) source: usize,
 }
 
 /// Libraries being loaded together, by name.
@@ -50,7 +50,7 @@ pub(crate) struct Callable {
 
 /// The FUNCTION RESTORE policy for existing libraries.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Policy {
+pub(crate) enum RestorePolicy {
     /// Delete them all.
     Flush,
     /// Keep them; a name collision is an error.
@@ -61,7 +61,7 @@ pub(crate) enum Policy {
 
 impl Libraries {
     /// Compiles new and changed libraries, and drops deleted ones.
-    pub(crate) fn follow(&mut self, texts: &Functions, out: &mut Out) {
+    pub(crate) fn sync(&mut self, texts: &Functions, out: &mut Out) {
         let runs = self.engine.is_none() && !self.ready.is_empty();
         if self.seen.is(texts) || runs {
             return;
@@ -83,7 +83,7 @@ impl Libraries {
                 continue;
             }
             let mut batch = Batch::new();
-            let made = self.make(text, &mut batch, out);
+            let made = self.compile(text, &mut batch, out);
             if let Err(why) = made.and_then(|_| self.check(&batch)) {
                 out.log(
                     Level::Warning,
@@ -105,12 +105,12 @@ impl Libraries {
     pub(crate) fn load(
         &mut self,
         text: &[u8],
-        policy: Policy,
+        policy: RestorePolicy,
         texts: &mut Functions,
         out: &mut Out,
     ) -> Result<String, String> {
-        let name = title(text)?.name;
-        if policy == Policy::Append && texts.has(name.as_bytes()) {
+        let name = library_header(text)?.name;
+        if policy == RestorePolicy::Append && texts.has(name.as_bytes()) {
             return Err(format!("Library '{name}' already exists"));
         }
         self.restore(&[text], policy, texts, out)?;
@@ -121,27 +121,28 @@ impl Libraries {
     pub(crate) fn restore(
         &mut self,
         coming: &[&[u8]],
-        policy: Policy,
+        policy: RestorePolicy,
         texts: &mut Functions,
         out: &mut Out,
     ) -> Result<(), String> {
         let mut batch = Batch::new();
-        let made = coming.iter().try_for_each(|text| self.make(&Arc::from(*text), &mut batch, out));
+        let made =
+            coming.iter().try_for_each(|text| self.compile(&Arc::from(*text), &mut batch, out));
         let fits = made.and_then(|()| match policy {
-            Policy::Flush => Ok(()),
-            Policy::Append => match batch.keys().find(|name| texts.has(name)) {
+            RestorePolicy::Flush => Ok(()),
+            RestorePolicy::Append => match batch.keys().find(|name| texts.has(name)) {
                 Some(name) => {
                     Err(format!("Library {} already exists", String::from_utf8_lossy(name)))
                 }
                 None => self.check(&batch),
             },
-            Policy::Replace => self.check(&batch),
+            RestorePolicy::Replace => self.check(&batch),
         });
         if fits.is_err() {
             self.discard(batch.into_values());
             return fits;
         }
-        if policy == Policy::Flush {
+        if policy == RestorePolicy::Flush {
             texts.clear();
             self.names.clear();
             let all = std::mem::take(&mut self.ready);
@@ -157,8 +158,13 @@ impl Libraries {
     }
 
     /// Compiles a library into `batch`.
-    fn make(&mut self, text: &Arc<[u8]>, batch: &mut Batch, out: &mut Out) -> Result<(), String> {
-        let title = title(text)?;
+    fn compile(
+        &mut self,
+        text: &Arc<[u8]>,
+        batch: &mut Batch,
+        out: &mut Out,
+    ) -> Result<(), String> {
+        let title = library_header(text)?;
         let name = title.name.into_bytes();
         if batch.contains_key(&name) {
             return Err(format!("Library '{}' already exists", String::from_utf8_lossy(&name)));
@@ -241,8 +247,8 @@ impl Libraries {
         FunctionSizes {
             libraries: self.ready.len(),
             functions: self.names.len(),
-            machine: self.engine.as_ref().map_or(0, |engine| engine.memory()),
-            texts: self.ready.values().map(|library| library.text.len()).sum(),
+            vm: self.engine.as_ref().map_or(0, |engine| engine.memory()),
+            source: self.ready.values().map(|library| library.text.len()).sum(),
         }
     }
 
@@ -279,7 +285,7 @@ mod tests {
         texts.put(b"#!lua name=odd\nthis is no program");
         texts.put(&library("shop", &["sell"]));
         texts.put(&library("twin", &["Sell", "buy"]));
-        libraries.follow(&texts, &mut out);
+        libraries.sync(&texts, &mut out);
         let mut actions = Vec::new();
         out.take_actions(&mut actions);
         let lines = actions.iter().filter(|action| matches!(action, Action::Log { .. }));
@@ -288,7 +294,7 @@ mod tests {
         assert_eq!((texts.len(), libraries.sizes().libraries), (3, 3));
         // It is ready as soon as it can be.
         texts.remove(b"shop");
-        libraries.follow(&texts, &mut out);
+        libraries.sync(&texts, &mut out);
         assert_eq!(callable(&libraries, &["sell", "buy"]), "sell buy");
     }
 
@@ -297,7 +303,7 @@ mod tests {
         let (mut libraries, mut texts, mut out) =
             (Libraries::default(), Functions::default(), out());
         let (a, b) = (library("a", &["f", "g"]), library("b", &["h"]));
-        libraries.restore(&[&a, &b], Policy::Append, &mut texts, &mut out).unwrap();
+        libraries.restore(&[&a, &b], RestorePolicy::Append, &mut texts, &mut out).unwrap();
         let mut refused = |coming: &[&[u8]], policy| {
             let before = texts.clone();
             let why = libraries.restore(coming, policy, &mut texts, &mut out).unwrap_err();
@@ -306,12 +312,12 @@ mod tests {
             why
         };
         let new = library("new", &["new"]);
-        assert_eq!(refused(&[&new, &a], Policy::Append), "Library a already exists");
+        assert_eq!(refused(&[&new, &a], RestorePolicy::Append), "Library a already exists");
         let taken = library("b", &["new", "F"]);
-        assert_eq!(refused(&[&taken], Policy::Replace), "Function F already exists");
-        assert_eq!(refused(&[&new, &new], Policy::Flush), "Library 'new' already exists");
-        assert_eq!(refused(&[&new, b"x"], Policy::Flush), "Missing library metadata");
-        libraries.restore(&[&taken], Policy::Flush, &mut texts, &mut out).unwrap();
+        assert_eq!(refused(&[&taken], RestorePolicy::Replace), "Function F already exists");
+        assert_eq!(refused(&[&new, &new], RestorePolicy::Flush), "Library 'new' already exists");
+        assert_eq!(refused(&[&new, b"x"], RestorePolicy::Flush), "Missing library metadata");
+        libraries.restore(&[&taken], RestorePolicy::Flush, &mut texts, &mut out).unwrap();
         assert_eq!(callable(&libraries, &["f", "g", "h", "new"]), "f new");
         assert_eq!(texts.len(), 1);
     }

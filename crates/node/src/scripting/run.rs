@@ -7,11 +7,11 @@ use wire::reply::Protocol;
 
 /// What a script may do.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct Rules {
+pub(crate) struct ScriptRules {
     /// It must not write.
     pub(crate) read_only: bool,
     /// `maxmemory` was exceeded when it began, and it lacks the `allow-oom` flag.
-    pub(crate) short: bool,
+    pub(crate) oom: bool,
     /// All its keys have to be in one slot.
     pub(crate) one_slot: bool,
 }
@@ -28,37 +28,37 @@ pub(crate) struct Callee {
 
 impl Callee {
     /// The command that ends it.
-    pub(crate) fn killer(&self) -> &'static str {
+    pub(crate) fn kill_command(&self) -> &'static str {
         if self.function { "FUNCTION KILL" } else { "SCRIPT KILL" }
     }
 }
 
 /// One call of a script.
-pub(crate) struct Run {
+pub(crate) struct ScriptRun {
     pub(crate) conn: ConnId,
     pub(crate) callee: Callee,
-    pub(crate) rules: Rules,
+    pub(crate) rules: ScriptRules,
     /// The slot of the keys that it has used.
     pub(crate) slot: Option<u16>,
     /// It has run a write command, so it can no longer be killed.
     pub(crate) wrote: bool,
     /// It is a part of a transaction that goes on after it.
-    pub(crate) within: bool,
+    pub(crate) in_transaction: bool,
     /// When it began. Its commands all see this time.
     pub(crate) began: Now,
     /// The stopwatch reading when it began.
     pub(crate) ticks: u64,
-    pub(crate) own: Own,
+    pub(crate) own: ScriptSessionState,
     /// The request that called it; kept when it pauses.
     pub(crate) request: Requests,
     /// Its session, if the client has disconnected. The script still runs to completion.
     pub(crate) orphan: Option<Box<Session>>,
     /// What of the transaction is still to run.
-    pub(crate) rest: Option<Rest>,
+    pub(crate) rest: Option<PendingTransaction>,
 }
 
 /// The rest of a transaction.
-pub(crate) struct Rest {
+pub(crate) struct PendingTransaction {
     pub(crate) queue: Box<Queue>,
     /// The index of its next request.
     pub(crate) next: usize,
@@ -71,16 +71,16 @@ pub(crate) struct Rest {
 /// The session settings that differ between a script and its client, which share a session. This
 /// holds the set that is currently inactive.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Own {
+pub(crate) struct ScriptSessionState {
     pub(crate) db: u32,
     pub(crate) protocol: Protocol,
     pub(crate) replies: Replies,
 }
 
-impl Own {
+impl ScriptSessionState {
     /// Returns a script's initial settings.
     pub(crate) fn of(session: &Session) -> Self {
-        Own { db: session.db, protocol: Protocol::Resp2, replies: Replies::All }
+        ScriptSessionState { db: session.db, protocol: Protocol::Resp2, replies: Replies::All }
     }
 
     /// Swaps these settings with the session's.

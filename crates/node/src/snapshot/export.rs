@@ -8,34 +8,34 @@
 //!
 //! The scan pauses while the sink is behind. Old values that writes copy out are always accepted.
 
-use super::form::{Encoder, Form};
-use super::pages::Pages;
+use super::format::{Encoder, SnapshotFormat};
+use super::shared_buffers::SharedBuffers;
 use crate::config::Rdb;
 use crate::file_owner::FileOwner;
 use machine::{
-    ConnId, FileError, FileId, FileOp, FileOutput, Instant, Letter, OpenMode, Out, Span, Ticket,
+    AnyMessage, ConnId, FileError, FileId, FileOp, FileOutput, Instant, OpenMode, Out, Span, Ticket,
 };
 use std::collections::VecDeque;
-use store::keyspace::{Incomplete, Keyspace};
+use store::keyspace::{IncompleteSnapshot, Keyspace};
 use store::rdb::{Encoded, Piece, Sizes};
 use store::snapshot::{Emptied, Records};
 use store::value::Page;
 
 /// The scan pauses while this many bytes wait for the sink.
-const AHEAD: usize = 8 << 20;
+const MAX_SINK_BYTES: usize = 8 << 20;
 
 /// The approximate output of one job for a large collection, in bytes.
-const RUN: usize = 1 << 20;
+const JOB_BYTES: usize = 1 << 20;
 
 /// The scan pauses while this many portions wait for the encoder.
-const PORTIONS_AHEAD: usize = 8;
+const MAX_QUEUED_PORTIONS: usize = 8;
 
 /// The scan checks whether to pause after this many buckets, because large values fill portions
 /// quickly.
-const STEP: u32 = 16;
+const BUCKETS_PER_STEP: u32 = 16;
 
 /// With incremental fsync, the file is fsynced after this many bytes.
-const SHARE: usize = 4 << 20;
+const FSYNC_BYTES: usize = 4 << 20;
 
 /// A snapshot being written.
 pub(super) struct Export {
@@ -59,7 +59,7 @@ pub(super) struct Export {
     /// `rdb_changes_since_last_save` at its start.
     pub(super) changes: u64,
     /// Its replication offset, if replicas are waiting for the file.
-    pub(super) promised: Option<u64>,
+    pub(super) replica_offset: Option<u64>,
     /// It becomes an AOF base file.
     pub(super) base: bool,
 }
@@ -73,7 +73,7 @@ enum Sink {
         mark: [u8; 40],
         /// Bytes queued for all replicas and not yet added to the statistics.
         sent: u64,
-        pages: Pages,
+        pages: SharedBuffers,
     },
 }
 
@@ -87,12 +87,12 @@ struct FileSink {
     /// Bytes since the last incremental fsync, if enabled. One large fsync at the end would stall
     /// all other fsyncs.
     unsynced: Option<usize>,
-    last: Option<Last>,
+    last: Option<FinalStep>,
 }
 
 /// The steps after the last append.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Last {
+enum FinalStep {
     Syncing(Ticket),
     Renaming(Ticket),
 }
@@ -100,7 +100,7 @@ enum Last {
 /// The outcome of an export step.
 pub(super) enum Progress {
     /// The export continues.
-    Going,
+    Pending,
     /// The file has been renamed to its final name.
     Saved,
     /// These replicas have been sent all of it.
@@ -120,7 +120,7 @@ struct Encoding {
     emptied: Option<Emptied>,
 }
 
-/// Encodes up to [`RUN`] bytes of a portion, or the trailer. Shared values are dropped here, off
+/// Encodes up to [`JOB_BYTES`] bytes of a portion, or the trailer. Shared values are dropped here, off
 /// the event loop, because the portion may hold the last reference.
 fn encode(
     mut encoder: Encoder,
@@ -134,7 +134,7 @@ fn encode(
         return Encoding { encoder, pages: pages(encoded), portion: None, emptied: None };
     };
     let mut done = false;
-    while !done && encoded.len() < RUN {
+    while !done && encoded.len() < JOB_BYTES {
         done = encoder.records(&portion, sizes, &mut encoded, pause);
         pause();
     }
@@ -143,7 +143,7 @@ fn encode(
 }
 
 /// Returns the records still held by the job of an aborted export, if any.
-pub(super) fn leftover(result: Letter) -> Option<Records> {
+pub(super) fn leftover(result: AnyMessage) -> Option<Records> {
     let encoding = result.downcast::<Encoding>().ok()?;
     encoding.portion.filter(|_| encoding.emptied.is_none())
 }
@@ -156,7 +156,7 @@ impl Export {
     /// Starts a snapshot of `keyspace` into the file `target`, by way of `temporary`.
     pub(super) fn to_file(
         keyspace: &mut Keyspace,
-        form: Form,
+        form: SnapshotFormat,
         (file, temporary, target): (FileId, String, String),
         now: Instant,
         out: &mut Out,
@@ -179,7 +179,7 @@ impl Export {
     /// Starts a diskless transfer to replicas that have been sent `+FULLRESYNC`.
     pub(super) fn to_replicas(
         keyspace: &mut Keyspace,
-        form: Form,
+        form: SnapshotFormat,
         (conns, mark): (Vec<ConnId>, [u8; 40]),
         now: Instant,
         out: &mut Out,
@@ -189,11 +189,17 @@ impl Export {
             out.queue(*conn, &mark);
             out.queue(*conn, b"\r\n");
         }
-        let sink = Sink::Replicas { conns, mark, sent: 0, pages: Pages::default() };
+        let sink = Sink::Replicas { conns, mark, sent: 0, pages: SharedBuffers::default() };
         Export::start(keyspace, form, sink, now, out)
     }
 
-    fn start(keyspace: &mut Keyspace, form: Form, sink: Sink, now: Instant, out: &mut Out) -> Self {
+    fn start(
+        keyspace: &mut Keyspace,
+        form: SnapshotFormat,
+        sink: Sink,
+        now: Instant,
+        out: &mut Out,
+    ) -> Self {
         let sizes = (0..keyspace.databases())
             .map(|db| Sizes {
                 db,
@@ -214,7 +220,7 @@ impl Export {
             paced_until: None,
             since: now,
             changes: 0,
-            promised: None,
+            replica_offset: None,
             base: false,
         };
         export.sink.write(pages(form.header), out);
@@ -227,7 +233,7 @@ impl Export {
     }
 
     /// Enables or disables incremental fsync.
-    pub(super) fn sync_as_it_grows(&mut self, on: bool) {
+    pub(super) fn set_incremental_fsync(&mut self, on: bool) {
         if let Sink::File(sink) = &mut self.sink {
             sink.unsynced = on.then_some(0);
         }
@@ -244,10 +250,10 @@ impl Export {
         keyspace: &mut Keyspace,
         mut units: u32,
         out: &mut Out,
-    ) -> Result<(), Incomplete> {
+    ) -> Result<(), IncompleteSnapshot> {
         self.collect(keyspace);
         while units > 0 && self.wants_time(keyspace, out) {
-            let step = units.min(STEP);
+            let step = units.min(BUCKETS_PER_STEP);
             keyspace.walk_snapshot(step)?;
             units -= step;
             self.collect(keyspace);
@@ -257,7 +263,7 @@ impl Export {
     }
 
     fn collect(&mut self, keyspace: &mut Keyspace) {
-        while let Some(portion) = keyspace.snapshot().next_portion() {
+        while let Some(portion) = keyspace.snapshot().next_batch() {
             self.portions.push_back(portion);
         }
     }
@@ -289,7 +295,7 @@ impl Export {
     /// Whether the scan can continue now. If the encoder or sink is behind, its progress raises an
     /// event.
     pub(super) fn wants_time(&self, keyspace: &mut Keyspace, out: &mut Out) -> bool {
-        let full = self.portions.len() >= PORTIONS_AHEAD;
+        let full = self.portions.len() >= MAX_QUEUED_PORTIONS;
         let running = keyspace.snapshot().is_running() && self.paced_until.is_none();
         running && !full && !self.sink.is_behind(out)
     }
@@ -306,16 +312,16 @@ impl Export {
         }
         self.ending = portion.is_none();
         let Some(encoder) = self.encoder.take() else { return };
-        self.in_job = portion.as_ref().map_or(0, |portion| 2 * portion.footprint().min(RUN));
+        self.in_job = portion.as_ref().map_or(0, |portion| 2 * portion.footprint().min(JOB_BYTES));
         let sizes = self.sizes.clone();
         let work = move |pause: &mut dyn FnMut()| encode(encoder, portion, &sizes, pause);
         self.job = Some(out.offload(|pause| Box::new(work(pause))));
     }
 
     /// Takes the buffers that several replicas share.
-    pub(super) fn take_pages(&mut self) -> Pages {
+    pub(super) fn take_pages(&mut self) -> SharedBuffers {
         match &mut self.sink {
-            Sink::File(_) => Pages::default(),
+            Sink::File(_) => SharedBuffers::default(),
             Sink::Replicas { pages, .. } => std::mem::take(pages),
         }
     }
@@ -333,12 +339,12 @@ impl Export {
     /// Handles a finished encoding job.
     pub(super) fn job_done(
         &mut self,
-        result: Letter,
+        result: AnyMessage,
         keyspace: &mut Keyspace,
         out: &mut Out,
     ) -> Progress {
         (self.job, self.in_job) = (None, 0);
-        let Ok(encoding) = result.downcast::<Encoding>() else { return Progress::Going };
+        let Ok(encoding) = result.downcast::<Encoding>() else { return Progress::Pending };
         let Encoding { encoder, pages, portion, emptied } = *encoding;
         self.begun = portion.is_some() && emptied.is_none();
         match (portion, emptied) {
@@ -353,7 +359,7 @@ impl Export {
             return self.sink.end(out);
         }
         self.encode(running, out);
-        Progress::Going
+        Progress::Pending
     }
 
     /// Handles a completed file operation.
@@ -366,7 +372,7 @@ impl Export {
         let ended = self.ending && self.job.is_none();
         match &mut self.sink {
             Sink::File(sink) => sink.file_done(ticket, result, ended, out),
-            Sink::Replicas { .. } => Progress::Going,
+            Sink::Replicas { .. } => Progress::Pending,
         }
     }
 
@@ -382,8 +388,8 @@ impl Export {
     }
 
     /// Releases the portions that have not been encoded.
-    pub(super) fn let_go(self, keyspace: &mut Keyspace) {
-        self.portions.into_iter().for_each(|portion| keyspace.snapshot().give_up(portion));
+    pub(super) fn release(self, keyspace: &mut Keyspace) {
+        self.portions.into_iter().for_each(|portion| keyspace.snapshot().discard(portion));
     }
 
     /// Aborts the export: removes the temporary file, or returns the replicas to disconnect.
@@ -414,7 +420,7 @@ impl Sink {
                     sink.waiting += page.len;
                     let op = FileOp::Append { file: sink.file, data: page.bytes, range };
                     sink.appends.push_back((FileOwner::Snapshot.submit(op, out), page.len));
-                    sink.sync_a_share(page.len, out);
+                    sink.fsync_incrementally(page.len, out);
                 }
                 Sink::Replicas { conns, sent, pages, .. } => {
                     *sent += (page.len * conns.len()) as u64;
@@ -423,7 +429,7 @@ impl Sink {
                         pages.add(&page.bytes);
                     }
                     for conn in conns {
-                        out.chunk(*conn, page.bytes.clone(), range.clone());
+                        out.queue_shared(*conn, page.bytes.clone(), range.clone());
                     }
                 }
             }
@@ -441,11 +447,11 @@ impl Sink {
 
     fn is_behind(&self, out: &mut Out) -> bool {
         match self {
-            Sink::File(sink) => sink.waiting >= AHEAD,
+            Sink::File(sink) => sink.waiting >= MAX_SINK_BYTES,
             Sink::Replicas { conns, .. } => {
-                let behind = conns.iter().filter(|conn| out.queued(**conn) >= AHEAD);
+                let behind = conns.iter().filter(|conn| out.queued(**conn) >= MAX_SINK_BYTES);
                 let behind: Vec<ConnId> = behind.copied().collect();
-                behind.iter().for_each(|conn| out.tell_drained(*conn));
+                behind.iter().for_each(|conn| out.notify_when_drained(*conn));
                 !behind.is_empty()
             }
         }
@@ -456,7 +462,7 @@ impl Sink {
         match self {
             Sink::File(sink) => {
                 sink.sync_when_written(out);
-                Progress::Going
+                Progress::Pending
             }
             Sink::Replicas { conns, mark, .. } => {
                 conns.iter().for_each(|conn| out.queue(*conn, mark));
@@ -467,10 +473,10 @@ impl Sink {
 }
 
 impl FileSink {
-    fn sync_a_share(&mut self, added: usize, out: &mut Out) {
+    fn fsync_incrementally(&mut self, added: usize, out: &mut Out) {
         let Some(unsynced) = &mut self.unsynced else { return };
         *unsynced += added;
-        if *unsynced >= SHARE {
+        if *unsynced >= FSYNC_BYTES {
             *unsynced = 0;
             self.appends
                 .push_back((FileOwner::Snapshot.submit(FileOp::Sync { file: self.file }, out), 0));
@@ -479,7 +485,7 @@ impl FileSink {
 
     fn sync_when_written(&mut self, out: &mut Out) {
         if self.appends.is_empty() && self.last.is_none() {
-            self.last = Some(Last::Syncing(
+            self.last = Some(FinalStep::Syncing(
                 FileOwner::Snapshot.submit(FileOp::Sync { file: self.file }, out),
             ));
         }
@@ -493,10 +499,9 @@ impl FileSink {
         out: &mut Out,
     ) -> Progress {
         let appended = self.appends.front().is_some_and(|(first, _)| *first == ticket);
-        let finished =
-            matches!(self.last, Some(Last::Syncing(t) | Last::Renaming(t)) if t == ticket);
+        let finished = matches!(self.last, Some(FinalStep::Syncing(t) | FinalStep::Renaming(t)) if t == ticket);
         if !appended && !finished {
-            return Progress::Going;
+            return Progress::Pending;
         }
         if let Err(error) = result {
             let why = error.to_string();
@@ -504,14 +509,14 @@ impl FileSink {
             return Progress::Failed(why);
         }
         match self.last {
-            Some(Last::Syncing(_)) => {
+            Some(FinalStep::Syncing(_)) => {
                 FileOwner::Snapshot.submit(FileOp::Close { file: self.file }, out);
                 let (from, to) = (self.temporary.clone(), self.target.clone());
-                self.last = Some(Last::Renaming(
+                self.last = Some(FinalStep::Renaming(
                     FileOwner::Snapshot.submit(FileOp::Rename { from, to }, out),
                 ));
             }
-            Some(Last::Renaming(_)) => return Progress::Saved,
+            Some(FinalStep::Renaming(_)) => return Progress::Saved,
             None => {
                 if let Some((_, len)) = self.appends.pop_front() {
                     self.waiting -= len;
@@ -521,7 +526,7 @@ impl FileSink {
                 }
             }
         }
-        Progress::Going
+        Progress::Pending
     }
 
     fn abandon(&mut self, out: &mut Out) {
@@ -534,10 +539,10 @@ impl FileSink {
 mod tests {
     use super::*;
     use machine::{Action, Stopwatch};
-    use store::keyspace::Place;
+    use store::keyspace::DbSlot;
     use store::map::Map;
     use store::rdb::{Options, Usage};
-    use store::value::{Large, New};
+    use store::value::{Large, NewEntryValue};
 
     /// A keyspace with one hash that makes 24 MiB of output.
     fn keyspace() -> Keyspace {
@@ -549,7 +554,9 @@ mod tests {
             map.put(hasher, (hasher.hash(&field), &field), &[b'v'; 400], None);
         }
         let hash = keyspace.hash(b"h");
-        keyspace.edit(Place::default(), hash, b"h").put(New::Large(Large::Hash(map)), None);
+        keyspace
+            .edit(DbSlot::default(), hash, b"h")
+            .put(NewEntryValue::Large(Large::Hash(map)), None);
         keyspace
     }
 
@@ -570,7 +577,7 @@ mod tests {
             let options = Options { compress: false, checksum: true, usage: Usage::Nothing };
             let paths = (FileId(1), "temporary".to_owned(), "target".to_owned());
             let now = Instant(0);
-            let form = Form::rdb(options, &[], &keyspace.functions);
+            let form = SnapshotFormat::rdb(options, &[], &keyspace.functions);
             let export = Export::to_file(&mut keyspace, form, paths, now, &mut out);
             let (actions, appends) = (Vec::new(), VecDeque::new());
             Bench { keyspace, export, out, actions, appends, written: 0, jobs: 0 }
@@ -612,7 +619,7 @@ mod tests {
     fn a_large_collection_waits_for_a_sink_that_is_behind() {
         let mut bench = Bench::new();
         bench.work();
-        let ahead = AHEAD..AHEAD + 2 * RUN;
+        let ahead = MAX_SINK_BYTES..MAX_SINK_BYTES + 2 * JOB_BYTES;
         assert!(ahead.contains(&bench.written), "{} bytes ahead", bench.written);
         let mut done = 0;
         while let Some(ticket) = bench.appends.pop_front() {
@@ -621,7 +628,7 @@ mod tests {
             bench.export.file_done(ticket, &written, &mut bench.out);
             let before = bench.written;
             let ops = bench.work();
-            assert!(bench.written - before <= 2 * RUN, "a run for a run");
+            assert!(bench.written - before <= 2 * JOB_BYTES, "a run for a run");
             assert!(ahead.end > bench.export.waiting(&bench.out), "it stays ahead by so much");
             let synced = ops.iter().any(|op| matches!(op, FileOp::Sync { .. }));
             assert_eq!(synced, bench.appends.is_empty());
@@ -634,9 +641,13 @@ mod tests {
     fn the_disk_gets_its_share_all_the_while() {
         for (on, syncs) in [(false, 0), (true, 2)] {
             let mut bench = Bench::new();
-            bench.export.sync_as_it_grows(on);
+            bench.export.set_incremental_fsync(on);
             let ops = bench.work();
-            assert!((2 * SHARE..3 * SHARE).contains(&bench.written), "{} bytes", bench.written);
+            assert!(
+                (2 * FSYNC_BYTES..3 * FSYNC_BYTES).contains(&bench.written),
+                "{} bytes",
+                bench.written
+            );
             let count = ops.iter().filter(|op| matches!(op, FileOp::Sync { .. })).count();
             assert_eq!(count, syncs);
         }
@@ -652,10 +663,10 @@ mod tests {
             _ => None,
         });
         let result = job.expect("a job").run(&mut || {});
-        bench.export.let_go(&mut bench.keyspace);
+        bench.export.release(&mut bench.keyspace);
         assert!(bench.keyspace.take_dropped().is_empty(), "the job has the only portion");
         let portion = leftover(result).expect("it was not done");
-        bench.keyspace.snapshot().give_up(portion);
+        bench.keyspace.snapshot().discard(portion);
         assert!(!bench.keyspace.take_dropped().is_empty());
     }
 }

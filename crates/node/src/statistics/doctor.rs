@@ -3,7 +3,7 @@
 use super::latency::{Latency, Series};
 
 /// A report for an operator.
-pub(crate) fn advise(latency: &Latency, threshold: u64, now: u64) -> String {
+pub(crate) fn latency_doctor(latency: &Latency, threshold: u64, now: u64) -> String {
     if threshold == 0 {
         return String::from(
             "No events are recorded: latency monitoring is off. Enable it with CONFIG SET \
@@ -70,11 +70,11 @@ mod tests {
     #[test]
     fn advice_follows_what_was_slow() {
         let mut latency = Latency::default();
-        assert!(advise(&latency, 0, 9).contains("latency-monitor-threshold"));
-        assert!(advise(&latency, 5, 9).starts_with("Nothing took 5 ms"));
+        assert!(latency_doctor(&latency, 0, 9).contains("latency-monitor-threshold"));
+        assert!(latency_doctor(&latency, 5, 9).starts_with("Nothing took 5 ms"));
         latency.series.entry("command").or_default().add(1, 10);
         latency.series.entry("command").or_default().add(5, 20);
-        let text = advise(&latency, 5, 9);
+        let text = latency_doctor(&latency, 5, 9);
         assert!(text.contains("1. command: 2 times, on average 15 ms (mean deviation 5 ms)"));
         assert!(text.contains("about every 4 s; the longest 20 ms") && text.contains("SLOWLOG"));
     }

@@ -11,7 +11,7 @@ const TOPS: [char; 2] = ['_', '#'];
 const GAP: usize = 1;
 
 /// The samples of an event, oldest first, each with its age written downwards below it.
-pub(crate) fn draw(event: &str, series: &Series, now: u64) -> String {
+pub(crate) fn latency_graph(event: &str, series: &Series, now: u64) -> String {
     let skipped = series.samples.len().saturating_sub(COLUMNS);
     let samples: Vec<Sample> = series.samples.iter().skip(skipped).copied().collect();
     let high = samples.iter().map(|sample| sample.millis).max().unwrap_or(0);
@@ -65,7 +65,7 @@ mod tests {
     fn columns_stand_over_their_ages() {
         let mut series = Series::default();
         [(100, 10), (200, 45), (290, 80)].iter().for_each(|(at, ms)| series.add(*at, *ms));
-        let text = draw("command", &series, 300);
+        let text = latency_graph("command", &series, 300);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "command - high 80 ms, low 10 ms (all time high 80 ms)");
         assert_eq!(lines[2..], ["  #", " _|", " ||", "_||", "", "311", "mm0", "  s"]);

@@ -75,7 +75,7 @@ fn everything_is_there_after_a_power_cut_whatever_was_written() {
     for seed in 0..8 {
         let mut d = Deployment::with(seed, 1, |config: &mut Config| {
             let fsync = String::from("always");
-            config.aof = Aof { on: true, fsync, growth: 100, least_size: 20_000, ..Aof::default() };
+            config.aof = Aof { on: true, fsync, growth: 100, min_size: 20_000, ..Aof::default() };
         });
         d.chatter(0, writer(seed));
         d.world.run_for(Span::millis(2000 + seed * 131));

@@ -240,8 +240,8 @@ fn the_stream_is_forgotten_when_nobody_wants_it_for_long() {
 #[test]
 fn a_primary_without_enough_replicas_refuses_writes() {
     let mut d = Deployment::with(8, 3, |config| {
-        config.repl.good_least = 2;
-        config.repl.good_lag = 2;
+        config.repl.min_replicas = 2;
+        config.repl.max_lag = 2;
         config.repl_timeout = 3600;
     });
     const REFUSED: &str = "-NOREPLICAS Not enough good replicas to write.";

@@ -70,15 +70,17 @@ impl Ring {
             live.map(|(((name, weight), index), _)| (index, name.as_str(), *weight)).collect();
         let (points, divisor) = match self.distribution {
             Distribution::Ketama => (ketama(&live), 0),
-            Distribution::Modula => rows(live.iter().map(|(index, _, weight)| (*index, *weight))),
-            Distribution::Random => rows(live.iter().map(|(index, ..)| (*index, 1))),
+            Distribution::Modula => {
+                weighted_ranges(live.iter().map(|(index, _, weight)| (*index, *weight)))
+            }
+            Distribution::Random => weighted_ranges(live.iter().map(|(index, ..)| (*index, 1))),
         };
         (self.points, self.divisor) = (points, divisor);
     }
 
     /// Returns the index of the server for `key`, or `None` if no server is live. `chance` is an
     /// arbitrary number that only [`Distribution::Random`] uses.
-    pub fn place(&self, key: &[u8], chance: u32) -> Option<usize> {
+    pub fn server_for(&self, key: &[u8], chance: u32) -> Option<usize> {
         let first = self.points.first()?;
         if self.servers.len() == 1 {
             return Some(0);
@@ -113,7 +115,7 @@ impl Ring {
 type Live<'a> = (u32, &'a str, u32);
 
 /// Gives each server a consecutive range as long as its weight. Also returns the total length.
-fn rows(servers: impl Iterator<Item = (u32, u32)>) -> (Vec<Point>, u64) {
+fn weighted_ranges(servers: impl Iterator<Item = (u32, u32)>) -> (Vec<Point>, u64) {
     let mut end = 0;
     let mut points = Vec::new();
     for (server, weight) in servers {
@@ -126,7 +128,7 @@ fn rows(servers: impl Iterator<Item = (u32, u32)>) -> (Vec<Point>, u64) {
 /// Points of a server of average weight; four come from one digest.
 const POINTS: f32 = 160.0;
 /// The longest label a point is made from.
-const LONGEST_LABEL: usize = 272;
+const MAX_LABEL_LEN: usize = 272;
 
 /// Computes ketama points from MD5 digests of the server names.
 fn ketama(servers: &[Live<'_>]) -> Vec<Point> {
@@ -138,7 +140,7 @@ fn ketama(servers: &[Live<'_>]) -> Vec<Point> {
         let digests = f64::from(share * POINTS / 4.0 * servers.len() as f32) + 1e-10;
         for digest in 0..(digests as f32).floor() as u32 {
             let mut label = format!("{name}-{digest}").into_bytes();
-            label.truncate(LONGEST_LABEL);
+            label.truncate(MAX_LABEL_LEN);
             points.extend(hash::points(&label).map(|at| Point { at, server: *server }));
         }
     }
@@ -150,14 +152,14 @@ fn ketama(servers: &[Live<'_>]) -> Vec<Point> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pools::Settings;
+    use crate::pools::NutcrackerConfig;
 
     const SERVERS: &str = "  servers:\n   - 127.0.0.1:1:1 a\n   - 127.0.0.1:2:3 bb\n   \
                            - 127.0.0.1:3:2 server3\n   - 127.0.0.1:4:1 127.0.0.1\n";
 
     fn pool(directives: &str) -> Pool {
         let text = format!("p:\n  listen: 127.0.0.1:9\n  redis: true\n{directives}{SERVERS}");
-        Settings::read(text.as_bytes()).unwrap().pools.remove(0)
+        NutcrackerConfig::read(text.as_bytes()).unwrap().pools.remove(0)
     }
 
     /// The places of 64 keys, a digit each.
@@ -166,7 +168,7 @@ mod tests {
             0 => format!("user{{{}}}x", n / 4),
             _ => format!("key:{n}"),
         };
-        let place = |n| ring.place(key(n).as_bytes(), n).unwrap().to_string();
+        let place = |n| ring.server_for(key(n).as_bytes(), n).unwrap().to_string();
         (0..64).map(place).collect()
     }
 
@@ -213,6 +215,6 @@ mod tests {
         assert!(moved.count() < 8, "{before}\n{after}");
         assert!(!after.contains('2'));
         ring.rebuild(&[false; 4]);
-        assert_eq!(ring.place(b"key", 0), None);
+        assert_eq!(ring.server_for(b"key", 0), None);
     }
 }

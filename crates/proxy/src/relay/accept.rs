@@ -1,9 +1,9 @@
 //! Client connects and disconnects.
 
-use super::behind::Behind;
-use super::intake::FIRST_WINDOW;
-use super::line::Line;
+use super::backend::Backend;
 use super::login::Login;
+use super::reply_queue::ReplyQueue;
+use super::requests::INITIAL_WINDOW;
 use super::statistics::STATISTICS;
 use super::{Client, Relay};
 use front::gate;
@@ -20,42 +20,45 @@ impl Relay {
         out: &mut Out,
     ) {
         if listener == STATISTICS {
-            return self.tell_statistics(conn, now, out);
+            return self.send_statistics(conn, now, out);
         }
         let Some(front) = self.listeners.get(&listener).map(|listener| listener.front) else {
             return out.close(conn);
         };
-        let (front, paused) = self.leads_to(front);
+        let (front, paused) = self.effective_frontend(front);
         let capacity = self.setup.files.saturating_sub(self.links.len());
-        let admission = &self.setup.fronts[usize::from(front)].admission;
+        let admission = &self.setup.frontends[usize::from(front)].admission;
         if !admission.accept(&mut self.sessions, capacity, (conn, peer), now.mono, out) {
             return;
         }
-        let login = match &self.behind[usize::from(front)] {
-            Behind::Cluster(_) => {
-                self.sessions.get_mut(conn).into_iter().for_each(|it| it.closed |= gate::AUTH);
+        let login = match &self.backends[usize::from(front)] {
+            Backend::Cluster(_) => {
+                self.sessions
+                    .get_mut(conn)
+                    .into_iter()
+                    .for_each(|it| it.closed_gates |= gate::AUTH);
                 Login::default()
             }
-            Behind::Pool(members) => Login::of_pool(&members.pool),
+            Backend::Pool(members) => Login::of_pool(&members.pool),
         };
         self.count_client(front);
         let birth = self.sessions.last_id() as u32;
         let client = Client {
-            line: Line::new(birth),
+            replies: ReplyQueue::new(birth),
             front,
-            login: self.logins.join(&login),
+            login: self.logins.acquire(&login),
             waits: false,
             full: false,
             paused,
             probed: false,
-            garbled: false,
-            window: FIRST_WINDOW,
+            protocol_error: false,
+            window: INITIAL_WINDOW,
             held: None,
-            queue: None,
-            own: None,
+            transaction: None,
+            dedicated: None,
             watched: None,
-            streams: Vec::new(),
-            trial: None,
+            pubsub_links: Vec::new(),
+            pending_auth: None,
         };
         let at = conn.0 as usize;
         if self.clients.len() <= at {
@@ -74,8 +77,10 @@ impl Relay {
             // It may have unread requests. The event is repeated when reading resumes.
             Some(client) if client.full => out.act(Action::PauseReads { conn }),
             // A blocked or subscribed client could wait indefinitely.
-            Some(client) if client.own.is_some() || !client.streams.is_empty() => out.close(conn),
-            Some(client) if !client.line.is_empty() => {
+            Some(client) if client.dedicated.is_some() || !client.pubsub_links.is_empty() => {
+                out.close(conn)
+            }
+            Some(client) if !client.replies.is_empty() => {
                 client.waits = true;
                 if let Some(session) = self.sessions.get_mut(conn) {
                     session.closing = true;
@@ -86,16 +91,22 @@ impl Relay {
     }
 
     /// Frees the state of a disconnected client.
-    pub(super) fn departed(&mut self, conn: ConnId, why: CloseReason, now: Instant, out: &mut Out) {
-        self.let_go(conn, out);
+    pub(super) fn client_closed(
+        &mut self,
+        conn: ConnId,
+        why: CloseReason,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        self.close_client_links(conn, out);
         self.sessions.close(conn);
         self.retries.forget(conn);
         let client = self.clients.get_mut(conn.0 as usize).and_then(Option::take);
         if let Some(client) = client {
-            self.leave(client.login, now);
+            self.release_login(client.login, now);
             self.count_departure(
                 client.front,
-                client.garbled || matches!(why, CloseReason::Error(_)),
+                client.protocol_error || matches!(why, CloseReason::Error(_)),
             );
         }
     }

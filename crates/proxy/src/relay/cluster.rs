@@ -21,15 +21,15 @@ pub struct Seeds {
 pub(crate) struct Cluster {
     pub(crate) seeds: Seeds,
     login: Option<LoginId>,
-    /// The owner of each slot, or [`NOBODY`] if unknown.
+    /// The owner of each slot, or [`NO_OWNER`] if unknown.
     owners: Vec<u32>,
     /// The servers that own slots.
     pub(crate) servers: Vec<u32>,
     /// One slot of each such server, in an order that is stable across failovers.
-    pub(crate) spots: Vec<u16>,
+    pub(crate) shards: Vec<u16>,
     /// Incremented whenever a slot changes owner.
     pub(crate) version: u32,
-    pub(crate) question: Question,
+    pub(crate) refresh: SlotRefresh,
     /// The slot map of the node that embeds this proxy. If set, no other node is queried.
     pub(crate) own_map: Option<Vec<u8>>,
     pub(crate) probes: Probes,
@@ -37,7 +37,7 @@ pub(crate) struct Cluster {
 
 /// State of the periodic CLUSTER SLOTS query.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Question {
+pub(crate) struct SlotRefresh {
     /// When the next query is sent.
     pub(crate) due: Instant,
     /// When the outstanding query was sent.
@@ -49,37 +49,37 @@ pub(crate) struct Question {
 }
 
 /// No server.
-const NOBODY: u32 = u32::MAX;
+const NO_OWNER: u32 = u32::MAX;
 /// Normal refresh interval.
-const EVERY: Span = Span::secs(10);
+const REFRESH_INTERVAL: Span = Span::secs(10);
 /// Minimum delay before another refresh.
-const PAUSE: Span = Span::millis(50);
+const MIN_REFRESH_DELAY: Span = Span::millis(50);
 /// Timeout after which the next node is queried.
-const PATIENCE: Span = Span::secs(1);
+const REFRESH_TIMEOUT: Span = Span::secs(1);
 
 impl Cluster {
     pub(crate) fn new(seeds: Seeds) -> Self {
-        let question = Question { due: Instant(0), asked: None, count: 0, failures: 0 };
-        let owners = vec![NOBODY; SLOTS];
+        let question = SlotRefresh { due: Instant(0), asked: None, count: 0, failures: 0 };
+        let owners = vec![NO_OWNER; SLOTS];
         Cluster {
             seeds,
             login: None,
             owners,
             servers: Vec::new(),
-            spots: Vec::new(),
+            shards: Vec::new(),
             version: 0,
-            question,
+            refresh: question,
             own_map: None,
             probes: Probes::default(),
         }
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        self.probes.deadline().map_or(self.question.due, |due| due.min(self.question.due))
+        self.probes.deadline().map_or(self.refresh.due, |due| due.min(self.refresh.due))
     }
 
     /// Resets the slot map if the seeds have changed. Returns the login that is no longer used.
-    pub(crate) fn begin_anew(&mut self, seeds: Seeds) -> Option<LoginId> {
+    pub(crate) fn set_seeds(&mut self, seeds: Seeds) -> Option<LoginId> {
         if self.seeds == seeds {
             return None;
         }
@@ -90,38 +90,41 @@ impl Cluster {
     /// Returns the login for the proxy's own queries.
     pub(crate) fn login(&mut self, logins: &mut Logins) -> LoginId {
         let credentials = self.seeds.credentials.clone();
-        *self.login.get_or_insert_with(|| logins.join(&Login { credentials, ..Login::default() }))
+        *self
+            .login
+            .get_or_insert_with(|| logins.acquire(&Login { credentials, ..Login::default() }))
     }
 
     #[inline]
     pub(crate) fn owner(&self, slot: u16) -> Option<u32> {
-        self.owners.get(usize::from(slot)).copied().filter(|server| *server != NOBODY)
+        self.owners.get(usize::from(slot)).copied().filter(|server| *server != NO_OWNER)
     }
 
     /// Schedules an early refresh because the slot map may be stale.
-    pub(crate) fn doubt(&mut self, now: Instant) {
-        let soon = self.question.asked.map_or(now + PAUSE, |asked| asked + PATIENCE);
-        self.question.due = self.question.due.min(soon);
+    pub(crate) fn refresh_soon(&mut self, now: Instant) {
+        let soon =
+            self.refresh.asked.map_or(now + MIN_REFRESH_DELAY, |asked| asked + REFRESH_TIMEOUT);
+        self.refresh.due = self.refresh.due.min(soon);
     }
 
     /// Returns whether a refresh is due, and if so marks it as started.
-    pub(crate) fn ask(&mut self, now: Instant) -> bool {
-        let question = &mut self.question;
+    pub(crate) fn start_refresh(&mut self, now: Instant) -> bool {
+        let question = &mut self.refresh;
         if question.due > now {
             return false;
         }
         question.asked = Some(now);
-        question.due = now + PATIENCE;
+        question.due = now + REFRESH_TIMEOUT;
         question.count += 1;
         true
     }
 
     /// Records a failed refresh and backs off.
-    pub(crate) fn unanswered(&mut self, now: Instant) {
-        self.question.asked = None;
-        let pause = Span(PAUSE.0 << self.question.failures.min(5));
-        self.question.failures += 1;
-        self.question.due = now + pause;
+    pub(crate) fn refresh_failed(&mut self, now: Instant) {
+        self.refresh.asked = None;
+        let pause = Span(MIN_REFRESH_DELAY.0 << self.refresh.failures.min(5));
+        self.refresh.failures += 1;
+        self.refresh.due = now + pause;
     }
 
     /// Applies a MOVED redirect.
@@ -138,8 +141,8 @@ impl Cluster {
     }
 
     /// Replaces the slot map with these ranges and their owners.
-    pub(crate) fn told(&mut self, ranges: &[(u16, u16, u32)], now: Instant) {
-        let mut owners = vec![NOBODY; SLOTS];
+    pub(crate) fn set_slots(&mut self, ranges: &[(u16, u16, u32)], now: Instant) {
+        let mut owners = vec![NO_OWNER; SLOTS];
         for (first, last, server) in ranges {
             owners[usize::from(*first)..=usize::from(*last)].fill(*server);
         }
@@ -153,11 +156,11 @@ impl Cluster {
             let slot = highest.entry(*server).or_insert(*last);
             *slot = (*slot).max(*last);
         }
-        (self.servers, self.spots) = highest.into_iter().unzip();
-        self.spots.sort_unstable();
-        self.question.asked = None;
-        self.question.failures = 0;
-        self.question.due = now + EVERY;
+        (self.servers, self.shards) = highest.into_iter().unzip();
+        self.shards.sort_unstable();
+        self.refresh.asked = None;
+        self.refresh.failures = 0;
+        self.refresh.due = now + REFRESH_INTERVAL;
     }
 }
 
@@ -199,7 +202,7 @@ pub(crate) enum Redirect {
 const DISCARDED: &str = "-EXECABORT Transaction discarded because of: ";
 
 /// Transient errors. They must match exactly: a script may return a similar error after writing.
-const PASSING: [&str; 11] = [
+const TRANSIENT_ERRORS: [&str; 11] = [
     "TRYAGAIN Multiple keys request during rehashing of slot",
     "CLUSTERDOWN The cluster is down",
     "CLUSTERDOWN The cluster is down and only accepts read commands",
@@ -228,7 +231,7 @@ pub(crate) fn redirect(error: &[u8], asked: &Target) -> Option<Redirect> {
             let moved = kind == "MOVED";
             Some(if moved { Redirect::Moved(slot, target) } else { Redirect::Ask(target) })
         }
-        _ => PASSING.contains(&text).then_some(Redirect::Later),
+        _ => TRANSIENT_ERRORS.contains(&text).then_some(Redirect::Later),
     }
 }
 
@@ -274,21 +277,21 @@ mod tests {
         let seeds = Seeds { nodes: vec![target("a", 1)], credentials: None };
         let mut cluster = Cluster::new(seeds);
         let at = |millis| Instant(0) + Span::millis(millis);
-        assert!(cluster.ask(at(0)));
-        cluster.doubt(at(10));
-        assert_eq!(cluster.question.due, at(1000), "nothing is due that would not be done");
-        assert!(!cluster.ask(at(999)));
-        assert!(cluster.ask(at(1000)));
-        cluster.told(&[(0, 16383, 4)], at(1001));
+        assert!(cluster.start_refresh(at(0)));
+        cluster.refresh_soon(at(10));
+        assert_eq!(cluster.refresh.due, at(1000), "nothing is due that would not be done");
+        assert!(!cluster.start_refresh(at(999)));
+        assert!(cluster.start_refresh(at(1000)));
+        cluster.set_slots(&[(0, 16383, 4)], at(1001));
         assert_eq!((cluster.owner(16383), cluster.version), (Some(4), 1));
         cluster.moved(7, 5);
         assert_eq!(
             (cluster.owner(7), cluster.version, &cluster.servers[..]),
             (Some(5), 2, &[4, 5][..])
         );
-        assert!(!cluster.ask(at(2000)));
-        cluster.doubt(at(2000));
-        assert!(!cluster.ask(at(2000)));
-        assert!(cluster.ask(at(2050)));
+        assert!(!cluster.start_refresh(at(2000)));
+        cluster.refresh_soon(at(2000));
+        assert!(!cluster.start_refresh(at(2000)));
+        assert!(cluster.start_refresh(at(2050)));
     }
 }

@@ -1,8 +1,8 @@
 //! Defers clients whose next request has no known server yet.
 
-use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
+use super::backend::{Backend, RETRY_DELAY, RETRY_TIMEOUT, RETRY_TIMEOUT_ERROR};
 use super::link::Owner;
-use super::{Relay, Visit};
+use super::{ClientContext, Relay};
 use machine::{ConnId, Instant, Now, Out};
 use std::collections::VecDeque;
 
@@ -20,21 +20,21 @@ impl Relay {
     /// Schedules the client's request to be dispatched again shortly. Returns true if it has timed
     /// out and was answered with an error instead.
     #[cold]
-    pub(super) fn defer(&mut self, visit: &mut Visit<'_>) -> bool {
+    pub(super) fn defer(&mut self, visit: &mut ClientContext<'_>) -> bool {
         if !visit.is_answered() {
             return false;
         }
         let now = visit.now.mono;
-        if visit.client.line.tries_since(now) + PATIENCE <= now {
-            visit.say(ABSENT);
+        if visit.client.replies.tries_since(now) + RETRY_TIMEOUT <= now {
+            visit.reply(RETRY_TIMEOUT_ERROR);
             return true;
         }
         visit.client.waits = true;
-        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(visit.client.front)] {
-            cluster.doubt(now);
+        if let Backend::Cluster(cluster) = &mut self.backends[usize::from(visit.client.front)] {
+            cluster.refresh_soon(now);
         }
-        let owner = Owner { conn: visit.session.conn, birth: visit.client.line.birth };
-        self.deferred.0.push_back((now + PAUSE, owner));
+        let owner = Owner { conn: visit.session.conn, generation: visit.client.replies.generation };
+        self.deferred.0.push_back((now + RETRY_DELAY, owner));
         false
     }
 
@@ -42,7 +42,7 @@ impl Relay {
     #[cold]
     pub(super) fn defer_held(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         let mut refused = false;
-        self.visit(conn, now, out, |relay, visit| {
+        self.with_client(conn, now, out, |relay, visit| {
             refused = relay.defer(visit);
             visit.client.held.take_if(|_| refused);
         });
@@ -54,7 +54,10 @@ impl Relay {
     /// Resumes the deferred clients that are due.
     pub(super) fn resume_deferred(&mut self, now: Now, out: &mut Out) {
         while let Some((_, owner)) = self.deferred.0.pop_front_if(|(at, _)| *at <= now.mono) {
-            if self.client_mut(owner.conn).is_some_and(|client| client.line.birth == owner.birth) {
+            if self
+                .client_mut(owner.conn)
+                .is_some_and(|client| client.replies.generation == owner.generation)
+            {
                 self.resume(owner.conn, now, out);
             }
         }

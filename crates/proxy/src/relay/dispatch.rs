@@ -1,19 +1,19 @@
 //! Request dispatch: admission checks, routing by key and choice of server connection.
 
-use super::behind::Behind;
+use super::backend::Backend;
 use super::large::LARGE;
-use super::line::Place;
-use super::link::{Expected, Whom};
+use super::link::{PendingRequest, Recipient};
+use super::reply_queue::RequestId;
 use super::retry::{Cause, Retry};
-use super::{Relay, Visit};
+use super::{ClientContext, Relay};
 use crate::pools::filter;
 use front::{admission, gate};
 use machine::{Instant, Out};
 use wire::command::{self, Command, flag};
 
 /// A request that is sent to a server.
-pub(super) struct Sending<'r> {
-    pub(super) spot: u16,
+pub(super) struct OutgoingRequest<'r> {
+    pub(super) shard: u16,
     pub(super) writes: bool,
     pub(super) request: &'r [u8],
 }
@@ -22,50 +22,55 @@ impl Relay {
     /// Dispatches a request whose encoded form is `raw`. Returns false if it must wait until the
     /// client's earlier requests are answered.
     #[inline]
-    pub(super) fn request(&mut self, args: &[&[u8]], raw: &[u8], visit: &mut Visit<'_>) -> bool {
+    pub(super) fn request(
+        &mut self,
+        args: &[&[u8]],
+        raw: &[u8],
+        visit: &mut ClientContext<'_>,
+    ) -> bool {
         let row = self.admission(visit.client.front).renames.find(args[0]);
         // With a margin for the ASKING that may be put before it.
         if raw.len() > LARGE / 2 {
-            return visit.in_isolation(|visit| self.other(row, args, raw, visit));
+            return visit.in_isolation(|visit| self.dispatch_general(row, args, raw, visit));
         }
-        match self.only_key(row, args, visit) {
-            Some((key, writes)) => self.of_key(key, writes, raw, visit),
-            None => self.other(row, args, raw, visit),
+        match self.single_key(row, args, visit) {
+            Some((key, writes)) => self.route_single_key(key, writes, raw, visit),
+            None => self.dispatch_general(row, args, raw, visit),
         }
     }
 
     /// For a plain single-key request, returns the key and whether the request writes.
     #[inline]
-    pub(super) fn only_key<'a>(
+    pub(super) fn single_key<'a>(
         &self,
         row: Option<&Command>,
         args: &[&'a [u8]],
-        visit: &Visit<'_>,
+        visit: &ClientContext<'_>,
     ) -> Option<(&'a [u8], bool)> {
         let row = row.filter(|row| row.one_key && !row.flags.has(flag::BLOCKING))?;
-        let is_plain = visit.session.closed == 0 && !self.is_filtered(Some(row), visit);
+        let is_plain = visit.session.closed_gates == 0 && !self.is_filtered(Some(row), visit);
         let key = args.get(usize::from(row.first_key)).filter(|_| is_plain)?;
         Some((key, !row.flags.has(flag::READONLY)))
     }
 
     /// Whether the client's pool has `filter_commands`, and that rejects this command.
     #[inline]
-    pub(super) fn is_filtered(&self, row: Option<&Command>, visit: &Visit<'_>) -> bool {
-        self.setup.fronts[usize::from(visit.client.front)].filters_commands
+    pub(super) fn is_filtered(&self, row: Option<&Command>, visit: &ClientContext<'_>) -> bool {
+        self.setup.frontends[usize::from(visit.client.front)].filters_commands
             && !row.is_some_and(filter::accepts)
     }
 
     /// Routes a single-key request.
     #[inline]
-    pub(super) fn of_key(
+    pub(super) fn route_single_key(
         &mut self,
         key: &[u8],
         writes: bool,
         raw: &[u8],
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) -> bool {
         self.route_by(key, visit, |relay, spot, visit| {
-            relay.pass_on(&Sending { spot, writes, request: raw }, visit);
+            relay.forward(&OutgoingRequest { shard: spot, writes, request: raw }, visit);
         })
     }
 
@@ -74,14 +79,14 @@ impl Relay {
     pub(super) fn route_by(
         &mut self,
         key: &[u8],
-        visit: &mut Visit<'_>,
-        send: impl FnOnce(&mut Self, u16, &mut Visit<'_>),
+        visit: &mut ClientContext<'_>,
+        send: impl FnOnce(&mut Self, u16, &mut ClientContext<'_>),
     ) -> bool {
         if !self.is_in_order(visit) {
             return false;
         }
-        let behind = &self.behind[usize::from(visit.client.front)];
-        match behind.spot(key, visit.client.line.birth) {
+        let behind = &self.backends[usize::from(visit.client.front)];
+        match behind.shard_of(key, visit.client.replies.generation) {
             Some(spot) if !visit.may_follow(&[spot]) => return false,
             Some(spot) => send(self, spot, visit),
             None => self.no_server(visit),
@@ -92,39 +97,43 @@ impl Relay {
     /// Returns whether a request sent now would run after the client's earlier ones, which may be
     /// in flight to a former owner. If not, the client waits for them.
     #[inline]
-    pub(super) fn is_in_order(&self, visit: &mut Visit<'_>) -> bool {
-        let version = self.behind[usize::from(visit.client.front)].version();
-        if visit.client.line.version != version && !visit.is_answered() {
+    pub(super) fn is_in_order(&self, visit: &mut ClientContext<'_>) -> bool {
+        let version = self.backends[usize::from(visit.client.front)].version();
+        if visit.client.replies.version != version && !visit.is_answered() {
             return false;
         }
-        visit.client.line.version = version;
+        visit.client.replies.version = version;
         true
     }
 
     /// Records that a multi-key request for this shard is in flight.
-    pub(super) fn fence(&self, spot: u16, visit: &mut Visit<'_>) {
-        if let Behind::Cluster(_) = self.behind[usize::from(visit.client.front)] {
-            visit.client.line.fenced.insert(spot);
+    pub(super) fn fence(&self, spot: u16, visit: &mut ClientContext<'_>) {
+        if let Backend::Cluster(_) = self.backends[usize::from(visit.client.front)] {
+            visit.client.replies.fenced.insert(spot);
         }
     }
 
     /// Forwards a request to the owner of its shard.
     #[inline]
-    pub(super) fn pass_on(&mut self, sending: &Sending<'_>, visit: &mut Visit<'_>) {
-        self.pass_on_behind(sending, 0, visit);
+    pub(super) fn forward(&mut self, sending: &OutgoingRequest<'_>, visit: &mut ClientContext<'_>) {
+        self.forward_group(sending, 0, visit);
     }
 
     /// Forwards a group of requests. The first `passed` replies are not sent to the client.
     #[inline]
-    pub(super) fn pass_on_behind(
+    pub(super) fn forward_group(
         &mut self,
-        sending: &Sending<'_>,
+        sending: &OutgoingRequest<'_>,
         passed: u32,
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) {
-        let number = visit.client.line.expect();
-        let place =
-            Place { conn: visit.session.conn, birth: visit.client.line.birth, number, part: 0 };
+        let number = visit.client.replies.expect();
+        let place = RequestId {
+            conn: visit.session.conn,
+            generation: visit.client.replies.generation,
+            number,
+            part: 0,
+        };
         self.send_for(place, sending, passed, visit);
     }
 
@@ -132,13 +141,15 @@ impl Relay {
     #[inline]
     pub(super) fn send_for(
         &mut self,
-        place: Place,
-        sending: &Sending<'_>,
+        place: RequestId,
+        sending: &OutgoingRequest<'_>,
         passed: u32,
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) {
-        let expected =
-            Expected { passed, ..Expected::new(Whom::Client(place), sending, visit.now.mono) };
+        let expected = PendingRequest {
+            skip_replies: passed,
+            ..PendingRequest::new(Recipient::Client(place), sending, visit.now.mono)
+        };
         let (front, login) = (visit.client.front, visit.client.login);
         self.send((front, login), expected, sending.request, visit.now.mono, visit.out);
     }
@@ -148,24 +159,24 @@ impl Relay {
     pub(super) fn send(
         &mut self,
         (front, login): (u16, super::LoginId),
-        expected: Expected,
+        expected: PendingRequest,
         request: &[u8],
         now: Instant,
         out: &mut Out,
     ) {
-        let Some((first, connections)) = self.behind[usize::from(front)].owner(expected.spot)
+        let Some((first, connections)) = self.backends[usize::from(front)].owner(expected.shard)
         else {
             let retry = Retry { front, login, expected, bytes: request.to_vec() };
             return self.retry_later(retry, Cause::Unanswered, now, out);
         };
-        if let Whom::Client(place) = expected.whom
-            && expected.alone
+        if let Recipient::Client(place) = expected.recipient
+            && expected.dedicated
         {
-            return self.send_alone((first, place), expected, request, out);
+            return self.send_dedicated((first, place), expected, request, out);
         }
         // All requests of a client use the same connection, which preserves their order.
-        let way = match expected.whom {
-            Whom::Client(place) if connections > 1 => place.conn.0 % connections,
+        let way = match expected.recipient {
+            Recipient::Client(place) if connections > 1 => place.conn.0 % connections,
             _ => 0,
         };
         self.send_to(first + way, login, expected, request, out);
@@ -176,7 +187,7 @@ impl Relay {
         &mut self,
         server: u32,
         login: super::LoginId,
-        expected: Expected,
+        expected: PendingRequest,
         request: &[u8],
         out: &mut Out,
     ) {
@@ -194,22 +205,22 @@ impl Relay {
     }
 
     /// Dispatches any request that is not a plain single-key request.
-    pub(super) fn other(
+    pub(super) fn dispatch_general(
         &mut self,
         row: Option<&'static Command>,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) -> bool {
         let Some(parent) = row else { return self.unknown(args, raw, visit) };
         let row = match self.admit(parent, args, visit) {
             Ok(row) => row,
             Err(why) => {
-                visit.spoil(&why);
+                visit.reject(&why);
                 return true;
             }
         };
-        let shut = visit.session.closed & gate::demands(row);
+        let shut = visit.session.closed_gates & gate::demands(row);
         if shut & gate::QUEUED != 0 {
             self.enqueue(row, args, raw, visit);
             return true;
@@ -218,9 +229,9 @@ impl Relay {
             return done;
         }
         if gate::is_subscription(row) {
-            return self.listen_to(row, args, raw, visit);
+            return self.subscription_command(row, args, raw, visit);
         }
-        if let Some(done) = self.own(row.id, args, visit) {
+        if let Some(done) = self.connection_command(row.id, args, visit) {
             return done;
         }
         let keys = command::key_positions(row, args);
@@ -229,11 +240,11 @@ impl Relay {
         }
         if keys.is_empty() {
             // Such as FLUSHALL, which concerns every slot.
-            let fenced = visit.client.line.fenced.first().copied();
+            let fenced = visit.client.replies.fenced.first().copied();
             let follows = visit.may_follow(fenced.as_slice());
-            return follows && self.everywhere(row, args, raw, visit);
+            return follows && self.route_keyless(row, args, raw, visit);
         }
-        self.of_keys(row, args, &keys, raw, visit)
+        self.route_multi_key(row, args, &keys, raw, visit)
     }
 
     /// The command or subcommand of a request that the client may send, or the error reply.
@@ -241,7 +252,7 @@ impl Relay {
         &self,
         parent: &'static Command,
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) -> Result<&'static Command, String> {
         // The servers may know more subcommands.
         let is_known = args.get(1).is_some_and(|word| command::lookup_sub(parent, word).is_some());
@@ -260,11 +271,11 @@ impl Relay {
 
     /// Rejects a request because all servers of the pool are ejected.
     #[cold]
-    pub(super) fn no_server(&mut self, visit: &mut Visit<'_>) {
-        if let Behind::Pool(members) = &mut self.behind[usize::from(visit.client.front)] {
+    pub(super) fn no_server(&mut self, visit: &mut ClientContext<'_>) {
+        if let Backend::Pool(members) = &mut self.backends[usize::from(visit.client.front)] {
             members.counts.forward_error += 1;
         }
-        visit.refuse("ERR Connection refused");
+        visit.reply_error("ERR Connection refused");
     }
 }
 

@@ -4,12 +4,12 @@
 //! `client-query-buffer-limit`. So a request that could do so gets a connection to itself, and only
 //! its sender fails. A large value is passed on in the buffer that it was read into.
 
-use super::dispatch::Sending;
-use super::line::Place;
-use super::link::{Expected, Whom};
+use super::dispatch::OutgoingRequest;
+use super::link::{PendingRequest, Recipient};
 use super::links::LinkId;
 use super::login::LoginId;
-use super::{Relay, Visit};
+use super::reply_queue::RequestId;
+use super::{ClientContext, Relay};
 use machine::{Now, Out};
 use std::sync::Arc;
 use wire::number;
@@ -19,13 +19,13 @@ pub(super) const LARGE: usize = 1 << 20;
 /// A reply that announces more than this is not allocated in advance.
 const MAX_ANNOUNCED: usize = u32::MAX as usize;
 
-impl Visit<'_> {
+impl ClientContext<'_> {
     /// Dispatches a request that uses a different connection than the client's other requests, and
     /// so must not be in flight together with them. Returns false if it must wait.
     #[cold]
     pub(super) fn in_isolation(&mut self, take: impl FnOnce(&mut Self) -> bool) -> bool {
         let is_taken = self.is_answered() && take(self);
-        self.client.waits |= !self.client.line.is_empty();
+        self.client.waits |= !self.client.replies.is_empty();
         is_taken
     }
 }
@@ -37,15 +37,21 @@ impl Relay {
         &mut self,
         words: &[Arc<[u8]>],
         args: &[&[u8]],
-        visit: &mut Visit<'_>,
+        visit: &mut ClientContext<'_>,
     ) -> Option<bool> {
         let row = self.admission(visit.client.front).renames.find(args[0]);
-        let (key, writes) = self.only_key(row, args, visit).filter(|_| self.has_files())?;
-        let send = |relay: &mut Self, spot, visit: &mut Visit<'_>| {
-            let (conn, birth, now) = (visit.session.conn, visit.client.line.birth, visit.now.mono);
-            let place = Place { conn, birth, number: visit.client.line.expect(), part: 0 };
-            let sending = Sending { spot, writes, request: &[] };
-            let mut expected = Expected::new(Whom::Client(place), &sending, now);
+        let (key, writes) = self.single_key(row, args, visit).filter(|_| self.has_files())?;
+        let send = |relay: &mut Self, spot, visit: &mut ClientContext<'_>| {
+            let (conn, birth, now) =
+                (visit.session.conn, visit.client.replies.generation, visit.now.mono);
+            let place = RequestId {
+                conn,
+                generation: birth,
+                number: visit.client.replies.expect(),
+                part: 0,
+            };
+            let sending = OutgoingRequest { shard: spot, writes, request: &[] };
+            let mut expected = PendingRequest::new(Recipient::Client(place), &sending, now);
             expected.words = Some(Arc::new(words.to_vec()));
             relay.send((visit.client.front, visit.client.login), expected, &[], now, visit.out);
         };
@@ -75,8 +81,8 @@ impl Relay {
         let (Some(digits), Some(len), Some(link)) = (digits, len, self.links.get_mut(id)) else {
             return 0;
         };
-        link.extent = wire::extent::Extent::default();
-        out.want(len + 2);
+        link.extent = wire::reply_scanner::ReplyScanner::default();
+        out.request_body(len + 2);
         digits.len() + 3
     }
 
@@ -84,15 +90,18 @@ impl Relay {
     #[cold]
     pub(super) fn large_reply(&mut self, id: LinkId, body: Arc<[u8]>, now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
-        link.heard = now.mono;
+        link.last_received = now.mono;
         let len = body.len() - 2;
         let header = format!("${len}\r\n").into_bytes();
-        let place = match link.expected.front() {
-            Some(Expected { whom: Whom::Client(place), passed: 0, .. }) if !link.streams => *place,
+        let place = match link.pending.front() {
+            Some(PendingRequest {
+                recipient: Recipient::Client(place), skip_replies: 0, ..
+            }) if !link.is_pubsub => *place,
             _ => return self.copied_reply(id, &[&header[..], &body].concat(), now, out),
         };
-        let client = self.client_of(place.conn, place.birth);
-        if !client.is_some_and(|client| client.line.is_next(place)) || self.retries.has(place.conn)
+        let client = self.client_of(place.conn, place.generation);
+        if !client.is_some_and(|client| client.replies.is_next(place))
+            || self.retries.has(place.conn)
         {
             return self.copied_reply(id, &[&header[..], &body].concat(), now, out);
         }
@@ -100,13 +109,13 @@ impl Relay {
             link.traffic.reply_bytes += (header.len() + len) as u64;
         }
         out.queue(place.conn, &header);
-        out.chunk(place.conn, body, 0..len);
+        out.queue_shared(place.conn, body, 0..len);
         // The line ending takes the normal path and completes the request.
         self.copied_reply(id, b"\r\n", now, out);
     }
 
     fn copied_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         self.reply(id, reply, now, out);
-        self.pen.put_down(out);
+        self.reply_writer.flush(out);
     }
 }

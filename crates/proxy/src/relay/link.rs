@@ -1,53 +1,53 @@
 //! A connection to a server and its pending requests.
 
-use super::dispatch::Sending;
-use super::kept::Kept;
+use super::dispatch::OutgoingRequest;
 use super::large::LARGE;
-use super::line::Place;
 use super::login::LoginId;
 use super::probe::Step;
-use client::Reach;
+use super::reply_queue::RequestId;
+use super::resend_buffer::ResendBuffer;
+use client::ConnectAttempt;
 use machine::{ConnId, Instant, Out, Span};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use wire::extent::Extent;
+use wire::reply_scanner::ReplyScanner;
 use wire::request::put_count;
 
 /// The recipient of a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Whom {
+pub(crate) enum Recipient {
     /// A client.
-    Client(Place),
+    Client(RequestId),
     /// A client whose credentials are being verified.
-    Trial(Place),
+    Auth(RequestId),
     /// A client whose unknown command is being looked up with COMMAND INFO.
-    Lookup(Place),
+    Lookup(RequestId),
     /// A client whose script returned what looks like a redirect, which is being verified.
-    Verify(Place),
+    Verify(RequestId),
     /// The clients that wait for a [probe](super::probe).
     Probe(Step),
     /// The slot map refresh of this frontend.
-    Front(u16),
+    SlotMap(u16),
     /// The migration check of this frontend's pool.
-    Move(u16),
+    Migration(u16),
 }
 
 /// A request that awaits its reply.
 #[derive(Clone, Debug)]
-pub(crate) struct Expected {
-    pub(crate) whom: Whom,
-    /// Its shard; see `Behind`.
-    pub(crate) spot: u16,
+pub(crate) struct PendingRequest {
+    pub(crate) recipient: Recipient,
+    /// Its shard; see `Backend`.
+    pub(crate) shard: u16,
     /// It may write, so it must not be executed twice.
     pub(crate) writes: bool,
     /// It needs a dedicated connection.
-    pub(crate) alone: bool,
+    pub(crate) dedicated: bool,
     /// It may block, so a missing reply does not indicate a server failure.
     pub(crate) blocks: bool,
     /// Number of retries so far.
     pub(crate) tries: u8,
     /// Number of replies to skip before the final one.
-    pub(crate) passed: u32,
+    pub(crate) skip_replies: u32,
     /// Length of the request.
     pub(crate) len: usize,
     /// Start of the retry timeout, and time of the last send.
@@ -61,22 +61,22 @@ pub(crate) struct Expected {
 pub(crate) type Words = Arc<Vec<Arc<[u8]>>>;
 
 /// Number of MOVED redirects that are followed without delay.
-const HASTE: u8 = 4;
+const IMMEDIATE_REDIRECTS: u8 = 4;
 /// A request that has been at a server this long counts as accepted.
-const TAKEN: Span = Span::secs(1);
+const ACCEPTED_AFTER: Span = Span::secs(1);
 
-impl Expected {
+impl PendingRequest {
     /// Creates an entry for a request with one reply on a shared connection.
     #[inline]
-    pub(crate) fn new(whom: Whom, sending: &Sending<'_>, now: Instant) -> Self {
-        Expected {
-            whom,
-            spot: sending.spot,
+    pub(crate) fn new(whom: Recipient, sending: &OutgoingRequest<'_>, now: Instant) -> Self {
+        PendingRequest {
+            recipient: whom,
+            shard: sending.shard,
             writes: sending.writes,
-            alone: false,
+            dedicated: false,
             blocks: false,
             tries: 0,
-            passed: 0,
+            skip_replies: 0,
             len: sending.request.len(),
             since: now,
             sent: now,
@@ -91,13 +91,13 @@ impl Expected {
     }
 
     /// Whether it follows a MOVED without a pause.
-    pub(crate) fn is_hasty(&self) -> bool {
-        self.tries <= HASTE
+    pub(crate) fn retries_immediately(&self) -> bool {
+        self.tries <= IMMEDIATE_REDIRECTS
     }
 
     /// Prepares a retry. Time spent blocked at a server does not count towards the retry timeout.
-    pub(crate) fn comes_back(&mut self, now: Instant) {
-        if now.since(self.sent) >= TAKEN {
+    pub(crate) fn prepare_retry(&mut self, now: Instant) {
+        if now.since(self.sent) >= ACCEPTED_AFTER {
             (self.since, self.tries) = (now, 0);
         }
         self.sent = now;
@@ -108,14 +108,14 @@ impl Expected {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Owner {
     pub(crate) conn: ConnId,
-    pub(crate) birth: u32,
+    pub(crate) generation: u32,
 }
 
 /// The state of a server connection.
-pub(crate) enum Stage {
-    Reaching(Reach),
+pub(crate) enum LinkState {
+    Connecting(ConnectAttempt),
     /// In the handshake, with the number of outstanding replies.
-    Greeting(ConnId, u32),
+    Handshake(ConnId, u32),
     Ready(ConnId),
 }
 
@@ -132,42 +132,42 @@ pub(crate) struct Traffic {
 pub(crate) struct Link {
     pub(crate) server: u32,
     pub(crate) login: LoginId,
-    pub(crate) stage: Stage,
-    pub(crate) extent: Extent,
+    pub(crate) stage: LinkState,
+    pub(crate) extent: ReplyScanner,
     /// Oldest first.
-    pub(crate) expected: VecDeque<Expected>,
-    pub(crate) kept: Kept,
+    pub(crate) pending: VecDeque<PendingRequest>,
+    pub(crate) resend_buffer: ResendBuffer,
     /// Bytes at the end of `kept` that are sent together at the end of the event-loop iteration.
     pub(crate) unsent: usize,
     /// When data was last received.
-    pub(crate) heard: Instant,
+    pub(crate) last_received: Instant,
     /// It has delivered a reply, so later replies may take the fast path.
     pub(crate) proven: bool,
     /// Its handshake is a PING, for which any reply is accepted.
     pub(crate) is_probing: bool,
     /// Number of replies skipped so far for the oldest request.
-    pub(crate) passed: u32,
+    pub(crate) skipped: u32,
     /// Counters for the stats port.
     pub(crate) traffic: Traffic,
     /// The first error among the skipped replies, which is more specific than the final reply.
-    pub(crate) omen: Option<Vec<u8>>,
+    pub(crate) first_error: Option<Vec<u8>>,
     /// `None` if the connection is shared or idle.
     pub(crate) owner: Option<Owner>,
     /// It is a subscriber's pub/sub connection.
-    pub(crate) streams: bool,
+    pub(crate) is_pubsub: bool,
 }
 
 impl Link {
     /// Queues a request. Returns whether it is the first in this event-loop iteration.
     #[inline]
-    pub(crate) fn push(&mut self, expected: Expected, request: &[u8]) -> bool {
+    pub(crate) fn push(&mut self, expected: PendingRequest, request: &[u8]) -> bool {
         debug_assert_eq!(expected.len, request.len());
-        self.kept.push(request);
+        self.resend_buffer.push(request);
         if let Some(words) = &expected.words {
             self.traffic.request_bytes += words.iter().map(|word| word.len() as u64).sum::<u64>();
-            self.kept.unsent_words = Some(Arc::clone(words));
+            self.resend_buffer.unsent_words = Some(Arc::clone(words));
         }
-        self.expected.push_back(expected);
+        self.pending.push_back(expected);
         self.unsent += request.len();
         self.traffic.requests += 1;
         self.traffic.request_bytes += request.len() as u64;
@@ -176,11 +176,11 @@ impl Link {
 
     /// Sends the queued requests.
     pub(crate) fn send(&mut self, out: &mut Out) {
-        if let Stage::Ready(conn) = self.stage {
-            let kept = self.kept.all();
+        if let LinkState::Ready(conn) = self.stage {
+            let kept = self.resend_buffer.all();
             out.queue(conn, &kept[kept.len() - self.unsent..]);
             self.unsent = 0;
-            if let Some(words) = self.kept.unsent_words.take() {
+            if let Some(words) = self.resend_buffer.unsent_words.take() {
                 send_words(conn, &words, out);
             }
         }
@@ -194,33 +194,33 @@ impl Link {
 
     /// Counts a handshake reply. After the last one, sends the queued requests.
     pub(crate) fn greeted(&mut self, out: &mut Out) {
-        let Stage::Greeting(conn, missing) = self.stage else { return };
+        let LinkState::Handshake(conn, missing) = self.stage else { return };
         if missing > 1 {
-            self.stage = Stage::Greeting(conn, missing - 1);
+            self.stage = LinkState::Handshake(conn, missing - 1);
         } else {
-            self.stage = Stage::Ready(conn);
+            self.stage = LinkState::Ready(conn);
             self.send(out);
         }
     }
 
     /// Removes the oldest request, which has been answered.
     #[inline]
-    pub(crate) fn pass(&mut self) {
-        if let Some(expected) = self.expected.pop_front() {
-            self.kept.pass(expected.len);
+    pub(crate) fn pop_request(&mut self) {
+        if let Some(expected) = self.pending.pop_front() {
+            self.resend_buffer.consume(expected.len);
         }
     }
 
     /// Removes and returns all pending requests with their bytes.
-    pub(crate) fn drain(&mut self) -> Vec<(Expected, Vec<u8>)> {
-        let kept = std::mem::take(&mut self.kept);
+    pub(crate) fn drain(&mut self) -> Vec<(PendingRequest, Vec<u8>)> {
+        let kept = std::mem::take(&mut self.resend_buffer);
         let mut rest = kept.all();
-        let with_bytes = |expected: Expected| {
+        let with_bytes = |expected: PendingRequest| {
             let (request, behind) = rest.split_at(expected.len);
             rest = behind;
             (expected, request.to_vec())
         };
-        std::mem::take(&mut self.expected).into_iter().map(with_bytes).collect()
+        std::mem::take(&mut self.pending).into_iter().map(with_bytes).collect()
     }
 }
 
@@ -232,7 +232,7 @@ fn send_words(conn: ConnId, words: &[Arc<[u8]>], out: &mut Out) {
     for word in words {
         out.queue(conn, format!("${}\r\n", word.len()).as_bytes());
         match word.len() > LARGE {
-            true => out.chunk(conn, Arc::clone(word), 0..word.len()),
+            true => out.queue_shared(conn, Arc::clone(word), 0..word.len()),
             false => out.queue(conn, word),
         }
         out.queue(conn, b"\r\n");

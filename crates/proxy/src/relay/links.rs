@@ -1,21 +1,21 @@
 //! The pool of connections to servers.
 
-use super::link::{Expected, Link, Stage, Traffic};
+use super::link::{Link, LinkState, PendingRequest, Traffic};
 use super::login::LoginId;
-use client::{Reach, Target};
+use client::{ConnectAttempt, Target};
 use machine::{ConnId, Instant, Out, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use wire::extent::Extent;
+use wire::reply_scanner::ReplyScanner;
 
 /// With more than this many unanswered bytes on a connection, a client that adds to it waits for
 /// its replies.
-const MOST_KEPT: usize = 64 << 20;
+const MAX_UNANSWERED_BYTES: usize = 64 << 20;
 
 /// Identifies a server connection by index and generation, so that a stale ID matches nothing.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct LinkId {
     at: u32,
-    life: u64,
+    generation: u64,
 }
 
 /// All server connections: shared, dedicated and idle.
@@ -35,7 +35,7 @@ pub(crate) struct Links {
     /// Cluster nodes that have lost a connection and not answered since. A dying process may still
     /// accept the next one, and a write sent over it would be in doubt too.
     pub(crate) suspect: BTreeSet<u32>,
-    /// A connection has exceeded [`MOST_KEPT`].
+    /// A connection has exceeded [`MAX_UNANSWERED_BYTES`].
     pub(crate) heavy: bool,
     /// When unused connections are closed.
     pub(crate) sweep: Option<Instant>,
@@ -50,7 +50,7 @@ impl Links {
     #[inline]
     pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Link> {
         let (life, link) = self.all.get_mut(id.at as usize)?.as_mut()?;
-        (*life == id.life).then_some(&mut **link)
+        (*life == id.generation).then_some(&mut **link)
     }
 
     /// The connection to a server that clients with this login share.
@@ -73,10 +73,10 @@ impl Links {
 
     /// Queues a request on a connection.
     #[inline]
-    pub(crate) fn push(&mut self, id: LinkId, expected: Expected, request: &[u8]) {
+    pub(crate) fn push(&mut self, id: LinkId, expected: PendingRequest, request: &[u8]) {
         let Some(link) = self.get_mut(id) else { return };
-        let (first, kept) = (link.push(expected, request), link.kept.len());
-        self.heavy |= kept > MOST_KEPT;
+        let (first, kept) = (link.push(expected, request), link.resend_buffer.len());
+        self.heavy |= kept > MAX_UNANSWERED_BYTES;
         if first {
             self.unsent.push(id);
         }
@@ -104,26 +104,26 @@ impl Links {
         let link = Link {
             server,
             login,
-            stage: Stage::Reaching(Reach::begin(target, None, token, out)),
-            extent: Extent::default(),
-            expected: VecDeque::new(),
-            kept: super::kept::Kept::default(),
+            stage: LinkState::Connecting(ConnectAttempt::begin(target, None, token, out)),
+            extent: ReplyScanner::default(),
+            pending: VecDeque::new(),
+            resend_buffer: super::resend_buffer::ResendBuffer::default(),
             unsent: 0,
-            heard: Instant(0),
+            last_received: Instant(0),
             proven: false,
             is_probing: false,
-            passed: 0,
+            skipped: 0,
             traffic: Traffic::default(),
-            omen: None,
+            first_error: None,
             owner: None,
-            streams: false,
+            is_pubsub: false,
         };
         let at = self.free.pop().unwrap_or(self.all.len() as u32);
         if at as usize == self.all.len() {
             self.all.push(None);
         }
         self.all[at as usize] = Some((self.count, Box::new(link)));
-        let id = LinkId { at, life: self.count };
+        let id = LinkId { at, generation: self.count };
         self.attempts.insert(token, id);
         id
     }
@@ -148,13 +148,13 @@ impl Links {
         let is_suspect = self.suspect.contains(&server);
         let link = self.get_mut(id)?;
         if count > 0 {
-            link.stage = Stage::Greeting(conn, count);
+            link.stage = LinkState::Handshake(conn, count);
             out.queue(conn, &greeting);
         } else if is_suspect {
-            (link.stage, link.is_probing) = (Stage::Greeting(conn, 1), true);
+            (link.stage, link.is_probing) = (LinkState::Handshake(conn, 1), true);
             out.queue(conn, b"*1\r\n$4\r\nPING\r\n");
         } else {
-            link.stage = Stage::Ready(conn);
+            link.stage = LinkState::Ready(conn);
             link.send(out);
         }
         Some(id)
@@ -166,8 +166,8 @@ impl Links {
         let (_, link) = self.all[id.at as usize].take()?;
         self.free.push(id.at);
         match &link.stage {
-            Stage::Reaching(reach) => drop(self.attempts.remove(&reach.token())),
-            Stage::Greeting(conn, _) | Stage::Ready(conn) => {
+            LinkState::Connecting(reach) => drop(self.attempts.remove(&reach.token())),
+            LinkState::Handshake(conn, _) | LinkState::Ready(conn) => {
                 self.by_conn[conn.0 as usize] = None;
                 out.close(*conn);
             }
@@ -184,11 +184,11 @@ impl Links {
     /// The server at the other end.
     pub(crate) fn server(&self, id: LinkId) -> Option<u32> {
         let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
-        (*life == id.life).then_some(link.server)
+        (*life == id.generation).then_some(link.server)
     }
 
     /// Returns the number of connection attempts so far.
-    pub(crate) fn ever(&self) -> u64 {
+    pub(crate) fn total_opened(&self) -> u64 {
         self.count
     }
 
@@ -200,7 +200,7 @@ impl Links {
     /// How many requests a connection has answered; `None` if it is gone.
     pub(crate) fn answered(&self, id: LinkId) -> Option<u64> {
         let (life, link) = self.all.get(id.at as usize)?.as_ref()?;
-        (*life == id.life).then(|| link.traffic.requests - link.expected.len() as u64)
+        (*life == id.generation).then(|| link.traffic.requests - link.pending.len() as u64)
     }
 
     /// Returns whether an idle connection is available.
@@ -223,9 +223,9 @@ impl Links {
     pub(crate) fn oldest(&self) -> impl Iterator<Item = (LinkId, u32, (bool, Instant))> {
         self.all.iter().zip(0..).filter_map(|(link, at)| {
             let (life, link) = link.as_ref()?;
-            let id = LinkId { at, life: *life };
-            let first = link.expected.front()?;
-            Some((id, link.server, (first.blocks, first.sent.max(link.heard))))
+            let id = LinkId { at, generation: *life };
+            let first = link.pending.front()?;
+            Some((id, link.server, (first.blocks, first.sent.max(link.last_received))))
         })
     }
 
@@ -256,9 +256,9 @@ impl Links {
         for at in 0..self.all.len() {
             let of_login = self.all[at].as_ref().filter(|(_, link)| link.login == login);
             if let Some((life, link)) = of_login {
-                let unused = link.expected.is_empty() && link.owner.is_none();
+                let unused = link.pending.is_empty() && link.owner.is_none();
                 if unused {
-                    self.remove(LinkId { at: at as u32, life: *life }, out);
+                    self.remove(LinkId { at: at as u32, generation: *life }, out);
                 }
                 all &= unused;
             }

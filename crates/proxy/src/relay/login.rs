@@ -64,7 +64,7 @@ pub(crate) struct Logins {
 
 impl Logins {
     /// Adds a reference to a login, registering it if it is new.
-    pub(crate) fn join(&mut self, login: &Login) -> LoginId {
+    pub(crate) fn acquire(&mut self, login: &Login) -> LoginId {
         let known = self.all.iter_mut().position(|entry| {
             entry.as_mut().is_some_and(|(known, users)| {
                 *users += u32::from(known == login);
@@ -83,7 +83,7 @@ impl Logins {
     }
 
     /// Drops a reference. Returns whether it was the last one.
-    pub(crate) fn leave(&mut self, id: LoginId) -> bool {
+    pub(crate) fn release(&mut self, id: LoginId) -> bool {
         let Some(Some((_, users))) = self.all.get_mut(id.0 as usize) else { return false };
         *users = users.saturating_sub(1);
         *users == 0

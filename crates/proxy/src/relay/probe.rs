@@ -5,14 +5,14 @@
 //! therefore asked how it would treat a new connection: by RESET and PING over a connection that is
 //! used for nothing else. One round of probes serves all clients that came before it.
 
-use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
+use super::backend::{Backend, RETRY_DELAY, RETRY_TIMEOUT, RETRY_TIMEOUT_ERROR};
 use super::cluster::Cluster;
-use super::dispatch::Sending;
-use super::join::is_error;
-use super::link::{Expected, Owner, Whom};
+use super::dispatch::OutgoingRequest;
+use super::link::{Owner, PendingRequest, Recipient};
 use super::links::LinkId;
 use super::login::Login;
-use super::{Relay, Visit};
+use super::merge::is_error;
+use super::{ClientContext, Relay};
 use front::admission::DENIED;
 use front::gate;
 use machine::{Instant, Now, Out, Span};
@@ -83,15 +83,15 @@ fn begins_with_credentials(bytes: &[u8]) -> bool {
 
 impl Relay {
     fn cluster_mut(&mut self, front: u16) -> Option<&mut Cluster> {
-        match &mut self.behind[usize::from(front)] {
-            Behind::Cluster(cluster) => Some(cluster),
-            Behind::Pool(_) => None,
+        match &mut self.backends[usize::from(front)] {
+            Backend::Cluster(cluster) => Some(cluster),
+            Backend::Pool(_) => None,
         }
     }
 
     /// Whether the requests in `bytes` of an unauthenticated client have to wait for a probe.
     #[cold]
-    pub(super) fn awaits_probe(&mut self, bytes: &[u8], visit: &mut Visit<'_>) -> bool {
+    pub(super) fn awaits_probe(&mut self, bytes: &[u8], visit: &mut ClientContext<'_>) -> bool {
         let (front, now) = (visit.client.front, visit.now.mono);
         let is_decided = visit.client.probed || !self.admission(front).password.is_empty();
         let Some(cluster) = self.cluster_mut(front).filter(|_| !is_decided) else { return false };
@@ -99,7 +99,8 @@ impl Relay {
             return false;
         }
         if visit.is_answered() {
-            let owner = Owner { conn: visit.session.conn, birth: visit.client.line.birth };
+            let owner =
+                Owner { conn: visit.session.conn, generation: visit.client.replies.generation };
             cluster.probes.waiting.push((owner, now));
             visit.client.waits = true;
         }
@@ -143,7 +144,7 @@ impl Relay {
     }
 
     fn send_probe(&mut self, node: u32, has_remote: bool, now: Instant, out: &mut Out) {
-        let login = self.logins.join(&Login { is_probe: true, ..Login::default() });
+        let login = self.logins.acquire(&Login { is_probe: true, ..Login::default() });
         let steps: [(_, _, &[&[u8]]); 3] = [
             (Step::Reset, CommandId::Reset, &[]),
             (Step::ProtectedMode, CommandId::Config, &[b"GET", b"protected-mode"]),
@@ -153,12 +154,12 @@ impl Relay {
             if step != Step::ProtectedMode || has_remote {
                 let mut request = Vec::new();
                 self.renames_at(node).encode(id, args, &mut request);
-                let sending = Sending { spot: 0, writes: false, request: &request };
-                let expected = Expected::new(Whom::Probe(step), &sending, now);
+                let sending = OutgoingRequest { shard: 0, writes: false, request: &request };
+                let expected = PendingRequest::new(Recipient::Probe(step), &sending, now);
                 self.send_to(node, login, expected, &request, out);
             }
         }
-        self.leave(login, now);
+        self.release_login(login, now);
     }
 
     /// A node has answered a step of a probe over `link`; `None`: the connection was lost.
@@ -204,7 +205,7 @@ impl Relay {
         let is_protected = probes.nodes.values().any(|node| node.is_protected);
         probes.password_known_until =
             now.mono + if needs_password { PASSWORD_KNOWN } else { Span(0) };
-        for (Owner { conn, birth }, _) in round.clients {
+        for (Owner { conn, generation: birth }, _) in round.clients {
             let Some(client) = self.client_of(conn, birth) else { continue };
             client.probed = true;
             let Some(session) = self.sessions.get_mut(conn) else { continue };
@@ -224,19 +225,19 @@ impl Relay {
         let is_pending = probes.nodes.values().any(|node| node.is_pending);
         let mut waiting = Vec::new();
         for (owner, since) in round.clients {
-            if self.client_of(owner.conn, owner.birth).is_none() {
+            if self.client_of(owner.conn, owner.generation).is_none() {
                 continue;
             }
-            if is_pending || now < since + PATIENCE {
+            if is_pending || now < since + RETRY_TIMEOUT {
                 waiting.push((owner, since));
             } else {
-                out.queue(owner.conn, ABSENT);
+                out.queue(owner.conn, RETRY_TIMEOUT_ERROR);
                 out.close_after_flush(owner.conn);
             }
         }
         let Some(cluster) = self.cluster_mut(front) else { return };
-        cluster.doubt(now);
+        cluster.refresh_soon(now);
         cluster.probes.waiting.append(&mut waiting);
-        cluster.probes.not_before = now + PAUSE;
+        cluster.probes.not_before = now + RETRY_DELAY;
     }
 }

@@ -1,10 +1,10 @@
 //! Reads server replies and delivers them to clients.
 
-use super::behind::Behind;
-use super::join::is_error;
-use super::line::Place;
-use super::link::{Expected, Stage, Whom};
+use super::backend::Backend;
+use super::link::{LinkState, PendingRequest, Recipient};
 use super::links::LinkId;
+use super::merge::is_error;
+use super::reply_queue::RequestId;
 use super::retry::Cause;
 use super::{Relay, cluster};
 use machine::{ConnId, Instant, Level, Now, Out, Token};
@@ -37,7 +37,7 @@ impl Relay {
                 at = bytes.len();
                 break;
             };
-            link.heard = now.mono;
+            link.last_received = now.mono;
             match link.extent.find(&bytes[at..]) {
                 Ok(None) => {
                     at += self.want_large_reply(id, &bytes[at..], out);
@@ -59,28 +59,29 @@ impl Relay {
                 }
             }
         }
-        self.pen.put_down(out);
+        self.reply_writer.flush(out);
         out.consumed(at);
     }
 
     #[inline]
     pub(super) fn reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
-        if matches!(link.stage, Stage::Greeting(..)) {
+        if matches!(link.stage, LinkState::Handshake(..)) {
             return self.greeted(id, reply, now, out);
         }
         link.traffic.replies += 1;
         link.traffic.reply_bytes += reply.len() as u64;
-        if let Some(Expected { whom: Whom::Client(place), passed: 0, .. }) = link.expected.front()
+        if let Some(PendingRequest { recipient: Recipient::Client(place), skip_replies: 0, .. }) =
+            link.pending.front()
             && link.is_plain()
             && !matches!(reply[0], b'-' | b'!' | b'>')
             && !self.retries.has(place.conn)
         {
             let place = *place;
-            link.pass();
-            return self.hand(place, reply, now, out);
+            link.pop_request();
+            return self.deliver_batched(place, reply, now, out);
         }
-        self.pen.put_down(out);
+        self.reply_writer.flush(out);
         self.check_health(id, reply, now, out);
         self.uncommon_reply(id, reply, now, out);
     }
@@ -89,62 +90,69 @@ impl Relay {
     fn uncommon_reply(&mut self, id: LinkId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, owner) = (link.server, link.owner);
-        if let Some(owner) = owner.filter(|_| link.streams) {
-            return self.heard(id, owner, reply, now, out);
+        if let Some(owner) = owner.filter(|_| link.is_pubsub) {
+            return self.pubsub_received(id, owner, reply, now, out);
         }
         // Unsolicited data is a push message, and shared connections have no subscribers.
-        let Some(expected) = link.expected.front().filter(|_| reply[0] != b'>') else { return };
-        let whom = expected.whom;
-        if link.passed < expected.passed {
-            link.passed += 1;
-            if is_error(reply) && link.omen.is_none() {
-                link.omen = Some(reply.to_vec());
+        let Some(expected) = link.pending.front().filter(|_| reply[0] != b'>') else { return };
+        let whom = expected.recipient;
+        if link.skipped < expected.skip_replies {
+            link.skipped += 1;
+            if is_error(reply) && link.first_error.is_none() {
+                link.first_error = Some(reply.to_vec());
             }
             return;
         }
-        link.passed = 0;
-        let omen = link.omen.take();
+        link.skipped = 0;
+        let omen = link.first_error.take();
         let mut errors = omen.as_deref().into_iter().chain([reply]);
-        if is_error(reply) && errors.any(|error| self.goes_elsewhere(id, error, now, out)) {
+        if is_error(reply) && errors.any(|error| self.handle_redirect(id, error, now, out)) {
             return;
         }
-        if matches!(whom, Whom::Client(place) if self.repeats_read(id, place, now, out)) {
+        if matches!(whom, Recipient::Client(place) if self.repeats_read(id, place, now, out)) {
             return;
         }
         let apart = omen.is_some() && reply.starts_with(b"-ERR EXEC without MULTI");
-        self.pass(id, now.mono);
+        self.finish_request(id, now.mono);
         if let Some(owner) = owner {
-            self.answered_alone(id, owner, now.mono, out);
+            self.release_dedicated(id, owner, now.mono, out);
         }
         let reply = match whom {
-            Whom::Move(_) => omen.as_deref().unwrap_or(reply),
+            Recipient::Migration(_) => omen.as_deref().unwrap_or(reply),
             _ if apart => NO_MULTI,
             _ => reply,
         };
-        self.give(whom, (server, id), reply, now, out);
+        self.route_reply(whom, (server, id), reply, now, out);
     }
 
     /// Passes a reply received on `link` to its recipient.
-    fn give(&mut self, whom: Whom, link: (u32, LinkId), reply: &[u8], now: Now, out: &mut Out) {
+    fn route_reply(
+        &mut self,
+        whom: Recipient,
+        link: (u32, LinkId),
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
         match whom {
-            Whom::Client(place) => self.deliver(place, reply, now, out),
-            Whom::Trial(place) => self.tried(place, reply, now, out),
-            Whom::Lookup(place) => self.looked_up(place, reply, now, out),
-            Whom::Verify(place) => self.verified(link.1, place, reply, now, out),
-            Whom::Probe(step) => self.probed(link, step, Some(reply), now, out),
-            Whom::Front(_) => self.told(link.0, reply, now.mono, out),
-            Whom::Move(front) => self.verdict(front, reply, now.mono, out),
+            Recipient::Client(place) => self.deliver(place, reply, now, out),
+            Recipient::Auth(place) => self.auth_replied(place, reply, now, out),
+            Recipient::Lookup(place) => self.looked_up(place, reply, now, out),
+            Recipient::Verify(place) => self.verified(link.1, place, reply, now, out),
+            Recipient::Probe(step) => self.probed(link, step, Some(reply), now, out),
+            Recipient::SlotMap(_) => self.slots_received(link.0, reply, now.mono, out),
+            Recipient::Migration(front) => self.markers_checked(front, reply, now.mono, out),
         }
     }
 
     /// Removes a connection's oldest request, and releases the connection if it was borrowed for
     /// it.
-    pub(super) fn pass(&mut self, id: LinkId, now: Instant) {
+    pub(super) fn finish_request(&mut self, id: LinkId, now: Instant) {
         let Some(link) = self.links.get_mut(id) else { return };
         let (server, login) = (link.server, link.login);
         let is_large =
-            link.owner.is_none() && link.expected.front().is_some_and(Expected::is_large);
-        link.pass();
+            link.owner.is_none() && link.pending.front().is_some_and(PendingRequest::is_large);
+        link.pop_request();
         if is_large && self.links.shared(server, login) != Some(id) {
             self.links.release(id);
             self.sweep_after(now);
@@ -153,13 +161,14 @@ impl Relay {
 
     /// Whether the oldest request of a connection is a read that has overtaken an earlier write of
     /// its client. It is then sent again after that write.
-    fn repeats_read(&mut self, id: LinkId, place: Place, now: Now, out: &mut Out) -> bool {
+    fn repeats_read(&mut self, id: LinkId, place: RequestId, now: Now, out: &mut Out) -> bool {
         let link = self.links.get_mut(id).filter(|_| self.retries.precedes(place));
-        let Some((link, expected)) = link.and_then(|link| Some((&*link, link.expected.front()?)))
+        let Some((link, expected)) = link.and_then(|link| Some((&*link, link.pending.front()?)))
         else {
             return false;
         };
-        let (expected, bytes) = (expected.clone(), link.kept.all()[..expected.len].to_vec());
+        let (expected, bytes) =
+            (expected.clone(), link.resend_buffer.all()[..expected.len].to_vec());
         if !self.has_overtaken((place, &expected), &bytes, now, out) {
             return false;
         }
@@ -178,10 +187,10 @@ impl Relay {
         // The next reply comes here too, and ends the series of failures.
         link.proven = !is_failure;
         let front = self.servers[link.server as usize].1;
-        match &mut self.behind[usize::from(front)] {
-            Behind::Pool(members) if is_failure => members.failed(link.server, now, out),
-            Behind::Pool(members) => members.works(link.server),
-            Behind::Cluster(_) => {}
+        match &mut self.backends[usize::from(front)] {
+            Backend::Pool(members) if is_failure => members.failed(link.server, now, out),
+            Backend::Pool(members) => members.record_success(link.server),
+            Backend::Cluster(_) => {}
         }
     }
 
@@ -201,41 +210,44 @@ impl Relay {
         let Some(mut link) = self.links.remove(id, out) else { return };
         let front = usize::from(self.servers[link.server as usize].1);
         let wrong = reply.starts_with(b"-WRONGPASS") || reply.starts_with(b"-ERR invalid password");
-        let reply = match self.behind[front] {
-            Behind::Pool(_) if wrong => POOL_REFUSED,
+        let reply = match self.backends[front] {
+            Backend::Pool(_) if wrong => POOL_REFUSED,
             _ => reply,
         };
-        if let Some(owner) = link.owner.filter(|_| link.streams) {
+        if let Some(owner) = link.owner.filter(|_| link.is_pubsub) {
             out.queue(owner.conn, reply);
             return out.close_after_flush(owner.conn);
         }
         for (expected, _) in link.drain() {
-            self.give(expected.whom, (link.server, id), reply, now, out);
+            self.route_reply(expected.recipient, (link.server, id), reply, now, out);
         }
     }
 
     /// Like [`Relay::deliver`], but batches consecutive replies.
     #[inline]
-    fn hand(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
+    fn deliver_batched(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
         let client = self.clients.get_mut(place.conn.0 as usize).and_then(Option::as_deref_mut);
-        let Some(client) = client.filter(|client| client.line.birth == place.birth) else { return };
-        client.line.take(place, reply, self.pen.at(place.conn, out));
-        if client.waits && client.line.is_empty() {
-            self.pen.put_down(out);
+        let Some(client) = client.filter(|client| client.replies.generation == place.generation)
+        else {
+            return;
+        };
+        client.replies.take(place, reply, self.reply_writer.buffer_for(place.conn, out));
+        if client.waits && client.replies.is_empty() {
+            self.reply_writer.flush(out);
             self.resume(place.conn, now, out);
         }
     }
 
     /// Gives a client a reply, or a part of one.
-    pub(super) fn deliver(&mut self, place: Place, reply: &[u8], now: Now, out: &mut Out) {
+    pub(super) fn deliver(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
         let Some(client) = self.client_mut(place.conn) else { return };
-        if client.line.birth != place.birth {
+        if client.replies.generation != place.generation {
             return;
         }
         let mut buffer = out.take_reply(place.conn);
         let before = buffer.len();
-        client.line.take(place, reply, &mut buffer);
-        let goes_on = client.waits && client.line.is_empty();
+        client.replies.take(place, reply, &mut buffer);
+        let goes_on = client.waits && client.replies.is_empty();
         out.put_reply(place.conn, buffer, before);
         self.retries.answered(place, now.mono);
         if goes_on {
@@ -245,7 +257,13 @@ impl Relay {
 
     /// Handles a CLUSTER SLOTS reply.
     #[cold]
-    pub(super) fn told(&mut self, server: u32, reply: &[u8], now: Instant, out: &mut Out) {
+    pub(super) fn slots_received(
+        &mut self,
+        server: u32,
+        reply: &[u8],
+        now: Instant,
+        out: &mut Out,
+    ) {
         let (asked, front) = self.servers[server as usize].clone();
         let ranges = cluster::read(reply, &asked);
         let ranges = ranges.filter(|ranges| !ranges.is_empty());
@@ -253,11 +271,11 @@ impl Relay {
             let number = |(first, last, target)| (first, last, self.server(&target, front));
             ranges.into_iter().map(number).collect()
         });
-        let Behind::Cluster(cluster) = &mut self.behind[usize::from(front)] else { return };
+        let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] else { return };
         match ranges {
-            Some(ranges) => cluster.told(&ranges, now),
+            Some(ranges) => cluster.set_slots(&ranges, now),
             None => {
-                if is_error(reply) && cluster.question.failures == 0 {
+                if is_error(reply) && cluster.refresh.failures == 0 {
                     let why = String::from_utf8_lossy(&reply[1..]);
                     let why = why.trim_end();
                     let advice =
@@ -265,7 +283,7 @@ impl Relay {
                     let text = format_args!("Cannot read the cluster's slot map: {why}{advice}");
                     out.log(Level::Warning, text);
                 }
-                cluster.unanswered(now);
+                cluster.refresh_failed(now);
             }
         }
     }

@@ -8,11 +8,11 @@
 //! - the first request is retried alone, and the others once it has succeeded.
 
 use super::Relay;
-use super::behind::{ABSENT, Behind, PATIENCE, PAUSE};
-use super::line::Place;
-use super::link::{Expected, Whom};
+use super::backend::{Backend, RETRY_DELAY, RETRY_TIMEOUT, RETRY_TIMEOUT_ERROR};
+use super::link::{PendingRequest, Recipient};
 use super::links::LinkId;
 use super::login::LoginId;
+use super::reply_queue::RequestId;
 use machine::{ConnId, Instant, Now, Out, Span};
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const POLL: Span = Span::millis(1);
 pub(super) struct Retry {
     pub(super) front: u16,
     pub(super) login: LoginId,
-    pub(super) expected: Expected,
+    pub(super) expected: PendingRequest,
     pub(super) bytes: Vec<u8>,
 }
 
@@ -40,7 +40,7 @@ pub(super) enum Cause {
 }
 
 struct Entry {
-    place: Place,
+    place: RequestId,
     retry: Retry,
     cause: Cause,
 }
@@ -48,8 +48,8 @@ struct Entry {
 impl Entry {
     /// Whether its last attempt was too late for another.
     fn has_expired(&self) -> bool {
-        let Expected { since, sent, .. } = self.retry.expected;
-        since + PATIENCE <= sent && !matches!(self.cause, Cause::Unverified(_))
+        let PendingRequest { since, sent, .. } = self.retry.expected;
+        since + RETRY_TIMEOUT <= sent && !matches!(self.cause, Cause::Unverified(_))
     }
 }
 
@@ -58,7 +58,7 @@ impl Entry {
 struct Queue {
     entries: Vec<Entry>,
     /// The request that was retried alone and has no reply yet.
-    in_flight: Option<Place>,
+    in_flight: Option<RequestId>,
     /// That request has been answered, so the others are sent together.
     is_released: bool,
     /// Connections, and how many requests each has to answer before anything is retried.
@@ -85,7 +85,7 @@ impl Retries {
     }
 
     /// Whether an earlier request of the same client is being retried.
-    pub(super) fn precedes(&self, place: Place) -> bool {
+    pub(super) fn precedes(&self, place: RequestId) -> bool {
         let Some(queue) = self.queues.get(&place.conn) else { return false };
         let first = queue.entries.first().map(|entry| entry.place);
         queue.in_flight.into_iter().chain(first).any(|other| other.is_before(place))
@@ -96,7 +96,7 @@ impl Retries {
     }
 
     /// A request has got its reply.
-    pub(super) fn answered(&mut self, place: Place, now: Instant) {
+    pub(super) fn answered(&mut self, place: RequestId, now: Instant) {
         if let Some(queue) = self.queues.get_mut(&place.conn)
             && queue.in_flight.take_if(|in_flight| *in_flight == place).is_some()
         {
@@ -115,7 +115,7 @@ impl Retries {
     /// Takes out a script whose error was to be verified, with that error.
     pub(super) fn take_unverified(
         &mut self,
-        place: Place,
+        place: RequestId,
         now: Instant,
     ) -> Option<(Retry, Vec<u8>)> {
         let entries = &mut self.queues.get_mut(&place.conn)?.entries;
@@ -137,24 +137,27 @@ impl Relay {
     /// Keeps a request until it can be sent again.
     #[cold]
     pub(super) fn retry_later(&mut self, retry: Retry, cause: Cause, now: Instant, out: &mut Out) {
-        if let Behind::Cluster(cluster) = &mut self.behind[usize::from(retry.front)]
+        if let Backend::Cluster(cluster) = &mut self.backends[usize::from(retry.front)]
             && matches!(cause, Cause::Unanswered | Cause::Rejected(_))
         {
-            cluster.doubt(now);
+            cluster.refresh_soon(now);
         }
-        let place = match retry.expected.whom {
-            Whom::Client(place) => place,
-            Whom::Move(front) => return self.verdict(front, ABSENT, now, out),
+        let place = match retry.expected.recipient {
+            Recipient::Client(place) => place,
+            Recipient::Migration(front) => {
+                return self.markers_checked(front, RETRY_TIMEOUT_ERROR, now, out);
+            }
             _ => return,
         };
-        let is_hasty = matches!(cause, Cause::Redirected(_)) && retry.expected.is_hasty();
+        let is_hasty =
+            matches!(cause, Cause::Redirected(_)) && retry.expected.retries_immediately();
         let queue = self.retries.queues.entry(place.conn).or_default();
         queue.in_flight.take_if(|in_flight| *in_flight == place);
         let at = queue.entries.partition_point(|entry| !place.is_before(entry.place));
         queue.entries.insert(at, Entry { place, retry, cause });
         if at == 0 || queue.due.is_none() {
             queue.is_released &= at > 0;
-            self.retries.schedule(place.conn, if is_hasty { now } else { now + PAUSE });
+            self.retries.schedule(place.conn, if is_hasty { now } else { now + RETRY_DELAY });
         }
     }
 
@@ -163,7 +166,7 @@ impl Relay {
     #[cold]
     pub(super) fn has_overtaken(
         &mut self,
-        (place, expected): (Place, &Expected),
+        (place, expected): (RequestId, &PendingRequest),
         bytes: &[u8],
         now: Now,
         out: &mut Out,
@@ -185,7 +188,8 @@ impl Relay {
         if !expected.writes {
             return rejected.any(|entry| conflicts(&entry));
         }
-        let overtaken: Vec<Place> = rejected.filter(conflicts).map(|entry| entry.place).collect();
+        let overtaken: Vec<RequestId> =
+            rejected.filter(conflicts).map(|entry| entry.place).collect();
         let Some(queue) = self.retries.queues.get_mut(&place.conn) else { return false };
         let overtaken = queue.entries.extract_if(.., |entry| overtaken.contains(&entry.place));
         for Entry { place, cause, .. } in overtaken.collect::<Vec<_>>() {
@@ -235,7 +239,7 @@ impl Relay {
             self.resend(retry, importer, now.mono, out);
         }
         for entry in expired {
-            self.deliver(entry.place, ABSENT, now, out);
+            self.deliver(entry.place, RETRY_TIMEOUT_ERROR, now, out);
         }
     }
 }

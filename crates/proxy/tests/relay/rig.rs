@@ -2,8 +2,8 @@
 
 use client::Target;
 use machine::{Action, Address, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Span, Token};
-use proxy::pools::Settings;
-use proxy::{Front, Relay, RelaySetup, Seeds, Servers};
+use proxy::pools::NutcrackerConfig;
+use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
 use sim::desk::{Clerk, Desk, request, show, take};
 use sim::{HostId, World};
 use std::cell::RefCell;
@@ -82,7 +82,7 @@ impl Rig {
     /// In front of a cluster whose slots server 1 has.
     pub(crate) fn cluster() -> Self {
         let nodes = [1, 2].map(|port| Target { host: "127.0.0.1".into(), port }).to_vec();
-        let rig = Rig::new(Servers::Cluster(Seeds { nodes, credentials: None }));
+        let rig = Rig::new(BackendConfig::Cluster(Seeds { nodes, credentials: None }));
         rig.owner(1);
         rig
     }
@@ -93,10 +93,12 @@ impl Rig {
             "p:\n  listen: a:1\n  redis: true\n  {lines}\n  servers:\n   - 127.0.0.1:1:1\n   - \
              127.0.0.1:2:1\n"
         );
-        Rig::new(Servers::Pool(Settings::read(file.as_bytes()).expect("a pool").pools.remove(0)))
+        Rig::new(BackendConfig::Pool(
+            NutcrackerConfig::read(file.as_bytes()).expect("a pool").pools.remove(0),
+        ))
     }
 
-    fn new(behind: Servers) -> Self {
+    fn new(behind: BackendConfig) -> Self {
         let mut world = World::new(1);
         let host = world.host("host", [10, 0, 0, 1].into());
         let scripts = vec![Rc::default(), Rc::default(), Rc::default()];
@@ -108,10 +110,10 @@ impl Rig {
         let servers = servers.collect();
         let relay = world.start(host, move |_| {
             let listen = vec![(ListenOn::Tcp(at(ENTRY)), true)];
-            let front = Front::new(listen, 9, behind.clone());
+            let front = Frontend::new(listen, 9, behind.clone());
             let (fronts, host) = (vec![front], String::new());
             Box::new(Relay::new(RelaySetup {
-                fronts,
+                frontends: fronts,
                 files: 20,
                 version: "",
                 statistics: None,

@@ -4,7 +4,7 @@
 //! functions of `answers/show.lua`, or the error without its source location. Record a new one by
 //! running these functions with `EVAL`.
 
-use super::{plain, reword};
+use super::{error_message, reword};
 use mlua::Lua;
 
 const SHOW: &str = include_str!("answers/show.lua");
@@ -13,7 +13,7 @@ const SHOW: &str = include_str!("answers/show.lua");
 fn answer(lua: &Lua, expression: &str) -> String {
     let source = format!("{SHOW} return all({expression})");
     let compiled = crate::source::compile(lua, (source.as_bytes(), "=user_script"), |chunk| chunk);
-    let answer = compiled.and_then(|script| script.call(()).map_err(|error| plain(&error)));
+    let answer = compiled.and_then(|script| script.call(()).map_err(|error| error_message(&error)));
     answer.unwrap_or_else(|error| format!("error: {}", text(&error)))
 }
 

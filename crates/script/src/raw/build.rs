@@ -127,13 +127,13 @@ pub(crate) struct Builder(Function);
 impl Builder {
     pub(crate) fn new(lua: &Lua) -> mlua::Result<Self> {
         // SAFETY: only `build` calls the function, with a plan.
-        unsafe { lua.create_c_function(follow) }.map(Self)
+        unsafe { lua.create_c_function(execute_plan) }.map(Self)
     }
 
     /// Builds the values of a plan, all of whose tables must be closed.
     pub(crate) fn build<R: FromLuaMulti>(&self, mut plan: Plan<'_>) -> mlua::Result<R> {
         assert!(plan.open.is_empty(), "all tables have ended");
-        // `follow` must not allocate, because Lua errors unwind through it.
+        // `execute_plan` must not allocate, because Lua errors unwind through it.
         plan.open.reserve(plan.depth_max);
         self.0.call(LightUserData(ptr::from_mut(&mut plan).cast()))
     }
@@ -142,7 +142,7 @@ impl Builder {
 /// Pushes the values of a plan. This frame owns nothing, because an out-of-memory error unwinds it.
 /// It calls the VM directly: `extern "C-unwind"` lets a Lua error pass even where Rust panics
 /// abort.
-unsafe extern "C-unwind" fn follow(state: *mut lua_State) -> c_int {
+unsafe extern "C-unwind" fn execute_plan(state: *mut lua_State) -> c_int {
     // SAFETY: `build` passes a plan that is exclusively borrowed for the call. Its tables are
     // balanced and its string ranges are in bounds, so nothing here panics. The stack is grown by
     // one slot per top-level value, plus room for each nested table, a key and a value.
@@ -171,7 +171,7 @@ unsafe extern "C-unwind" fn follow(state: *mut lua_State) -> c_int {
 ///
 /// # Safety
 ///
-/// As in [`follow`], which calls this with parts of its plan.
+/// As in [`execute_plan`], which calls this with parts of its plan.
 unsafe extern "C-unwind" fn scalar(state: *mut lua_State, step: &Step, plan: &Plan<'_>) {
     // SAFETY: there is a slot.
     unsafe {
@@ -197,7 +197,7 @@ unsafe extern "C-unwind" fn scalar(state: *mut lua_State, step: &Step, plan: &Pl
 ///
 /// # Safety
 ///
-/// As in [`follow`], which calls this with the innermost table of its plan.
+/// As in [`execute_plan`], which calls this with the innermost table of its plan.
 unsafe extern "C-unwind" fn put(state: *mut lua_State, table: &mut Open) {
     table.count += 1;
     // SAFETY: below the value is the table, or a key and the table.

@@ -1,6 +1,6 @@
 //! `redis.call` and `redis.pcall`: converts Lua arguments to a command and runs it.
 
-use super::result;
+use super::from_reply;
 use super::shared::Shared;
 use mlua::{Function, Lua, Result, ffi};
 use std::ffi::c_int;
@@ -46,18 +46,18 @@ unsafe fn run(state: *mut ffi::lua_State) -> bool {
     unsafe {
         let upvalue = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
         let shared = &*upvalue.cast_const().cast::<Shared>();
-        shared.pace.charge();
+        shared.budget.charge();
         let mut numbers = Vec::new();
         let Some(args) = arguments(state, &mut numbers) else { return true };
         // If a Lua error unwinds this frame, the buffer is dropped.
         let mut reply = shared.reply.take();
         reply.clear();
-        if shared.ask(|host| host.call(&args, &mut reply)).is_none() {
+        if shared.with_host(|host| host.call(&args, &mut reply)).is_none() {
             push_error(state, "redis.call/pcall can only be called inside a script invocation");
             return true;
         }
         ffi::lua_settop(state, 0);
-        result::push(state, &reply);
+        from_reply::push(state, &reply);
         let failed = reply.first() == Some(&b'-');
         if reply.capacity() <= 64 << 10 {
             shared.reply.replace(reply);
@@ -146,7 +146,7 @@ pub(super) unsafe fn push_bytes(state: *mut ffi::lua_State, bytes: &[u8]) {
 /// As for [`push_bytes`].
 unsafe fn push_error(state: *mut ffi::lua_State, text: &str) {
     // SAFETY: guaranteed by the caller.
-    unsafe { result::push_error(state, format!("ERR {text}").as_bytes(), false) };
+    unsafe { from_reply::push_error(state, format!("ERR {text}").as_bytes(), false) };
 }
 
 /// Raises a Lua error with this message.

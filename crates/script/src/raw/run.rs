@@ -2,7 +2,7 @@
 
 use super::call::{bytes, push_bytes};
 use super::shared::Shared;
-use super::{Outcome, answer, pace};
+use super::{Outcome, budget, to_reply};
 use mlua::{Function, IntoLua, Lua, Result, ffi};
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
@@ -21,7 +21,7 @@ pub(crate) struct Runner {
 
 /// The keys and arguments of a script invocation.
 #[derive(Clone, Copy)]
-pub(crate) struct Given<'g> {
+pub(crate) struct ScriptArgs<'g> {
     pub(crate) keys: &'g [&'g [u8]],
     pub(crate) args: &'g [&'g [u8]],
     /// Pass them as globals instead of parameters.
@@ -32,11 +32,11 @@ impl Runner {
     /// Creates the thread. The globals of `lua` must still be writable, and `shared` must outlive
     /// the VM. `run` calls a script and returns `true` and its result, or `false` and its error.
     pub(crate) fn new(lua: &Lua, run: &Function, shared: &Shared) -> Result<Self> {
-        let run = hold(lua, run)?;
+        let run = registry_ref(lua, run)?;
         let global = |name| {
             let table = lua.create_table()?;
             lua.globals().raw_set(name, &table)?;
-            hold(lua, &table)
+            registry_ref(lua, &table)
         };
         let globals = [global("KEYS")?, global("ARGV")?];
         let mut thread = std::ptr::null_mut();
@@ -46,7 +46,7 @@ impl Runner {
                 thread = ffi::lua_newthread(state);
                 ffi::lua_ref(state, -1);
                 ffi::lua_settop(state, 0);
-                pace::install(state, shared);
+                budget::install(state, shared);
             })?;
         }
         Ok(Runner { thread, run, globals })
@@ -56,8 +56,8 @@ impl Runner {
     pub(crate) fn run(
         &mut self,
         lua: &Lua,
-        begins: Option<(c_int, Given<'_>)>,
-        ending: &mut Ending<'_, '_>,
+        begins: Option<(c_int, ScriptArgs<'_>)>,
+        ending: &mut ResultWriter<'_, '_>,
     ) -> Outcome {
         let thread = self.thread;
         let (mut outcome, mut clean) = (Outcome::Done, false);
@@ -92,7 +92,7 @@ impl Runner {
     /// # Safety
     ///
     /// The thread is idle, and the caller catches out-of-memory errors.
-    unsafe fn load(&self, script: c_int, given: Given<'_>) -> c_int {
+    unsafe fn load(&self, script: c_int, given: ScriptArgs<'_>) -> c_int {
         let (thread, registry) = (self.thread, ffi::LUA_REGISTRYINDEX);
         let mut count = 1;
         // SAFETY: guaranteed by the caller; the registry references were created by `new`.
@@ -128,15 +128,15 @@ impl Runner {
 }
 
 /// Writes a finished script's result or error as a reply.
-pub(crate) struct Ending<'e, 'r> {
+pub(crate) struct ResultWriter<'e, 'r> {
     /// Its name in errors.
     pub(crate) name: &'e str,
     /// The protocol that the script has selected.
-    pub(crate) spoken: &'e Cell<Protocol>,
+    pub(crate) protocol: &'e Cell<Protocol>,
     pub(crate) reply: &'e mut Reply<'r>,
 }
 
-impl Ending<'_, '_> {
+impl ResultWriter<'_, '_> {
     /// Writes what the script gave back, or its error.
     unsafe fn write(&mut self, thread: *mut ffi::lua_State) -> Outcome {
         // SAFETY: the wrapper returns a success flag and the script's results, of which only the
@@ -144,8 +144,8 @@ impl Ending<'_, '_> {
         unsafe {
             ffi::lua_settop(thread, 2);
             if ffi::lua_toboolean(thread, -2) != 0 {
-                let told = ffi::lua_type(thread, -1) == ffi::LUA_TTABLE && is_told(thread);
-                answer::write(thread, self.spoken.get(), self.reply);
+                let told = ffi::lua_type(thread, -1) == ffi::LUA_TTABLE && is_counted_error(thread);
+                to_reply::write(thread, self.protocol.get(), self.reply);
                 return if told { Outcome::Failed } else { Outcome::Done };
             }
             self.write_error(thread)
@@ -159,7 +159,7 @@ impl Ending<'_, '_> {
             if ffi::lua_type(thread, -1) != ffi::LUA_TTABLE {
                 let text = ffi::lua_type(thread, -1) == ffi::LUA_TSTRING;
                 // When memory is exhausted, even the error handler cannot run.
-                let full = ffi::lua_totalbytes(thread, -1) > crate::engine::MEMORY / 4 * 3;
+                let full = ffi::lua_totalbytes(thread, -1) > crate::engine::MAX_MEMORY / 4 * 3;
                 self.fail(match (full, text) {
                     (true, _) => b"not enough memory",
                     (_, true) => bytes(thread, -1),
@@ -174,7 +174,7 @@ impl Ending<'_, '_> {
                 text.extend_from_slice(&[&source[..], b":", &line, b"."].concat());
             }
             self.reply.error_bytes(&text);
-            if is_told(thread) { Outcome::Failed } else { Outcome::Done }
+            if is_counted_error(thread) { Outcome::Failed } else { Outcome::Done }
         }
     }
 
@@ -186,7 +186,7 @@ impl Ending<'_, '_> {
 }
 
 /// Whether the table at the top is the error of a command, which has been counted.
-unsafe fn is_told(state: *mut ffi::lua_State) -> bool {
+unsafe fn is_counted_error(state: *mut ffi::lua_State) -> bool {
     // SAFETY: there is a table.
     unsafe {
         let error = ffi::lua_rawgetfield(state, -1, c"err".as_ptr()) == ffi::LUA_TSTRING;
@@ -220,16 +220,16 @@ unsafe fn fill(state: *mut ffi::lua_State, items: &[&[u8]]) {
 }
 
 /// Stores a value in the registry and returns its reference.
-pub(crate) fn hold(lua: &Lua, value: impl IntoLua) -> Result<c_int> {
+pub(crate) fn registry_ref(lua: &Lua, value: impl IntoLua) -> Result<c_int> {
     let mut number = 0;
     // SAFETY: it is the only value on the stack.
     unsafe { lua.exec_raw::<()>(value, |state| number = ffi::lua_ref(state, 1))? };
     Ok(number)
 }
 
-/// Releases a reference returned by [`hold`].
-pub(crate) fn let_go(lua: &Lua, number: c_int) {
-    // SAFETY: the number came from `hold`.
+/// Releases a reference returned by [`registry_ref`].
+pub(crate) fn registry_unref(lua: &Lua, number: c_int) {
+    // SAFETY: the number came from `registry_ref`.
     let done = unsafe {
         lua.exec_raw::<()>((), |state| {
             ffi::lua_unref(state, number);

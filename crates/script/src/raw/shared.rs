@@ -1,6 +1,6 @@
 //! State shared between the engine and VM callbacks while a script runs.
 
-use super::pace::Pace;
+use super::budget::Budget;
 use crate::host::Host;
 use std::cell::{Cell, RefCell};
 use std::ptr::NonNull;
@@ -10,7 +10,7 @@ use std::ptr::NonNull;
 pub(crate) struct Shared {
     /// The host, while it is lent and not in use.
     host: Cell<Option<NonNull<dyn Host>>>,
-    pub(crate) pace: Pace,
+    pub(crate) budget: Budget,
     /// Where replies to commands are written.
     pub(super) reply: RefCell<Vec<u8>>,
 }
@@ -29,7 +29,7 @@ impl Shared {
     }
 
     /// Calls `ask` with the host, if one is lent.
-    pub(crate) fn ask<R>(&self, ask: impl FnOnce(&mut dyn Host) -> R) -> Option<R> {
+    pub(crate) fn with_host<R>(&self, ask: impl FnOnce(&mut dyn Host) -> R) -> Option<R> {
         // Taking the pointer makes the access exclusive; the guard puts it back.
         let mut host = self.host.take()?;
         let _lent = Lent(self, Some(host));

@@ -4,7 +4,7 @@ use machine::{
     Action, CloseReason, ConnId, Event, FileOp, FileOutput, Instant, Machine, NetError, Now, Out,
     Peer, Span, Stopwatch, Token,
 };
-use sentinel::{Place, Sentinel, Settings, Setup, Words};
+use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use wire::value::{self, Value};
@@ -89,11 +89,11 @@ impl World {
         let text = format!("monitor db {host} {PRIMARY} 1\ndown-after-milliseconds db 3000{more}");
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
-        let place = Place { port: 26379, ..Place::default() };
+        let place = ServerConfig { port: 26379, ..ServerConfig::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
         let servers = [(PRIMARY, 0), (REPLICA, PRIMARY)];
         World {
-            sentinel: Sentinel::new(Setup { settings, place, seed: 7 }),
+            sentinel: Sentinel::new(Setup { settings, server: place, seed: 7 }),
             now: Now { mono: Instant(0) + Span::secs(100), ..Now::default() },
             out: Out::new(Stopwatch::Virtual(0)),
             conns: BTreeMap::new(),

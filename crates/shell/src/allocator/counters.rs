@@ -2,7 +2,7 @@
 //!
 //! One thread frees what another has allocated, so a sum is right only if it covers both.
 
-use super::ahead::read_setting;
+use super::prefault::read_setting;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

@@ -2,7 +2,7 @@
 
 use machine::conformance::{CASES, Outcome, Rig, run};
 use machine::{Address, Machine};
-use shell::{Driver, Options, Post};
+use shell::{Driver, Mailboxes, Options};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -18,7 +18,7 @@ impl Rig for Threads {
     }
 
     fn run(&mut self, machines: Vec<Box<dyn Machine + Send>>) -> Vec<Outcome> {
-        let post = Post::new();
+        let post = Mailboxes::new();
         let threads = machines.into_iter().zip(0..).map(|(machine, index)| {
             let post = post.clone();
             thread::spawn(move || run_one(machine, Address(index), post))
@@ -28,15 +28,15 @@ impl Rig for Threads {
     }
 }
 
-fn run_one(machine: Box<dyn Machine + Send>, address: Address, post: Post) -> Outcome {
+fn run_one(machine: Box<dyn Machine + Send>, address: Address, post: Mailboxes) -> Outcome {
     let folder = Folder::new();
     let log = Arc::new(Mutex::new(Vec::new()));
     let sink = log.clone();
     let options = Options {
         log: Box::new(move |_, text| sink.lock().expect("no writer panics").push(text.to_owned())),
-        post,
+        mailboxes: post,
         address,
-        folder: folder.0.clone(),
+        dir: folder.0.clone(),
         ..Options::default()
     };
     let status = Driver::new(machine, options).and_then(|mut driver| driver.run());

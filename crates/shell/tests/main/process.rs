@@ -14,7 +14,7 @@ impl Machine for Patient {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         match event {
             Event::Started => self.give_up = Some(now.mono + Span::secs(20)),
-            Event::Vitals(vitals) => {
+            Event::ProcessMetrics(vitals) => {
                 assert_eq!(vitals.pid, std::process::id());
                 assert!(vitals.memory_resident > 100_000);
                 assert!(vitals.capacity.host > vitals.memory_resident);

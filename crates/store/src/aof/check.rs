@@ -25,7 +25,7 @@ pub struct Checker {
     /// File offset of the current or last line or argument.
     part: u64,
     /// End offset of the last complete command or transaction.
-    sound: u64,
+    valid_up_to: u64,
     /// Lines and arguments read completely.
     lines: u64,
     /// Stop at the first timestamp annotation later than this.
@@ -44,7 +44,7 @@ enum State {
     Record,
     /// How many arguments there are.
     Count,
-    Note,
+    Annotation,
     /// How long the next argument is.
     Length,
     Argument(Argument),
@@ -72,9 +72,9 @@ pub struct Stop {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
     /// A record starts with this byte instead of `*` or `#`.
-    Foreign(u8),
+    UnexpectedByte(u8),
     /// These two bytes were found instead of CRLF; zeros if missing.
-    Unended([u8; 2]),
+    MissingCrlf([u8; 2]),
     /// This byte was found instead of `$`.
     NoLength(u8),
     /// The argument length is invalid.
@@ -87,9 +87,9 @@ pub enum Reason {
         got: u64,
     },
     /// The file ends between two arguments.
-    Cut,
+    TruncatedCommand,
     /// The file ends in a transaction.
-    Open,
+    UnclosedMulti,
     /// Nested MULTI.
     Multi,
     /// EXEC without MULTI.
@@ -97,7 +97,7 @@ pub enum Reason {
     /// A `#TS:` annotation is malformed.
     BadTime,
     /// A `#TS:` annotation is later than the requested time.
-    Late,
+    PastTimestamp,
 }
 
 impl Checker {
@@ -107,7 +107,7 @@ impl Checker {
         Checker {
             at,
             part: at,
-            sound: at,
+            valid_up_to: at,
             lines: 0,
             until,
             in_transaction: false,
@@ -118,8 +118,8 @@ impl Checker {
     }
 
     /// Returns the end offset of the last complete command or transaction.
-    pub fn sound(&self) -> u64 {
-        self.sound
+    pub fn valid_up_to(&self) -> u64 {
+        self.valid_up_to
     }
 
     /// Returns the number of lines and arguments read completely.
@@ -136,7 +136,7 @@ impl Checker {
             match self.state {
                 State::Record => self.record(first)?,
                 State::Count | State::Length => self.gather(&mut bytes, HEADER)?,
-                State::Note => self.gather(&mut bytes, NOTE)?,
+                State::Annotation => self.gather(&mut bytes, NOTE)?,
                 State::Argument(argument) => self.argument(argument, &mut bytes)?,
             }
         }
@@ -154,18 +154,22 @@ impl Checker {
             }
             State::Length if self.held.is_empty() => {
                 self.part = self.at;
-                return self.stop(if self.in_transaction { Reason::Open } else { Reason::Cut });
+                return self.stop(if self.in_transaction {
+                    Reason::UnclosedMulti
+                } else {
+                    Reason::TruncatedCommand
+                });
             }
             State::Record => {}
-            State::Count | State::Note | State::Length => {
+            State::Count | State::Annotation | State::Length => {
                 let line = std::mem::take(&mut self.held);
                 self.line(&line)?;
             }
         }
         if self.in_transaction {
-            return self.stop(Reason::Open);
+            return self.stop(Reason::UnclosedMulti);
         }
-        self.sound = self.at;
+        self.valid_up_to = self.at;
         Ok(())
     }
 
@@ -175,12 +179,12 @@ impl Checker {
 
     fn record(&mut self, first: u8) -> Result<(), Stop> {
         if !self.in_transaction {
-            self.sound = self.at;
+            self.valid_up_to = self.at;
         }
         self.state = match first {
             b'*' => State::Count,
-            b'#' => State::Note,
-            _ => return Err(Stop { at: self.at, why: Reason::Foreign(first) }),
+            b'#' => State::Annotation,
+            _ => return Err(Stop { at: self.at, why: Reason::UnexpectedByte(first) }),
         };
         Ok(())
     }
@@ -208,7 +212,7 @@ impl Checker {
     }
 
     fn line(&mut self, line: &[u8]) -> Result<(), Stop> {
-        if let State::Note = self.state {
+        if let State::Annotation = self.state {
             self.state = State::Record;
             return self.note(line);
         }
@@ -272,7 +276,7 @@ impl Checker {
 
     fn ended(&mut self, end: [u8; 2]) -> Result<(), Stop> {
         if end != CRLF {
-            return self.stop(Reason::Unended(end));
+            return self.stop(Reason::MissingCrlf(end));
         }
         self.lines += 1;
         Ok(())
@@ -303,7 +307,7 @@ impl Checker {
         if !time.exact || time.rest.first() != Some(&b'\r') {
             return self.stop(Reason::BadTime);
         }
-        if time.value > until { self.stop(Reason::Late) } else { Ok(()) }
+        if time.value > until { self.stop(Reason::PastTimestamp) } else { Ok(()) }
     }
 }
 
@@ -317,7 +321,7 @@ mod tests {
         let mut checker = Checker::new(0, until);
         let taken = file.chunks(piece).try_for_each(|piece| checker.take(piece));
         let stop = taken.and_then(|()| checker.finish()).err();
-        (checker.sound(), checker.lines(), stop)
+        (checker.valid_up_to(), checker.lines(), stop)
     }
 
     /// The same, whatever the pieces are.
@@ -351,10 +355,10 @@ mod tests {
     fn a_cut_is_told_by_where_it_is() {
         let two = PING.repeat(2);
         for (cut, at, why) in [
-            (1, 14, Reason::Unended([0, 0])),
-            (3, 14, Reason::Unended([b'\r', 0])),
-            (4, 18, Reason::Cut),
-            (6, 18, Reason::Unended([0, 0])),
+            (1, 14, Reason::MissingCrlf([0, 0])),
+            (3, 14, Reason::MissingCrlf([b'\r', 0])),
+            (4, 18, Reason::TruncatedCommand),
+            (6, 18, Reason::MissingCrlf([0, 0])),
             (8, 22, Reason::Short { len: 6, got: 0 }),
             (13, 22, Reason::Short { len: 6, got: 5 }),
         ] {
@@ -362,20 +366,20 @@ mod tests {
             assert_eq!((sound, reason), (14, stop(at, why)), "cut after {cut}");
         }
         let open = [PING, MULTI, PING].concat();
-        assert_eq!(checked(&open, None), (14, 9, stop(37, Reason::Open)));
-        assert_eq!(checked(&open[..33], None), (14, 7, stop(33, Reason::Open)));
+        assert_eq!(checked(&open, None), (14, 9, stop(37, Reason::UnclosedMulti)));
+        assert_eq!(checked(&open[..33], None), (14, 7, stop(33, Reason::UnclosedMulti)));
     }
 
     #[test]
     fn damage_is_told_by_where_it_is() {
         for (text, at, why) in [
-            (&b"?"[..], 14, Reason::Foreign(b'?')),
-            (b"*1\n", 14, Reason::Unended([b'\n', 0])),
-            (b"*x\r\n", 14, Reason::Unended(*b"x\r")),
+            (&b"?"[..], 14, Reason::UnexpectedByte(b'?')),
+            (b"*1\n", 14, Reason::MissingCrlf([b'\n', 0])),
+            (b"*x\r\n", 14, Reason::MissingCrlf(*b"x\r")),
             (b"*1\r\n:1\r\n", 18, Reason::NoLength(b':')),
             (b"*1\r\n$-1\r\n", 18, Reason::BadLength(-1)),
             (b"*1\r\n$9223372036854775806\r\n", 18, Reason::BadLength(i64::MAX - 1)),
-            (b"*1\r\n$1\r\nabc\r\n", 22, Reason::Unended(*b"bc")),
+            (b"*1\r\n$1\r\nabc\r\n", 22, Reason::MissingCrlf(*b"bc")),
             (EXEC, 22, Reason::Exec),
             (&[MULTI, MULTI].concat(), 37, Reason::Multi),
         ] {
@@ -396,18 +400,18 @@ mod tests {
         assert!(checker.held.capacity() <= 64);
         let why = Reason::Short { len, got: 100_000 };
         assert_eq!(checker.finish(), Err(Stop { at: 33, why }));
-        assert_eq!(checker.sound(), 7);
+        assert_eq!(checker.valid_up_to(), 7);
     }
 
     #[test]
     fn times_end_what_is_wanted() {
         let file = [b"#TS:10\r\n", PING, b"#TS:11\r\n", PING].concat();
         assert_eq!(checked(&file, Some(11)), (file.len() as u64, 6, None));
-        assert_eq!(checked(&file, Some(10)), (22, 3, stop(22, Reason::Late)));
-        assert_eq!(checked(&file, Some(9)), (0, 0, stop(0, Reason::Late)));
+        assert_eq!(checked(&file, Some(10)), (22, 3, stop(22, Reason::PastTimestamp)));
+        assert_eq!(checked(&file, Some(9)), (0, 0, stop(0, Reason::PastTimestamp)));
         assert_eq!(checked(b"#TS:1\n", Some(9)).2, stop(0, Reason::BadTime));
         // What a transaction did came with its end.
         let inside = [PING, MULTI, b"#TS:11\r\n", PING, EXEC].concat();
-        assert_eq!(checked(&inside, Some(10)), (14, 6, stop(29, Reason::Late)));
+        assert_eq!(checked(&inside, Some(10)), (14, 6, stop(29, Reason::PastTimestamp)));
     }
 }

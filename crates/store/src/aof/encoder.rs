@@ -3,13 +3,13 @@
 
 use crate::functions::Functions;
 use crate::intset::Intset;
-use crate::list::{List, Part};
+use crate::list::{List, ListChunk};
 use crate::map::Map;
 use crate::pack::Pack;
 use crate::rdb::{Cursor, Encoded, PIECE};
 use crate::snapshot::{Record, Records};
 use crate::tree::Chunk;
-use crate::value::{Big, Kind, Large, Packing, View};
+use crate::value::{BigString, Kind, Large, Packing, View};
 use crate::zset::Zset;
 use std::sync::Arc;
 use wire::number::DoubleBuffer;
@@ -22,14 +22,14 @@ const ELEMENTS: usize = 64;
 pub struct Encoder {
     db: Option<u32>,
     cursor: Cursor,
-    adding: Adding,
+    adding: CommandBuilder,
     /// Trailing annotation lines.
     last: String,
 }
 
 /// A variadic command under construction.
 #[derive(Default)]
-struct Adding {
+struct CommandBuilder {
     elements: usize,
     words: usize,
     bytes: Vec<u8>,
@@ -38,7 +38,7 @@ struct Adding {
 impl Encoder {
     /// Creates an encoder. `last` holds the trailing `#` annotation lines.
     pub fn new(last: String) -> Self {
-        Encoder { db: None, cursor: Cursor::default(), adding: Adding::default(), last }
+        Encoder { db: None, cursor: Cursor::default(), adding: CommandBuilder::default(), last }
     }
 
     /// Writes the leading `#` annotation lines and the function libraries.
@@ -84,7 +84,7 @@ fn name(kind: Kind) -> &'static [u8] {
     }
 }
 
-impl Adding {
+impl CommandBuilder {
     /// Encodes a value, resuming at `from`. Returns the position to resume at if incomplete.
     fn put(&mut self, record: &Record<'_>, from: Option<u64>, out: &mut Encoded) -> Option<u64> {
         let key = record.key;
@@ -146,14 +146,14 @@ impl Adding {
             }
             Large::Hash(map) => self.leaf(map, at, |adding, field, value, shared| match shared {
                 Some(shared) => {
-                    put_big(&[to.0, to.1, field], &Big::Shared(Arc::clone(shared)), out);
+                    put_big(&[to.0, to.1, field], &BigString::Shared(Arc::clone(shared)), out);
                 }
                 None => adding.element(&[field, value], to, out),
             }),
             Large::Zset(zset) => self.members(zset, at, to, out),
             Large::Stream(stream) => {
                 let end = out.len() + PIECE;
-                stream.tour(at, |part| {
+                stream.visit_parts(at, |part| {
                     super::stream::put(key, &stream.log, part, out.tail());
                     out.len() < end
                 })
@@ -167,10 +167,12 @@ impl Adding {
     fn part(&mut self, list: &List, at: u64, to: To<'_>, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
         match part {
-            Part::Pack(bytes) => Pack::new(bytes).iter().for_each(|element| {
+            ListChunk::Pack(bytes) => Pack::new(bytes).iter().for_each(|element| {
                 element.with(|text| self.element(&[text], to, out));
             }),
-            Part::Plain(text) => put_big(&[to.0, to.1], &Big::Shared(Arc::clone(text)), out),
+            ListChunk::Plain(text) => {
+                put_big(&[to.0, to.1], &BigString::Shared(Arc::clone(text)), out)
+            }
         }
         let next = at + part.len() as u64;
         (next < list.len() as u64).then_some(next)
@@ -222,7 +224,7 @@ impl Adding {
 type To<'a> = (&'static [u8], &'a [u8]);
 
 /// Writes a command whose long last argument is shared instead of copied.
-fn put_big(words: &[&[u8]], big: &Big, out: &mut Encoded) {
+fn put_big(words: &[&[u8]], big: &BigString, out: &mut Encoded) {
     put_count(words.len() + 1, out.tail());
     words.iter().for_each(|word| put_word(word, out.tail()));
     out.tail().extend_from_slice(format!("${}\r\n", big.len()).as_bytes());

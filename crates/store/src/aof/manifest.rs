@@ -9,7 +9,7 @@ const LONGEST: usize = 1024;
 
 /// A file listed in the manifest.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Part {
+pub struct AofFile {
     /// File name within the AOF directory.
     pub name: String,
     /// Sequence number among files of the same type.
@@ -20,16 +20,16 @@ pub struct Part {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Manifest {
     /// The base file.
-    pub base: Option<Part>,
+    pub base: Option<AofFile>,
     /// Files replaced by a rewrite, to be deleted.
-    pub history: Vec<Part>,
+    pub history: Vec<AofFile>,
     /// Incremental files, oldest first.
-    pub increments: Vec<Part>,
+    pub increments: Vec<AofFile>,
 }
 
 /// A manifest parse error.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Flaw {
+pub struct ManifestError {
     /// The 1-based number and text of the line; `None` if the error concerns the whole file.
     pub line: Option<(usize, String)>,
     /// What is wrong, in Redis's words.
@@ -41,10 +41,10 @@ impl Manifest {
     ///
     /// # Errors
     /// If the manifest is empty or a line is invalid.
-    pub fn parse(text: &[u8]) -> Result<Self, Flaw> {
+    pub fn parse(text: &[u8]) -> Result<Self, ManifestError> {
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         if text.is_empty() {
-            return Err(Flaw { line: None, why: "Found an empty AOF manifest" });
+            return Err(ManifestError { line: None, why: "Found an empty AOF manifest" });
         }
         let mut manifest = Manifest::default();
         let lines = text.strip_suffix(b"\n").unwrap_or(text).split(|byte| *byte == b'\n');
@@ -54,7 +54,7 @@ impl Manifest {
             }
             manifest.add(line).map_err(|why| {
                 let line = String::from_utf8_lossy(line.trim_ascii()).into_owned();
-                Flaw { line: Some((number, line)), why }
+                ManifestError { line: Some((number, line)), why }
             })?;
         }
         Ok(manifest)
@@ -83,7 +83,7 @@ impl Manifest {
         if name.is_empty() || name.contains(['/', '\\']) {
             return Err("File can't be a path, just a filename");
         }
-        let part = Part { name, seq };
+        let part = AofFile { name, seq };
         match kind {
             b'b' if self.base.is_some() => return Err("Found duplicate base file information"),
             b'b' => self.base = Some(part),
@@ -103,7 +103,7 @@ impl Manifest {
     }
 
     /// The files that make up the data, in order.
-    pub fn parts(&self) -> impl Iterator<Item = &Part> {
+    pub fn parts(&self) -> impl Iterator<Item = &AofFile> {
         self.base.iter().chain(&self.increments)
     }
 
@@ -115,13 +115,13 @@ impl Manifest {
         self.history.splice(0..0, old);
         let kind = if preamble { "rdb" } else { "aof" };
         let name = format!("{filename}.{seq}.base.{kind}");
-        &self.base.insert(Part { name, seq }).name
+        &self.base.insert(AofFile { name, seq }).name
     }
 
     /// Appends an incremental file and returns its name.
     pub fn add_increment(&mut self, filename: &str) -> &str {
         let seq = self.increments.last().map_or(0, |last| last.seq) + 1;
-        self.increments.push(Part { name: format!("{filename}.{seq}.incr.aof"), seq });
+        self.increments.push(AofFile { name: format!("{filename}.{seq}.incr.aof"), seq });
         &self.increments[self.increments.len() - 1].name
     }
 
@@ -136,7 +136,7 @@ impl fmt::Display for Manifest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds = [(self.base.as_slice(), 'b'), (&self.history, 'h'), (&self.increments, 'i')];
         for (parts, kind) in kinds {
-            for Part { name, seq } in parts {
+            for AofFile { name, seq } in parts {
                 let mut word = name.clone().into_bytes();
                 if needs_quotes(&word) {
                     word.clear();
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(Manifest::parse(edited.as_bytes()), Ok(clean.clone()));
         assert_eq!(Manifest::parse(REDIS.trim_end().as_bytes()), Ok(clean));
         let quoted = b"FILE \"my \\x61of\" Seq 1 type base note \"x y\"";
-        let base = Some(Part { name: "my aof".into(), seq: 1 });
+        let base = Some(AofFile { name: "my aof".into(), seq: 1 });
         let manifest = Manifest::parse(quoted).expect("a manifest");
         assert_eq!(manifest, Manifest { base, ..Manifest::default() });
         assert_eq!(manifest.to_string(), "file \"my aof\" seq 1 type b\n");

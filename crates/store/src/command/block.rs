@@ -11,14 +11,14 @@ pub struct Block {
     /// Which of the arguments are the keys.
     pub keys: Range<usize>,
     /// The wake-up condition of each key.
-    pub wants: Vec<Want>,
+    pub wants: Vec<WakeCondition>,
     /// Timeout in milliseconds; 0 blocks indefinitely.
     pub millis: u64,
 }
 
 /// The condition that unblocks a client waiting on a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Want {
+pub enum WakeCondition {
     /// A value of this type.
     Elements(Kind),
     /// A stream's entry with a greater ID.
@@ -30,26 +30,28 @@ pub enum Want {
 impl Block {
     /// Blocks until any of the keys holds a value of type `kind`.
     pub(super) fn new(keys: Range<usize>, kind: Kind, millis: u64) -> Self {
-        Block { wants: vec![Want::Elements(kind); keys.len()], keys, millis }
+        Block { wants: vec![WakeCondition::Elements(kind); keys.len()], keys, millis }
     }
 
     /// Passes `keep` the request to retry, with `$` resolved to the current ID.
     pub fn with_request<R>(&self, args: &[&[u8]], keep: impl FnOnce(&[&[u8]]) -> R) -> R {
-        let id = |want: &Want| if let Want::After(id) = want { Some(id.text()) } else { None };
+        let id = |want: &WakeCondition| {
+            if let WakeCondition::After(id) = want { Some(id.text()) } else { None }
+        };
         let ids: Vec<_> = self.wants.iter().filter_map(id).collect();
         let others = args[..args.len() - ids.len()].iter().copied();
         keep(&others.chain(ids.iter().map(|id| &id[..])).collect::<Vec<_>>())
     }
 }
 
-impl Want {
+impl WakeCondition {
     /// Whether the key's current value satisfies the condition.
     pub fn is_met(&self, value: Option<View<'_>>) -> bool {
         let stream = value.and_then(Stream::of);
         match self {
-            Want::Elements(kind) => value.is_some_and(|value| value.kind() == *kind),
-            Want::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
-            Want::NewTo(name) => stream.is_none_or(|Stream { log, groups }| {
+            WakeCondition::Elements(kind) => value.is_some_and(|value| value.kind() == *kind),
+            WakeCondition::After(id) => stream.is_some_and(|stream| stream.log.has_after(*id)),
+            WakeCondition::NewTo(name) => stream.is_none_or(|Stream { log, groups }| {
                 groups.get(name).is_none_or(|group| log.has_after(group.last_id))
             }),
         }

@@ -10,7 +10,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] =
     &[(CommandId::Dbsize, dbsize), (CommandId::Swapdb, swapdb)];
 
 fn dbsize(cx: &mut Context<'_>, _request: &Request<'_>) {
-    let count = cx.data.keyspace.count(cx.data.place.db());
+    let count = cx.data.keyspace.count(cx.data.db_slot.db());
     cx.reply.integer(count as i64);
 }
 
@@ -38,7 +38,7 @@ fn try_swap(data: &mut Data<'_>, request: &Request<'_>) -> Result<(), &'static s
     let (a, b) = (known(a)?, known(b)?);
     if a != b {
         data.keyspace.swap(a, b, data.now);
-        [a, b].into_iter().for_each(|db| data.effects.happened(Event::SWAPPED, db, b""));
+        [a, b].into_iter().for_each(|db| data.effects.notify(Event::SWAPPED, db, b""));
     }
     data.effects.verbatim(1);
     Ok(())

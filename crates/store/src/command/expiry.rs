@@ -128,10 +128,10 @@ fn change(cx: &mut Context<'_>, request: &Request<'_>, scale: Scale) {
     if gone {
         edit.remove();
         cx.data.effects.command(1, &[b"DEL", key]);
-        return cx.data.happened(Event::DEL, key);
+        return cx.data.notify(Event::DEL, key);
     }
     edit.set_expires(Some(at.max(0) as u64));
-    cx.data.happened(Event::EXPIRE, key);
+    cx.data.notify(Event::EXPIRE, key);
     effect(cx, request, at, scale);
 }
 
@@ -169,7 +169,7 @@ fn pexpiretime(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn show(cx: &mut Context<'_>, request: &Request<'_>, how: impl Fn(u64, u64) -> u64) {
     let now = cx.data.now;
-    let answer = match cx.data.look(request.hash, request.arg(1)) {
+    let answer = match cx.data.read_no_touch(request.hash, request.arg(1)) {
         None => -2,
         Some(entry) => entry.expires().map_or(-1, |at| how(at, now) as i64),
     };
@@ -180,7 +180,7 @@ fn persist(cx: &mut Context<'_>, request: &Request<'_>) {
     let removed = remove_expiry(cx, request);
     if removed {
         cx.data.effects.verbatim(1);
-        cx.data.happened(Event::PERSIST, request.arg(1));
+        cx.data.notify(Event::PERSIST, request.arg(1));
     }
     cx.reply.integer(i64::from(removed));
 }

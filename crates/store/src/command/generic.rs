@@ -18,7 +18,7 @@ fn del(cx: &mut Context<'_>, request: &Request<'_>) {
         let hash = if index == 0 { request.hash } else { cx.data.keyspace.hash(key) };
         if cx.data.edit(hash, key).remove() {
             deleted += 1;
-            cx.data.happened(Event::DEL, key);
+            cx.data.notify(Event::DEL, key);
         }
     }
     if deleted > 0 {
@@ -31,7 +31,7 @@ fn exists(cx: &mut Context<'_>, request: &Request<'_>) {
     let mut found = 0;
     for (index, key) in request.args[1..].iter().enumerate() {
         let hash = if index == 0 { request.hash } else { cx.data.keyspace.hash(key) };
-        found += i64::from(cx.data.look(hash, key).is_some());
+        found += i64::from(cx.data.read_no_touch(hash, key).is_some());
     }
     cx.reply.integer(found);
 }
@@ -46,6 +46,6 @@ fn touch(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn kind(cx: &mut Context<'_>, request: &Request<'_>) {
-    let kind = cx.data.look(request.hash, request.arg(1)).map(|entry| entry.view().kind());
+    let kind = cx.data.read_no_touch(request.hash, request.arg(1)).map(|entry| entry.view().kind());
     cx.reply.simple(kind.map_or("none", |kind| kind.name()));
 }

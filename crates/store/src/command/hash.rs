@@ -1,9 +1,9 @@
 //! Commands on hashes.
 
 use super::args::{is, text};
-use super::draw::{self, Way};
 use super::long_double::LongDouble;
-use super::scan::{Step, scan_collection};
+use super::sampling::{self, SampleStrategy};
+use super::scan_members::{Step, scan_collection};
 use super::{Context, Handler, Request, reply_shared};
 use crate::events::Event;
 use crate::hash::{self, HashRef, NewValue, Value};
@@ -43,7 +43,7 @@ fn as_hash(entry: Option<EntryRef<'_>>) -> Result<Option<HashRef<'_>>, &'static 
 
 /// Looks up the hash and calls `answer`, or replies WRONGTYPE.
 #[inline]
-fn about(
+fn with_hash(
     cx: &mut Context<'_>,
     request: &Request<'_>,
     answer: impl FnOnce(Option<HashRef<'_>>, &mut Reply<'_>),
@@ -74,7 +74,7 @@ fn hget(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hmget(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         reply.array(request.args.len() - 2);
         for field in &request.args[2..] {
             match hash.and_then(|hash| hash.get(hasher, field)) {
@@ -87,7 +87,7 @@ fn hmget(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hexists(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         let value = hash.and_then(|hash| hash.get(hasher, request.arg(2)));
         reply.integer(i64::from(value.is_some()));
     });
@@ -95,18 +95,18 @@ fn hexists(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn hstrlen(cx: &mut Context<'_>, request: &Request<'_>) {
     let hasher = cx.data.keyspace.hasher();
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         let value = hash.and_then(|hash| hash.get(hasher, request.arg(2)));
         reply.integer(value.map_or(0, |value| value.element.len() as i64));
     });
 }
 
 fn hlen(cx: &mut Context<'_>, request: &Request<'_>) {
-    about(cx, request, |hash, reply| reply.integer(hash.map_or(0, HashRef::len) as i64));
+    with_hash(cx, request, |hash, reply| reply.integer(hash.map_or(0, HashRef::len) as i64));
 }
 
 fn hgetall(cx: &mut Context<'_>, request: &Request<'_>) {
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         reply.map(hash.map_or(0, HashRef::len));
         if let Some(hash) = hash {
             hash.each(|field, value| {
@@ -118,7 +118,7 @@ fn hgetall(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn hkeys(cx: &mut Context<'_>, request: &Request<'_>) {
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         reply.array(hash.map_or(0, HashRef::len));
         if let Some(hash) = hash {
             hash.each(|field, _| field.reply(reply));
@@ -127,7 +127,7 @@ fn hkeys(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn hvals(cx: &mut Context<'_>, request: &Request<'_>) {
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         reply.array(hash.map_or(0, HashRef::len));
         if let Some(hash) = hash {
             hash.each(|_, value| value.element.reply(reply));
@@ -168,7 +168,7 @@ fn set_pairs(cx: &mut Context<'_>, request: &Request<'_>, name: &str) -> Option<
     }
     let added = edit.has_added();
     cx.data.effects.verbatim(pairs.len() as u64 / 2);
-    cx.data.filled(Event::HSET, request.arg(1), added);
+    cx.data.notify_write(Event::HSET, request.arg(1), added);
     Some(new)
 }
 
@@ -189,7 +189,7 @@ fn hsetnx(cx: &mut Context<'_>, request: &Request<'_>) {
             hash::set(&mut edit, (hasher, thresholds), field, new_value(request, 3));
             let new = edit.has_added();
             cx.data.effects.verbatim(1);
-            cx.data.filled(Event::HSET, request.arg(1), new);
+            cx.data.notify_write(Event::HSET, request.arg(1), new);
             cx.reply.integer(1);
         }
     }
@@ -207,7 +207,7 @@ fn hdel(cx: &mut Context<'_>, request: &Request<'_>) {
     let removed = fields.iter().filter(|field| hash::remove(&mut edit, hasher, field)).count();
     if removed > 0 {
         cx.data.effects.verbatim(removed as u64);
-        cx.data.emptied(Event::HDEL, request.hash, request.arg(1));
+        cx.data.notify_removal(Event::HDEL, request.hash, request.arg(1));
     }
     cx.reply.integer(removed as i64);
 }
@@ -236,7 +236,7 @@ fn hincrby(cx: &mut Context<'_>, request: &Request<'_>) {
             hash::set(&mut edit, (hasher, thresholds), request.arg(2), value);
             let new = edit.has_added();
             cx.data.effects.verbatim(1);
-            cx.data.filled(Event::HINCRBY, request.arg(1), new);
+            cx.data.notify_write(Event::HINCRBY, request.arg(1), new);
             cx.reply.integer(sum);
         }
         Err(error) => cx.reply.error(error),
@@ -266,7 +266,7 @@ fn hincrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
             hash::set(&mut edit, (hasher, thresholds), field, digits.as_slice().into());
             let new = edit.has_added();
             cx.data.effects.command(1, &[b"HSET", key, field, &digits]);
-            cx.data.filled(Event::HINCRBYFLOAT, key, new);
+            cx.data.notify_write(Event::HINCRBYFLOAT, key, new);
             cx.reply.bulk(&digits);
         }
         Err(error) => cx.reply.error(error),
@@ -278,7 +278,7 @@ fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
         let hash = HashRef::of(view)?;
         let step = match hash {
             HashRef::Map(map) => wish.leaves(map, at, |item, found| {
-                if wish.likes(item.key) {
+                if wish.matches_pattern(item.key) {
                     found.add(item.key);
                     found.add(item.value);
                 }
@@ -286,7 +286,7 @@ fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
             HashRef::Packed(_) => {
                 let mut step = Step::default();
                 hash.each(|field, value| {
-                    if field.with(|field| wish.likes(field)) {
+                    if field.with(|field| wish.matches_pattern(field)) {
                         step.found.add_element(field);
                         step.found.add_element(value.element);
                     }
@@ -305,7 +305,7 @@ fn hrandfield(cx: &mut Context<'_>, request: &Request<'_>) {
         [_, _, _, word] if is(word, "withvalues") => true,
         _ => return cx.reply.error(text::SYNTAX),
     };
-    let count = match draw::parse_count(request.arg(2)) {
+    let count = match sampling::parse_count(request.arg(2)) {
         Ok(count) if values && !(-(i64::MAX / 2)..=i64::MAX / 2).contains(&count) => {
             return cx.reply.error("ERR value is out of range");
         }
@@ -316,7 +316,7 @@ fn hrandfield(cx: &mut Context<'_>, request: &Request<'_>) {
     match as_hash(cx.data.read(request.hash, request.arg(1))) {
         Err(error) => cx.reply.error(error),
         Ok(None) => cx.reply.array(0),
-        Ok(Some(hash)) if draw::is_too_much(count, hash.footprint(), hash.len()) => {
+        Ok(Some(hash)) if sampling::is_reply_too_large(count, hash.footprint(), hash.len()) => {
             cx.reply.error("ERR value is out of range");
         }
         Ok(Some(hash)) => {
@@ -340,7 +340,7 @@ fn hrandfield(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn one_random(cx: &mut Context<'_>, request: &Request<'_>) {
     let mut random = cx.data.keyspace.random.clone();
-    about(cx, request, |hash, reply| {
+    with_hash(cx, request, |hash, reply| {
         match hash.and_then(|hash| pick(hash, &mut || random.number())) {
             None => reply.null(),
             Some((field, _)) => field.reply(reply),
@@ -394,8 +394,8 @@ fn pick_different<'a>(
     random: &mut crate::random::Random,
 ) -> Vec<Pair<'a>> {
     let mut pairs = Vec::new();
-    match (Way::of(count, hash.len()), hash) {
-        (Way::Draw, HashRef::Map(map)) => {
+    match (SampleStrategy::of(count, hash.len()), hash) {
+        (SampleStrategy::Draw, HashRef::Map(map)) => {
             let mut seen = BTreeSet::new();
             while seen.len() < count {
                 let Some(item) = map.random(|| random.number()) else { break };
@@ -406,8 +406,8 @@ fn pick_different<'a>(
         }
         (way, _) => {
             hash.each(|field, value| pairs.push((field, value.element)));
-            if way != Way::All {
-                draw::keep_random(&mut pairs, count, random);
+            if way != SampleStrategy::All {
+                sampling::keep_random(&mut pairs, count, random);
             }
         }
     }

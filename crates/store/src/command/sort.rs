@@ -8,7 +8,7 @@ use crate::list::ListRef;
 use crate::set::SetRef;
 use crate::table::EntryRef;
 use crate::value::View;
-use crate::zset::Sorted;
+use crate::zset::ZsetRef;
 use std::cmp::Ordering;
 use std::ops::Range;
 use wire::command::CommandId;
@@ -29,7 +29,7 @@ fn sort_ro(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
     let slotted = cx.data.keyspace.is_slotted();
-    let wish = match Wish::parse(&request.args[2..], may_store, slotted) {
+    let wish = match SortOptions::parse(&request.args[2..], may_store, slotted) {
         Ok(wish) => wish,
         Err(error) => return cx.reply.error(error),
     };
@@ -44,7 +44,7 @@ fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
 }
 
 /// The options of SORT.
-struct Wish<'a> {
+struct SortOptions<'a> {
     descending: bool,
     alpha: bool,
     /// LIMIT offset and count; a negative count means all.
@@ -65,11 +65,11 @@ enum By<'a> {
     Nothing,
 }
 
-impl<'a> Wish<'a> {
+impl<'a> SortOptions<'a> {
     /// Parses the options. Cluster mode rejects BY and GET patterns, whose keys may be in other
     /// slots.
     fn parse(args: &'a [&'a [u8]], may_store: bool, slotted: bool) -> Result<Self, &'static str> {
-        let mut wish = Wish {
+        let mut wish = SortOptions {
             descending: false,
             alpha: false,
             limit: (0, -1),
@@ -125,7 +125,7 @@ impl<'a> Wish<'a> {
 fn elements(
     data: &mut Data<'_>,
     request: &Request<'_>,
-    wish: &Wish<'_>,
+    wish: &SortOptions<'_>,
 ) -> Result<Vec<Vec<u8>>, &'static str> {
     let in_script = data.counters.in_script;
     let view = data.read(request.hash, request.arg(1)).map(EntryRef::view);
@@ -144,9 +144,9 @@ fn elements(
     }
     let range = wish.range(elements.len());
     let weights = weights(data, wish, &elements)?.into_iter().zip(elements).enumerate();
-    let row = |(place, (weight, element))| Row { weight, element, place };
-    let mut rows: Vec<Row> = weights.map(row).collect();
-    let compare = |a: &Row, b: &Row| a.compare(b, wish.descending);
+    let row = |(place, (weight, element))| SortItem { weight, element, place };
+    let mut rows: Vec<SortItem> = weights.map(row).collect();
+    let compare = |a: &SortItem, b: &SortItem| a.compare(b, wish.descending);
     if range.end > 0 && range.end < rows.len() {
         // Elements past the limit need no sorting.
         rows.select_nth_unstable_by(range.end - 1, compare);
@@ -158,7 +158,7 @@ fn elements(
 }
 
 /// Returns elements in stored order; `None` for a set whose result is stored.
-fn in_place(view: View<'_>, wish: &Wish<'_>) -> Option<Vec<Vec<u8>>> {
+fn in_place(view: View<'_>, wish: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
         let range = wish.range(list.len());
         let text = |item: crate::list::Item<'_>| item.element().to_vec();
@@ -173,7 +173,7 @@ fn in_place(view: View<'_>, wish: &Wish<'_>) -> Option<Vec<Vec<u8>>> {
             }
         });
     }
-    if let Some(sorted) = Sorted::of(view) {
+    if let Some(sorted) = ZsetRef::of(view) {
         let (mut range, len) = (wish.range(sorted.len()), sorted.len());
         if wish.descending {
             range = len - range.end..len - range.start;
@@ -196,7 +196,7 @@ fn all(view: View<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(set) = SetRef::of(view) {
         set.each(|member| members.push(member.to_vec()));
     } else {
-        Sorted::of(view)?.each(|member, _| members.push(member.to_vec()));
+        ZsetRef::of(view)?.each(|member, _| members.push(member.to_vec()));
     }
     Some(members)
 }
@@ -210,14 +210,14 @@ enum Weight {
 }
 
 /// An element to be sorted.
-struct Row {
+struct SortItem {
     weight: Weight,
     element: Vec<u8>,
     /// Where it was before.
     place: usize,
 }
 
-impl Row {
+impl SortItem {
     /// Compares two elements. Ties keep their original order, so the result is deterministic.
     fn compare(&self, other: &Self, descending: bool) -> Ordering {
         let order = match (&self.weight, &other.weight) {
@@ -233,7 +233,7 @@ impl Row {
 
 fn weights(
     data: &mut Data<'_>,
-    wish: &Wish<'_>,
+    wish: &SortOptions<'_>,
     elements: &[Vec<u8>],
 ) -> Result<Vec<Weight>, &'static str> {
     let weight = |element: &Vec<u8>| match wish.by {
@@ -312,7 +312,7 @@ fn look_up<R>(
     })
 }
 
-fn reply(cx: &mut Context<'_>, wish: &Wish<'_>, elements: &[Vec<u8>]) {
+fn reply(cx: &mut Context<'_>, wish: &SortOptions<'_>, elements: &[Vec<u8>]) {
     let Context { data, reply, splices, .. } = cx;
     reply.array(elements.len() * wish.get.len().max(1));
     for element in elements {
@@ -331,7 +331,7 @@ fn reply(cx: &mut Context<'_>, wish: &Wish<'_>, elements: &[Vec<u8>]) {
 }
 
 /// Stores the result as a list, replacing the key. An empty result deletes it.
-fn store(cx: &mut Context<'_>, key: &[u8], wish: &Wish<'_>, elements: Vec<Vec<u8>>) {
+fn store(cx: &mut Context<'_>, key: &[u8], wish: &SortOptions<'_>, elements: Vec<Vec<u8>>) {
     let mut texts = elements;
     if !wish.get.is_empty() {
         let pairs = texts.iter().flat_map(|element| wish.get.iter().map(move |get| (element, get)));
@@ -343,6 +343,6 @@ fn store(cx: &mut Context<'_>, key: &[u8], wish: &Wish<'_>, elements: Vec<Vec<u8
     if changes > 0 {
         cx.data.effects.verbatim(changes);
     }
-    cx.data.stored(Event::SORTSTORE, key, existed, texts.len());
+    cx.data.notify_store(Event::SORTSTORE, key, existed, texts.len());
     cx.reply.integer(texts.len() as i64);
 }

@@ -1,10 +1,10 @@
 //! Commands that read and write whole strings.
 
 use super::args::text;
-use super::options::{Of, Options, Time, Unit};
+use super::set_options::{ForCommand, Options, Time, Unit};
 use super::{Context, Expired, Handler, Request, reply_string};
 use crate::events::Event;
-use crate::value::{Big, INLINE_MAX, Kind, New};
+use crate::value::{BigString, INLINE_MAX, Kind, NewEntryValue};
 use std::sync::Arc;
 use wire::command::CommandId;
 
@@ -39,11 +39,11 @@ fn set(cx: &mut Context<'_>, request: &Request<'_>) {
         edit.put(value, None);
         let new = edit.has_added();
         cx.data.effects.verbatim(1);
-        cx.data.filled(Event::SET, request.arg(1), new);
+        cx.data.notify_write(Event::SET, request.arg(1), new);
         return cx.reply.ok();
     }
     let invalid = "ERR invalid expire time in 'set' command";
-    let options = Options::parse(&request.args[3..], Of::Set).and_then(|options| {
+    let options = Options::parse(&request.args[3..], ForCommand::Set).and_then(|options| {
         let at = options.time.as_ref().map(|time| time.at(cx.data.now, invalid)).transpose()?;
         Ok((options, at))
     });
@@ -83,7 +83,7 @@ fn set_with(cx: &mut Context<'_>, request: &Request<'_>, options: &Options<'_>, 
     if options.get {
         cx.data.counters.looked_up(exists);
         if !exists {
-            cx.data.happened(Event::KEYMISS, key);
+            cx.data.notify(Event::KEYMISS, key);
         }
     } else if refused {
         cx.reply.null();
@@ -95,9 +95,9 @@ fn set_with(cx: &mut Context<'_>, request: &Request<'_>, options: &Options<'_>, 
         (Some(_), Some(at)) => effect_of_set_at(cx, key, request.arg(2), at),
         _ => cx.data.effects.verbatim(1),
     }
-    cx.data.filled(Event::SET, key, new);
+    cx.data.notify_write(Event::SET, key, new);
     if at.is_some() {
-        cx.data.happened(Event::EXPIRE, key);
+        cx.data.notify(Event::EXPIRE, key);
     }
 }
 
@@ -108,10 +108,12 @@ fn effect_of_set_at(cx: &mut Context<'_>, key: &[u8], value: &[u8], at: u64) {
 }
 
 /// Converts an argument to a value, sharing its allocation if it has one.
-pub(super) fn new_string<'a>(request: &Request<'a>, index: usize) -> New<'a> {
+pub(super) fn new_string<'a>(request: &Request<'a>, index: usize) -> NewEntryValue<'a> {
     match request.bodies.get(index) {
-        Some(body) if body.len() > INLINE_MAX => New::Big(Big::Shared(Arc::clone(body))),
-        _ => New::string(request.arg(index)),
+        Some(body) if body.len() > INLINE_MAX => {
+            NewEntryValue::Big(BigString::Shared(Arc::clone(body)))
+        }
+        _ => NewEntryValue::string(request.arg(index)),
     }
 }
 
@@ -121,7 +123,7 @@ fn setnx(cx: &mut Context<'_>, request: &Request<'_>) {
     if free {
         edit.put(new_string(request, 2), None);
         cx.data.effects.verbatim(1);
-        cx.data.filled(Event::SET, request.arg(1), true);
+        cx.data.notify_write(Event::SET, request.arg(1), true);
     }
     cx.reply.integer(i64::from(free));
 }
@@ -142,8 +144,8 @@ fn set_for(cx: &mut Context<'_>, request: &Request<'_>, unit: Unit, invalid: &'s
             edit.put(value, Some(at));
             let new = edit.has_added();
             effect_of_set_at(cx, key, request.arg(3), at);
-            cx.data.filled(Event::SET, key, new);
-            cx.data.happened(Event::EXPIRE, key);
+            cx.data.notify_write(Event::SET, key, new);
+            cx.data.notify(Event::EXPIRE, key);
             cx.reply.ok();
         }
         Err(error) => cx.reply.error(error),
@@ -177,7 +179,7 @@ fn getset(cx: &mut Context<'_>, request: &Request<'_>) {
     let (key, value) = (request.arg(1), new_string(request, 2));
     cx.data.edit(request.hash, key).put(value, None);
     cx.data.effects.command(1, &[b"SET", key, request.arg(2)]);
-    cx.data.filled(Event::SET, key, old.is_none());
+    cx.data.notify_write(Event::SET, key, old.is_none());
 }
 
 fn getdel(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -185,12 +187,12 @@ fn getdel(cx: &mut Context<'_>, request: &Request<'_>) {
         let key = request.arg(1);
         cx.data.edit(request.hash, key).remove();
         cx.data.effects.command(1, &[b"DEL", key]);
-        cx.data.happened(Event::DEL, key);
+        cx.data.notify(Event::DEL, key);
     }
 }
 
 fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
-    let options = match Options::parse(&request.args[2..], Of::Getex) {
+    let options = match Options::parse(&request.args[2..], ForCommand::Getex) {
         Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };
@@ -203,7 +205,7 @@ fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(time) = &options.time else {
         if options.persist && remove_expiry(cx, request) {
             cx.data.effects.command(1, &[b"PERSIST", key]);
-            cx.data.happened(Event::PERSIST, key);
+            cx.data.notify(Event::PERSIST, key);
         }
         return;
     };
@@ -221,13 +223,13 @@ fn getex(cx: &mut Context<'_>, request: &Request<'_>) {
             if gone {
                 edit.remove();
                 cx.data.effects.command(1, &[b"DEL", key]);
-                return cx.data.happened(Event::DEL, key);
+                return cx.data.notify(Event::DEL, key);
             }
             edit.set_expires(Some(at));
             let mut digits = itoa::Buffer::new();
             let at = digits.format(at).as_bytes();
             cx.data.effects.command(1, &[b"PEXPIREAT", key, at]);
-            cx.data.happened(Event::EXPIRE, key);
+            cx.data.notify(Event::EXPIRE, key);
         }
     }
 }
@@ -281,7 +283,7 @@ fn set_all(cx: &mut Context<'_>, request: &Request<'_>) {
         let mut edit = cx.data.edit(hash, key);
         edit.put(new_string(request, index + 1), None);
         let new = edit.has_added();
-        cx.data.filled(Event::SET, key, new);
+        cx.data.notify_write(Event::SET, key, new);
     }
     cx.data.effects.verbatim((request.args.len() / 2) as u64);
 }

@@ -5,7 +5,7 @@ use super::string::new_string;
 use super::{Context, Handler, Request, reply_range};
 use crate::events::Event;
 use crate::table::Edit;
-use crate::value::{Big, INLINE_MAX, Kind, New, Pages, View};
+use crate::value::{BigString, INLINE_MAX, Kind, NewEntryValue, Pages, View};
 use wire::command::CommandId;
 use wire::number;
 use wire::reply::EMPTY_BULK;
@@ -81,7 +81,7 @@ fn append(cx: &mut Context<'_>, request: &Request<'_>) {
     match result {
         Ok(len) => {
             cx.data.effects.verbatim(1);
-            cx.data.filled(Event::APPEND, request.arg(1), new);
+            cx.data.notify_write(Event::APPEND, request.arg(1), new);
             cx.reply.integer(len as i64);
         }
         Err(error) => cx.reply.error(error),
@@ -118,7 +118,7 @@ fn setrange(cx: &mut Context<'_>, request: &Request<'_>) {
         Ok(len) => {
             if !bytes.is_empty() {
                 cx.data.effects.verbatim(1);
-                cx.data.filled(Event::SETRANGE, request.arg(1), new);
+                cx.data.notify_write(Event::SETRANGE, request.arg(1), new);
             }
             cx.reply.integer(len as i64);
         }
@@ -135,10 +135,10 @@ fn fits(at: usize, bytes: &[u8]) -> Result<usize, &'static str> {
 /// a short one is rebuilt in `scratch`.
 fn write(edit: &mut Edit<'_, '_>, at: usize, bytes: &[u8], scratch: &mut Vec<u8>) {
     let changed = edit.change_big(|big| {
-        if let Big::Shared(whole) = big {
-            *big = Big::Paged(Pages::of(whole));
+        if let BigString::Shared(whole) = big {
+            *big = BigString::Paged(Pages::of(whole));
         }
-        if let Big::Paged(pages) = big {
+        if let BigString::Paged(pages) = big {
             pages.write(at, bytes);
         }
     });
@@ -154,11 +154,11 @@ fn write(edit: &mut Edit<'_, '_>, at: usize, bytes: &[u8], scratch: &mut Vec<u8>
         let mut pages = Pages::default();
         pages.append(scratch);
         pages.write(at, bytes);
-        return edit.put_keeping_expiry(New::Big(Big::Paged(pages)));
+        return edit.put_keeping_expiry(NewEntryValue::Big(BigString::Paged(pages)));
     }
     if scratch.len() < end {
         scratch.resize(end, 0);
     }
     scratch[at..end].copy_from_slice(bytes);
-    edit.put_keeping_expiry(New::Raw(scratch));
+    edit.put_keeping_expiry(NewEntryValue::Raw(scratch));
 }

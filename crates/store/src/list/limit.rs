@@ -4,43 +4,43 @@ use crate::pack::Pack;
 use crate::value::PACKED_MAX;
 
 /// Per-chunk overhead that Redis counts, in bytes.
-const AROUND: usize = 7;
+const CHUNK_OVERHEAD: usize = 7;
 
 /// The most that an entry takes besides its text.
-const AROUND_ENTRY: usize = 10;
+const MAX_ENTRY_OVERHEAD: usize = 10;
 
 /// Chunks that are bounded by a number of elements are bounded by this many bytes as well.
 const SAFE: usize = 8192;
 
 /// The bounds of a chunk. A list within them is one packed sequence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limit {
+pub struct ChunkLimit {
     bytes: usize,
     count: usize,
     /// Elements of at least this length get a plain chunk.
     plain: usize,
 }
 
-impl Default for Limit {
+impl Default for ChunkLimit {
     fn default() -> Self {
-        Limit::new(-2)
+        ChunkLimit::new(-2)
     }
 }
 
-impl Limit {
+impl ChunkLimit {
     /// Parses the setting: an element count or, if negative, 4 KiB for -1, doubling with each step.
     pub fn new(setting: i64) -> Self {
         let (bytes, count) = match setting {
             ..=-1 => (2048 << setting.unsigned_abs().min(5), usize::MAX),
             0.. => (SAFE, setting.clamp(1, i64::from(i16::MAX)) as usize),
         };
-        Limit { bytes, count, plain: bytes + 1 }
+        ChunkLimit { bytes, count, plain: bytes + 1 }
     }
 
     /// Forces elements of at least `len` bytes into plain chunks; 0 disables this.
     pub fn with_plain(self, len: u64) -> Self {
         let len = usize::try_from(len).ok().filter(|len| *len > 0).unwrap_or(usize::MAX);
-        Limit { plain: len.min(self.plain), ..self }
+        ChunkLimit { plain: len.min(self.plain), ..self }
     }
 
     fn allows(self, bytes: usize, count: usize) -> bool {
@@ -56,13 +56,13 @@ impl Limit {
     /// Whether a pack of this many bytes may have another `entry` bytes of one more element.
     #[inline]
     pub(super) fn has_room(self, pack: Pack<'_>, entry: usize) -> bool {
-        self.allows(pack.entries().len() + AROUND + entry, pack.len() + 1)
+        self.allows(pack.entries().len() + CHUNK_OVERHEAD + entry, pack.len() + 1)
     }
 
     /// Whether a pack keeps to the limit.
     #[inline]
     pub(super) fn holds(self, pack: Pack<'_>) -> bool {
-        self.allows(pack.entries().len() + AROUND, pack.len())
+        self.allows(pack.entries().len() + CHUNK_OVERHEAD, pack.len())
     }
 
     /// Whether a packed list stays one when it gets these elements.
@@ -70,8 +70,8 @@ impl Limit {
     pub fn stays_packed(self, pack: Pack<'_>, texts: &[&[u8]]) -> bool {
         let bytes = texts.iter().map(|text| text.len()).sum::<usize>();
         // Entries take more than their texts, and must fit whatever the limit.
-        self.allows(pack.entries().len() + AROUND + bytes, pack.len() + texts.len())
-            && pack.bytes().len() + bytes + AROUND_ENTRY * texts.len() <= PACKED_MAX
+        self.allows(pack.entries().len() + CHUNK_OVERHEAD + bytes, pack.len() + texts.len())
+            && pack.bytes().len() + bytes + MAX_ENTRY_OVERHEAD * texts.len() <= PACKED_MAX
             && !texts.iter().any(|text| self.is_plain(text))
     }
 
@@ -79,7 +79,7 @@ impl Limit {
     /// hysteresis.
     pub(super) fn packs_again(self, pack: Pack<'_>) -> bool {
         let bytes = if self.count == usize::MAX { self.bytes / 2 } else { PACKED_MAX };
-        pack.entries().len() + AROUND <= bytes && pack.len() <= self.count / 2
+        pack.entries().len() + CHUNK_OVERHEAD <= bytes && pack.len() <= self.count / 2
     }
 }
 
@@ -89,10 +89,11 @@ mod tests {
 
     #[test]
     fn settings_are_bytes_or_elements() {
-        let bytes = [-1, -2, -3, -4, -5, -6, i64::MIN].map(|setting| Limit::new(setting).bytes);
+        let bytes =
+            [-1, -2, -3, -4, -5, -6, i64::MIN].map(|setting| ChunkLimit::new(setting).bytes);
         assert_eq!(bytes, [4096, 8192, 16_384, 32_768, 65_536, 65_536, 65_536]);
-        let counts = [0, 1, 128, i64::MAX].map(|setting| Limit::new(setting).count);
+        let counts = [0, 1, 128, i64::MAX].map(|setting| ChunkLimit::new(setting).count);
         assert_eq!(counts, [1, 1, 128, 32_767]);
-        assert_eq!(Limit::new(128).bytes, 8192);
+        assert_eq!(ChunkLimit::new(128).bytes, 8192);
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct Header {
 pub(super) struct Leaf(ThinArc<Header, u8>);
 
 /// A leaf's header and bytes, for changing.
-type Whole = HeaderSliceWithLengthProtected<Header, u8>;
+type LeafData = HeaderSliceWithLengthProtected<Header, u8>;
 
 /// The result of an insertion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -357,7 +357,7 @@ impl Leaf {
     }
 
     /// Changes what it holds, in a copy of its own if it is shared.
-    fn change<T>(&mut self, copied: &mut usize, change: impl FnOnce(&mut Whole) -> T) -> T {
+    fn change<T>(&mut self, copied: &mut usize, change: impl FnOnce(&mut LeafData) -> T) -> T {
         if ThinArc::strong_count(&self.0) > 1 {
             *copied += FIXED + self.0.slice.len();
             self.0 = ThinArc::from_header_and_slice(self.header().clone(), &self.0.slice);
@@ -386,7 +386,7 @@ fn room(live: usize, count: usize) -> usize {
 }
 
 /// Marks the `size` bytes of a lane's element as dead.
-fn abandon(whole: &mut Whole, lane: usize, size: usize) {
+fn abandon(whole: &mut LeafData, lane: usize, size: usize) {
     let at = start(whole.slice(), lane);
     let (first, index) = (whole.slice()[at], whole.slice()[at + 1]);
     let header = whole.header_mut();
@@ -399,7 +399,7 @@ fn abandon(whole: &mut Whole, lane: usize, size: usize) {
 }
 
 /// Appends an element, which has room, as that of a lane.
-fn append(whole: &mut Whole, lane: usize, element: Element<'_>, long: bool) {
+fn append(whole: &mut LeafData, lane: usize, element: Element<'_>, long: bool) {
     let offset = whole.header().end;
     set_lane(whole.slice_mut(), lane, tag(element.hash), offset);
     let start = DATA + usize::from(offset);

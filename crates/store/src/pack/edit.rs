@@ -1,7 +1,7 @@
 //! In-place modification of a pack.
 
 use super::entry::{Encoded, Entry, Needle, end_of};
-use super::{At, EMPTY, HEADER, Pack};
+use super::{EMPTY, EntryOffset, HEADER, Pack};
 use std::ops::Range;
 
 /// Bytes that can be changed in place and may move when their length changes.
@@ -99,17 +99,17 @@ impl<'b, B: Buffer> PackMut<'b, B> {
     }
 
     /// Adds an element before the one at `at`.
-    pub fn insert(&mut self, at: At, text: &[u8]) {
+    pub fn insert(&mut self, at: EntryOffset, text: &[u8]) {
         self.add(at.0, &[text]);
     }
 
     /// Adds two elements before the one at `at`.
-    pub fn insert_pair(&mut self, at: At, first: &[u8], second: &[u8]) {
+    pub fn insert_pair(&mut self, at: EntryOffset, first: &[u8], second: &[u8]) {
         self.add(at.0, &[first, second]);
     }
 
     /// Puts another element in place of the one at `at`.
-    pub fn replace(&mut self, at: At, text: &[u8]) {
+    pub fn replace(&mut self, at: EntryOffset, text: &[u8]) {
         let Some(end) = end_of(self.buffer.bytes(), at.0) else { return };
         let mut encoded = Encoded::new();
         encoded.add(text);
@@ -117,7 +117,7 @@ impl<'b, B: Buffer> PackMut<'b, B> {
     }
 
     /// Removes up to `count` elements starting at `at`. Returns the number removed.
-    pub fn remove(&mut self, at: At, count: usize) -> usize {
+    pub fn remove(&mut self, at: EntryOffset, count: usize) -> usize {
         let bytes = self.buffer.bytes();
         let mut end = at.0;
         let mut removed = 0;

@@ -25,7 +25,7 @@ const INT_32: u8 = 0xF3;
 const INT_64: u8 = 0xF4;
 
 /// Maximum overhead of a string entry, in bytes.
-const AROUND: usize = 10;
+const MAX_ENTRY_OVERHEAD: usize = 10;
 
 /// An element of a sequence. Canonical 64-bit integers are kept as such.
 #[derive(Clone, Copy, Debug)]
@@ -278,8 +278,8 @@ impl Encoded {
 
     #[inline]
     fn add_string(&mut self, text: &[u8]) -> usize {
-        if self.bytes().len() + text.len() + AROUND > SHORT && self.long.is_empty() {
-            self.long.reserve(self.len + text.len() + AROUND);
+        if self.bytes().len() + text.len() + MAX_ENTRY_OVERHEAD > SHORT && self.long.is_empty() {
+            self.long.reserve(self.len + text.len() + MAX_ENTRY_OVERHEAD);
             self.long.extend_from_slice(&self.short[..self.len]);
         }
         let [a, b, c, d, ..] = text.len().to_le_bytes();

@@ -13,7 +13,7 @@ const HEADER: usize = 6;
 const END: u8 = 0xFF;
 
 /// Bytes of a listpack's header and terminator.
-pub const LISTPACK_AROUND: usize = HEADER + 1;
+pub const LISTPACK_OVERHEAD: usize = HEADER + 1;
 
 /// Count value that means "too many to store".
 const UNKNOWN: u16 = u16::MAX;

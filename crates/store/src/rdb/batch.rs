@@ -2,7 +2,7 @@
 
 use super::reader::{Item, KeyItem, Loaded};
 use crate::table::Hash;
-use crate::value::{New, Packing};
+use crate::value::{NewEntryValue, Packing};
 
 /// The items decoded from one part of an RDB file, in order.
 #[derive(Default)]
@@ -67,13 +67,13 @@ pub struct KeyRead<'a> {
 
 /// A value that can be stored.
 pub(super) enum ValueRead<'a> {
-    Small(New<'a>),
+    Small(NewEntryValue<'a>),
     Loaded(&'a Loaded),
 }
 
 impl<'a> ValueRead<'a> {
     /// Converts the value for storing; `None` for an empty collection.
-    pub(super) fn into_new(self) -> Option<New<'a>> {
+    pub(super) fn into_new(self) -> Option<NewEntryValue<'a>> {
         match self {
             ValueRead::Small(new) => Some(new),
             ValueRead::Loaded(value) => value.as_new(),
@@ -124,10 +124,10 @@ impl Batch {
                 freq: meta.freq,
                 hash: Some(*hash),
                 value: ValueRead::Small(match *value {
-                    SmallValue::Int(n) => New::Int(n),
-                    SmallValue::Bytes(from, to) => New::Bytes(&self.bytes[from..to]),
+                    SmallValue::Int(n) => NewEntryValue::Int(n),
+                    SmallValue::Bytes(from, to) => NewEntryValue::Bytes(&self.bytes[from..to]),
                     SmallValue::Packed(packing, from, to) => {
-                        New::Packed(packing, &self.bytes[from..to])
+                        NewEntryValue::Packed(packing, &self.bytes[from..to])
                     }
                 }),
             }),

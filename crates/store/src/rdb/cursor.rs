@@ -2,13 +2,13 @@
 
 use super::encoded::Encoded;
 use super::encoder::PIECE;
-use crate::snapshot::{Place, Record, Records};
+use crate::snapshot::{Record, RecordPosition, Records};
 
 /// A position in a batch, possibly inside a value.
 #[derive(Default)]
 pub(crate) struct Cursor {
     /// The next record.
-    place: Place,
+    position: RecordPosition,
     /// How far that record's value has been written, if it has been begun.
     within: Option<u64>,
 }
@@ -24,9 +24,9 @@ impl Cursor {
         mut put: impl FnMut(&Record<'_>, Option<u64>, &mut Encoded) -> Option<u64>,
     ) -> bool {
         let end = out.len() + PIECE;
-        let mut records = portion.iter_from(self.place);
+        let mut records = portion.iter_from(self.position);
         loop {
-            self.place = records.place();
+            self.position = records.record_position();
             if out.len() >= end {
                 return false;
             }
@@ -36,7 +36,7 @@ impl Cursor {
                 return false;
             }
         }
-        self.place = Place::default();
+        self.position = RecordPosition::default();
         true
     }
 }

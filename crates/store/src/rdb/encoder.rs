@@ -6,8 +6,8 @@ use super::encoded::{Encoded, Mark};
 use super::format::{VERSION, opcode};
 use super::lzf::Compressor;
 use super::text::{put_length, put_text};
-use super::write::{Tools, put_value, type_of};
-use crate::access::Stamp;
+use super::write::{ValueWriter, put_value, type_of};
+use crate::access::AccessClock;
 use crate::functions::Functions;
 use crate::snapshot::{Record, Records};
 use std::collections::BTreeSet;
@@ -38,9 +38,9 @@ pub enum Usage {
     #[default]
     Nothing,
     /// LRU idle time as of this clock.
-    Idle(Stamp),
+    Idle(AccessClock),
     /// LFU counter as of this clock, with this `lfu-decay-time`.
-    Frequency(Stamp, u32),
+    Frequency(AccessClock, u32),
 }
 
 /// A database's key counts at the start of the snapshot, written as a size hint.
@@ -109,7 +109,7 @@ impl Encoder {
     ) -> bool {
         let mark = out.mark();
         let scratch = std::mem::take(&mut self.scratch);
-        let mut tools = Tools { compressor: self.compressor.as_mut(), scratch };
+        let mut tools = ValueWriter { compressor: self.compressor.as_mut(), scratch };
         let done = self.cursor.advance(portion, out, |record, within, out| {
             if within.is_none() {
                 if self.db != Some(record.db) {
@@ -157,7 +157,7 @@ fn put_database(db: u32, sizes: Option<&Sizes>, out: &mut Vec<u8>) {
 }
 
 /// Writes a record's metadata, type byte and key.
-fn put_head(record: &Record<'_>, usage: Usage, tools: &mut Tools<'_>, out: &mut Vec<u8>) {
+fn put_head(record: &Record<'_>, usage: Usage, tools: &mut ValueWriter<'_>, out: &mut Vec<u8>) {
     if let Some(expires) = record.expires {
         out.push(opcode::EXPIRES_MS);
         out.extend_from_slice(&expires.to_le_bytes());

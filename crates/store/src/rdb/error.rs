@@ -1,6 +1,6 @@
 //! RDB decoding errors.
 
-use super::build::Fault;
+use super::build::CollectionError;
 use super::format::{NEWEST_READABLE, VALKEY};
 use std::fmt;
 
@@ -47,7 +47,7 @@ pub enum ErrorKind {
         /// The type's name.
         type_name: &'static str,
         /// The defect.
-        fault: Fault,
+        fault: CollectionError,
         /// The key; empty in a payload.
         key: Vec<u8>,
     },
@@ -94,18 +94,20 @@ impl fmt::Display for ErrorKind {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for CollectionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Fault::Form => "corrupt encoding",
-            Fault::Twice => "duplicate element",
-            Fault::Odd => "incomplete last pair",
-            Fault::Score => "a score is not a number",
-            Fault::Node => "unknown quicklist node type",
-            Fault::Empty => "the collection is empty",
-            Fault::Summary => "the stored length or last ID does not match the entries",
-            Fault::Pending => "the pending entries of a group and its consumers do not match",
-            Fault::Expiring => "field TTLs are not supported",
+            CollectionError::Encoding => "corrupt encoding",
+            CollectionError::Duplicate => "duplicate element",
+            CollectionError::Odd => "incomplete last pair",
+            CollectionError::Score => "a score is not a number",
+            CollectionError::Node => "unknown quicklist node type",
+            CollectionError::Empty => "the collection is empty",
+            CollectionError::Summary => "the stored length or last ID does not match the entries",
+            CollectionError::Pending => {
+                "the pending entries of a group and its consumers do not match"
+            }
+            CollectionError::Expiring => "field TTLs are not supported",
         })
     }
 }

@@ -2,8 +2,8 @@
 
 use super::batch::{Batch, KeyRead, Read};
 use super::reader::Item;
-use crate::access::Stamp;
-use crate::keyspace::{Keyspace, Place};
+use crate::access::AccessClock;
+use crate::keyspace::{DbSlot, Keyspace};
 use crate::table::Hash;
 use std::fmt;
 
@@ -16,21 +16,21 @@ pub struct LoadOptions {
     /// since only its primary decides what has expired.
     pub expired_before: Option<u64>,
     /// The access clock, which selects idle time or frequency.
-    pub access: Stamp,
+    pub access: AccessClock,
 }
 
 /// Keys prefetched at once.
-const TOGETHER: usize = 32;
+const PREFETCH_BATCH: usize = 32;
 
 /// A key's database, slot and hash.
-type Spot = (Place, Hash);
+type KeyLocation = (DbSlot, Hash);
 
 /// Puts keys into a keyspace, which should be empty.
 pub struct Loader {
     options: LoadOptions,
     db: u32,
     /// Upper bound on presizing, regardless of the file's size hints.
-    credible: u64,
+    max_reserved_keys: u64,
     keys_loaded: u64,
     keys_expired: u64,
     keys_empty: u64,
@@ -58,14 +58,21 @@ pub enum LoadError {
 impl Loader {
     /// Creates a loader.
     pub fn new(options: LoadOptions) -> Self {
-        Loader { options, db: 0, credible: 0, keys_loaded: 0, keys_expired: 0, keys_empty: 0 }
+        Loader {
+            options,
+            db: 0,
+            max_reserved_keys: 0,
+            keys_loaded: 0,
+            keys_expired: 0,
+            keys_empty: 0,
+        }
     }
 
     /// Declares the input size in bytes, which allows presizing the tables.
     pub fn expect(&mut self, bytes: u64) {
         /// Minimum encoded size of a key.
         const LEAST: u64 = 3;
-        self.credible = bytes / LEAST;
+        self.max_reserved_keys = bytes / LEAST;
     }
 
     /// How many keys have been put into the keyspace.
@@ -88,13 +95,13 @@ impl Loader {
     /// # Errors
     /// As [`Loader::load`].
     pub fn load_all(&mut self, batch: &Batch, keyspace: &mut Keyspace) -> Result<(), LoadError> {
-        let mut spots = [Spot::default(); TOGETHER];
-        for items in batch.chunks(TOGETHER) {
+        let mut spots = [KeyLocation::default(); PREFETCH_BATCH];
+        for items in batch.chunks(PREFETCH_BATCH) {
             for (item, spot) in items.clone().zip(&mut spots) {
                 if let Read::Key(key) = item
                     && key.db < keyspace.databases()
                 {
-                    *spot = self.spot(&key, keyspace);
+                    *spot = self.locate(&key, keyspace);
                     keyspace.prefetch_bucket(spot.0, spot.1);
                 }
             }
@@ -108,9 +115,9 @@ impl Loader {
         Ok(())
     }
 
-    fn spot(&self, key: &KeyRead<'_>, keyspace: &Keyspace) -> Spot {
+    fn locate(&self, key: &KeyRead<'_>, keyspace: &Keyspace) -> KeyLocation {
         let slot = if self.options.slotted { wire::slot::slot(key.key) } else { 0 };
-        (Place::new(key.db, slot), key.hash.unwrap_or_else(|| keyspace.hash(key.key)))
+        (DbSlot::new(key.db, slot), key.hash.unwrap_or_else(|| keyspace.hash(key.key)))
     }
 
     /// Loads one item. The header clears the function libraries, so the file's libraries replace
@@ -122,7 +129,7 @@ impl Loader {
         match item {
             Item::Key(item) => {
                 let key = KeyRead::from(item);
-                let spot = self.spot(&key, keyspace);
+                let spot = self.locate(&key, keyspace);
                 self.load_key(key, spot, keyspace)
             }
             Item::SelectDb(db) => {
@@ -131,7 +138,7 @@ impl Loader {
                 Ok(())
             }
             Item::ResizeDb { keys, .. } => {
-                keyspace.reserve(self.db, (*keys).min(self.credible) as usize);
+                keyspace.reserve(self.db, (*keys).min(self.max_reserved_keys) as usize);
                 Ok(())
             }
             Item::Header { .. } => {
@@ -149,7 +156,7 @@ impl Loader {
     fn load_key(
         &mut self,
         item: KeyRead<'_>,
-        (place, hash): Spot,
+        (place, hash): KeyLocation,
         keyspace: &mut Keyspace,
     ) -> Result<(), LoadError> {
         let KeyRead { db, key, expires, idle, freq, value, .. } = item;
@@ -166,7 +173,7 @@ impl Loader {
         if edit.entry().is_some() {
             return Err(LoadError::Duplicate { db, key: key.to_vec() });
         }
-        edit.start_with_access(self.options.access.known(idle, freq));
+        edit.start_with_access(self.options.access.restored_bits(idle, freq));
         edit.put(value, expires);
         self.keys_loaded += 1;
         Ok(())

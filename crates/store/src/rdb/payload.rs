@@ -1,16 +1,16 @@
 //! DUMP and RESTORE payloads: a type byte, the RDB value, a two-byte version and an eight-byte
 //! checksum, both little-endian.
 
-use super::build::Fault;
+use super::build::CollectionError;
 use super::crc64::{self, Crc64};
 use super::encoded::Encoded;
 use super::encoder::{PIECE, SUMMED};
 use super::error::{Error, ErrorKind};
 use super::format::{NEWEST_READABLE, VALKEY, VERSION, opcode, type_name};
 use super::lzf::Compressor;
-use super::reader::{Assembly, Fields, Limits, Loaded, Settings, Target};
+use super::reader::{Fields, Limits, Loaded, Settings, Target, ValueDecoder};
 use super::text::put_text;
-use super::write::{Tools, put_value, type_of};
+use super::write::{ValueWriter, put_value, type_of};
 use crate::functions::Functions;
 use crate::value::View;
 use std::fmt;
@@ -41,7 +41,7 @@ pub fn encode_with_pauses(
 ) -> Encoded {
     let mut out = Encoded::default();
     out.tail().push(type_of(value));
-    let mut tools = Tools { compressor, scratch: Vec::new() };
+    let mut tools = ValueWriter { compressor, scratch: Vec::new() };
     let mut left = put_value(value, None, PIECE, &mut tools, &mut out);
     while left.is_some() {
         pause();
@@ -115,7 +115,7 @@ fn verified(payload: &[u8], skip_checksum: bool) -> Option<&[u8]> {
 fn value(rest: &mut &[u8], settings: &Settings) -> Result<Loaded, ErrorKind> {
     let (&code, tail) = rest.split_first().ok_or(ErrorKind::Truncated)?;
     *rest = tail;
-    let Some(mut value) = Assembly::new(code) else {
+    let Some(mut value) = ValueDecoder::new(code) else {
         return Err(match type_name(code) {
             Some(type_name) => ErrorKind::UnsupportedType { type_name, key: Vec::new() },
             None => ErrorKind::UnknownOpcode(code),
@@ -127,8 +127,8 @@ fn value(rest: &mut &[u8], settings: &Settings) -> Result<Loaded, ErrorKind> {
         return Err(ErrorKind::TrailingBytes);
     }
     match value {
-        Loaded::Empty(_) => Err(Fault::Empty.of_type(code)),
-        _ if fields.miscounted_streams > 0 => Err(Fault::Summary.of_type(code)),
+        Loaded::Empty(_) => Err(CollectionError::Empty.of_type(code)),
+        _ if fields.miscounted_streams > 0 => Err(CollectionError::Summary.of_type(code)),
         value => Ok(value),
     }
 }

@@ -12,7 +12,7 @@ use crate::tree::Chunk;
 
 const DELETED: i64 = 1;
 /// The entry has the node's master fields.
-const USUAL: i64 = 2;
+const SAME_FIELDS: i64 = 2;
 /// Flags and ID.
 const HEAD: usize = 3;
 
@@ -23,8 +23,8 @@ pub(super) fn write(node: &Node, out: &mut Vec<u8>) {
     listpack.extend(node.fields().chain([Element::Int(0)]));
     for entry in node.entries() {
         let ((ms, seq), before) = (node.offset(entry.id), listpack.count());
-        if entry.is_usual() {
-            listpack.extend([USUAL, ms as i64, seq as i64].map(Element::Int));
+        if entry.has_master_fields() {
+            listpack.extend([SAME_FIELDS, ms as i64, seq as i64].map(Element::Int));
             listpack.extend(entry.pairs().map(|[_, value]| value));
         } else {
             listpack.extend([0, ms as i64, seq as i64, entry.width() as i64].map(Element::Int));
@@ -46,7 +46,7 @@ pub(super) fn read(base: Id, listpack: &[u8], log: &mut Log) -> Option<()> {
     for _ in 0..live.checked_add(deleted)? {
         let (flags, ms, seq) = (integer(elements)?, integer(elements)?, integer(elements)?);
         let id = Id { ms: base.ms.wrapping_add_signed(ms), seq: base.seq.wrapping_add_signed(seq) };
-        let usual = flags & USUAL != 0;
+        let usual = flags & SAME_FIELDS != 0;
         let len = if usual { width } else { count(elements)?.checked_mul(2)? };
         words.clear();
         words.extend(elements.take(len));

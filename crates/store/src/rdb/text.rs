@@ -3,7 +3,7 @@
 use super::encoded::Encoded;
 use super::format::{encoding, length};
 use super::lzf::Compressor;
-use crate::value::{Big, PAGE, View};
+use crate::value::{BigString, PAGE, View};
 
 /// Longer strings are not copied, and so not compressed either, in bytes.
 const BY_REFERENCE: usize = PAGE;
@@ -100,7 +100,7 @@ pub(super) fn put_int(n: i64, out: &mut Vec<u8>) {
 }
 
 /// Appends a long string; shares it where it is not compressed.
-pub(super) fn put_big(big: &Big, compressor: Option<&mut Compressor>, out: &mut Encoded) {
+pub(super) fn put_big(big: &BigString, compressor: Option<&mut Compressor>, out: &mut Encoded) {
     let runs = big.runs();
     if big.len() <= BY_REFERENCE {
         let copy;

@@ -6,12 +6,12 @@ use super::lzf::Compressor;
 use super::stream_node;
 use super::text::{put_big, put_int, put_length, put_text};
 use crate::intset::Intset;
-use crate::list::{List, Part};
+use crate::list::{List, ListChunk};
 use crate::map::{Item, Map};
 use crate::pack::{Element, Pack, write_listpack};
 use crate::stream::{self, Stream};
 use crate::tree::Chunk;
-use crate::value::{Big, Kind, Large, Packing, View};
+use crate::value::{BigString, Kind, Large, Packing, View};
 use crate::zset::Zset;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use std::sync::Arc;
 const MEMBERS: usize = 256;
 
 /// Encodes values, reusing a compressor and a scratch buffer.
-pub(super) struct Tools<'c> {
+pub(super) struct ValueWriter<'c> {
     /// Without one, nothing is compressed.
     pub(super) compressor: Option<&'c mut Compressor>,
     /// Buffer for blobs that are written as one string.
@@ -53,7 +53,7 @@ pub(super) fn put_value(
     value: View<'_>,
     from: Option<u64>,
     room: usize,
-    tools: &mut Tools<'_>,
+    tools: &mut ValueWriter<'_>,
     out: &mut Encoded,
 ) -> Option<u64> {
     match value {
@@ -66,7 +66,7 @@ pub(super) fn put_value(
     None
 }
 
-impl Tools<'_> {
+impl ValueWriter<'_> {
     fn text(&mut self, text: &[u8], out: &mut Vec<u8>) {
         put_text(text, self.compressor.as_deref_mut(), out);
     }
@@ -82,7 +82,7 @@ impl Tools<'_> {
     fn shared(&mut self, text: &[u8], shared: Option<&Arc<[u8]>>, out: &mut Encoded) {
         match shared {
             Some(shared) => {
-                let big = Big::Shared(Arc::clone(shared));
+                let big = BigString::Shared(Arc::clone(shared));
                 put_big(&big, self.compressor.as_deref_mut(), out);
             }
             None => self.text(text, out.tail()),
@@ -151,7 +151,7 @@ impl Tools<'_> {
                 tools.shared(item.value, item.shared, out);
             }),
             Large::Zset(zset) => self.members(zset, at, out),
-            Large::Stream(stream) => stream.tour(at, |part| {
+            Large::Stream(stream) => stream.visit_parts(at, |part| {
                 self.part_of_stream(stream, part, out.tail());
                 out.len() < end
             }),
@@ -198,11 +198,11 @@ impl Tools<'_> {
     fn part(&mut self, list: &List, at: u64, out: &mut Encoded) -> Option<u64> {
         let part = list.parts_from(at as usize).next()?;
         match part {
-            Part::Pack(bytes) => {
+            ListChunk::Pack(bytes) => {
                 put_length(node::PACKED, out.tail());
                 self.listpack(bytes, out.tail());
             }
-            Part::Plain(text) => {
+            ListChunk::Plain(text) => {
                 put_length(node::PLAIN, out.tail());
                 self.shared(text, Some(text), out);
             }

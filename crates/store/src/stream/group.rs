@@ -1,6 +1,6 @@
 //! Consumer groups and their pending entries lists (PELs).
 
-use super::ordered::{Held, Ordered};
+use super::ordered_map::{HeapSize, OrderedMap};
 use super::{Id, Log};
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ pub struct Group {
     pub last_id: Id,
     /// `entries-read`, if known.
     pub read: Option<u64>,
-    pending: Ordered<Id, Pending>,
-    consumers: Ordered<Name, Consumer>,
+    pending: OrderedMap<Id, Pending>,
+    consumers: OrderedMap<Name, Consumer>,
 }
 
 /// An entry that was delivered and not acknowledged.
@@ -37,7 +37,7 @@ pub struct Consumer {
     /// When it last got one.
     pub active: Option<u64>,
     /// What it has not acknowledged.
-    pub pending: Ordered<Id, ()>,
+    pub pending: OrderedMap<Id, ()>,
 }
 
 impl Pending {
@@ -89,12 +89,12 @@ impl Group {
     }
 
     /// The pending entries of all consumers.
-    pub fn pending(&self) -> &Ordered<Id, Pending> {
+    pub fn pending(&self) -> &OrderedMap<Id, Pending> {
         &self.pending
     }
 
     /// Its consumers.
-    pub fn consumers(&self) -> &Ordered<Name, Consumer> {
+    pub fn consumers(&self) -> &OrderedMap<Name, Consumer> {
         &self.consumers
     }
 
@@ -106,7 +106,7 @@ impl Group {
 
     /// Updates a consumer's seen time, creating it if needed. Returns its name and whether it is
     /// new.
-    pub fn meet(&mut self, name: &[u8], now: u64) -> (Name, bool) {
+    pub fn touch_consumer(&mut self, name: &[u8], now: u64) -> (Name, bool) {
         let known = self.consumers.edit(name, |name, consumer| {
             consumer.seen = now;
             (Arc::clone(name), false)
@@ -162,11 +162,11 @@ impl Group {
     }
 }
 
-impl Held for () {}
-impl Held for Id {}
-impl Held for Pending {}
+impl HeapSize for () {}
+impl HeapSize for Id {}
+impl HeapSize for Pending {}
 
-impl Held for Name {
+impl HeapSize for Name {
     fn footprint(&self) -> usize {
         2 * size_of::<usize>() + self.len()
     }
@@ -176,7 +176,7 @@ impl Held for Name {
     }
 }
 
-impl Held for Consumer {
+impl HeapSize for Consumer {
     fn footprint(&self) -> usize {
         self.pending.footprint()
     }
@@ -190,7 +190,7 @@ impl Held for Consumer {
     }
 }
 
-impl Held for Group {
+impl HeapSize for Group {
     fn footprint(&self) -> usize {
         self.pending.footprint() + self.consumers.footprint()
     }

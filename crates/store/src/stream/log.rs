@@ -41,11 +41,11 @@ impl NodeLimits {
 
 /// A trimming strategy.
 #[derive(Clone, Copy)]
-pub enum Keep {
+pub enum TrimStrategy {
     /// MAXLEN: keep this many of the newest entries.
-    Newest(usize),
+    MaxLen(usize),
     /// MINID: keep entries from this ID on.
-    From(Id),
+    MinId(Id),
 }
 
 /// Reading.
@@ -135,20 +135,20 @@ impl Log {
     }
 
     /// How many of the oldest entries are not to be kept.
-    pub fn excess(&self, keep: Keep) -> usize {
+    pub fn excess(&self, keep: TrimStrategy) -> usize {
         match keep {
-            Keep::Newest(count) => self.len().saturating_sub(count),
-            Keep::From(id) => self.rank(id),
+            TrimStrategy::MaxLen(count) => self.len().saturating_sub(count),
+            TrimStrategy::MinId(id) => self.rank(id),
         }
     }
 
     /// Like `excess`, in whole nodes and at most `most`.
-    pub fn excess_in_nodes(&self, keep: Keep, most: usize) -> usize {
+    pub fn excess_in_nodes(&self, keep: TrimStrategy, most: usize) -> usize {
         let mut excess = 0;
         for node in self.nodes.chunks() {
             let goes = match keep {
-                Keep::Newest(count) => self.len() - excess - node.len() >= count,
-                Keep::From(id) => node.newest < id,
+                TrimStrategy::MaxLen(count) => self.len() - excess - node.len() >= count,
+                TrimStrategy::MinId(id) => node.newest < id,
             };
             if !goes || excess + node.len() > most {
                 break;

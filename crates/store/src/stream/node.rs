@@ -12,7 +12,7 @@
 
 use super::varint::{self, Elements};
 use super::{Id, NodeLimits};
-use crate::pack::{Element, LISTPACK_AROUND};
+use crate::pack::{Element, LISTPACK_OVERHEAD};
 use crate::tree::Chunk;
 use smallvec::SmallVec;
 use std::ops::Range;
@@ -44,7 +44,7 @@ pub struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     /// Whether the entry has its node's master fields.
-    pub fn is_usual(&self) -> bool {
+    pub fn has_master_fields(&self) -> bool {
         self.fields.is_some()
     }
 
@@ -70,7 +70,7 @@ impl Node {
         let mut bytes = Vec::new();
         fields.clone().for_each(|field| varint::put_element(field, &mut bytes));
         let head = [1, 0, fields.len() as i64, 0].map(Element::Int);
-        let weight = LISTPACK_AROUND + fields.chain(head).map(Element::size).sum::<usize>();
+        let weight = LISTPACK_OVERHEAD + fields.chain(head).map(Element::size).sum::<usize>();
         Node { start: bytes.len(), bytes, base, newest: base, len: 0, added: 0, weight }
     }
 

@@ -19,7 +19,7 @@ pub(crate) enum Part<'s> {
 }
 
 /// Traversal state. A node takes one position per entry; any other part takes one.
-struct Tour<F> {
+struct PartVisitor<F> {
     from: usize,
     at: usize,
     /// Steps that it took to get to `from`, less [`STEPS`] for each part that was visited since.
@@ -34,13 +34,17 @@ const STEPS: usize = 16;
 impl Stream {
     /// Visits parts from position `from` while `visit` returns true. Returns the position to resume
     /// at, or `None` at the end.
-    pub(crate) fn tour(&self, from: u64, visit: impl FnMut(Part<'_>) -> bool) -> Option<u64> {
-        let mut tour = Tour { from: from as usize, at: 0, debt: 0, visit };
+    pub(crate) fn visit_parts(
+        &self,
+        from: u64,
+        visit: impl FnMut(Part<'_>) -> bool,
+    ) -> Option<u64> {
+        let mut tour = PartVisitor { from: from as usize, at: 0, debt: 0, visit };
         tour.stream(self).is_none().then_some(tour.at as u64)
     }
 }
 
-impl<F: FnMut(Part<'_>) -> bool> Tour<F> {
+impl<F: FnMut(Part<'_>) -> bool> PartVisitor<F> {
     fn stream(&mut self, stream: &Stream) -> Option<()> {
         for node in stream.log.nodes.walk(self.skip(stream.log.len())).0 {
             self.at += node.len() - 1;
@@ -98,14 +102,15 @@ mod tests {
     #[test]
     fn a_crowd_of_consumers_takes_few_tours() {
         let (mut stream, mut group) = (Stream::default(), Group::default());
-        (0..20_000u32).for_each(|n| drop(group.meet(&n.to_be_bytes(), 0)));
+        (0..20_000u32).for_each(|n| drop(group.touch_consumer(&n.to_be_bytes(), 0)));
         stream.groups.insert(b"g"[..].into(), group);
         let mut parts = 0;
         let mut least = |_: Part<'_>| {
             parts += 1;
             false
         };
-        let tours = std::iter::successors(Some(0), |at| stream.tour(*at, &mut least)).count();
+        let tours =
+            std::iter::successors(Some(0), |at| stream.visit_parts(*at, &mut least)).count();
         assert!(parts == 20_003 && tours < 200, "{parts} parts in {tours} tours");
     }
 }

@@ -1,11 +1,11 @@
 //! Modification of a single key, including snapshot capture and WATCH.
 
 use super::entry::Entry;
-use super::segment::{REACH, Segment, home};
-use super::{EntryRef, GIANT, Hash, Place, Table};
+use super::segment::{MAX_PROBE, Segment, home};
+use super::{EntryPosition, EntryRef, HUGE_VALUE_BYTES, Hash, Table};
 use crate::pack::Buffer;
 use crate::snapshot::Snapshot;
-use crate::value::{Big, Large, New};
+use crate::value::{BigString, Large, NewEntryValue};
 use std::ops::Range;
 
 /// A handle for modifying one key. Dropping it unused has no effect.
@@ -14,7 +14,7 @@ pub struct Edit<'t, 'k> {
     snapshot: &'t mut Snapshot,
     hash: Hash,
     key: &'k [u8],
-    place: Option<Place>,
+    position: Option<EntryPosition>,
     /// Access bits of an entry that is added.
     access: u32,
     added: bool,
@@ -27,15 +27,15 @@ impl<'t, 'k> Edit<'t, 'k> {
         table: &'t mut Table,
         snapshot: &'t mut Snapshot,
         (hash, key): (Hash, &'k [u8]),
-        place: Option<Place>,
+        place: Option<EntryPosition>,
     ) -> Self {
-        Edit { table, snapshot, hash, key, place, access: 0, added: false }
+        Edit { table, snapshot, hash, key, position: place, access: 0, added: false }
     }
 
     /// Ends the edit and returns the entry.
     #[inline]
     pub fn into_entry(self) -> Option<EntryRef<'t>> {
-        self.place.map(|place| EntryRef::new(place.entry()))
+        self.position.map(|place| EntryRef::new(place.entry()))
     }
 
     /// Sets the access bits for an entry that this edit adds.
@@ -53,26 +53,26 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Returns the current entry.
     #[inline]
     pub fn entry(&self) -> Option<EntryRef<'_>> {
-        self.place.map(|place| EntryRef::new(place.entry()))
+        self.position.map(|place| EntryRef::new(place.entry()))
     }
 
     /// Stores a value with this expiry, in place of any old one.
     #[inline]
-    pub fn put(&mut self, value: New<'_>, expires: Option<u64>) {
-        match self.place {
+    pub fn put(&mut self, value: NewEntryValue<'_>, expires: Option<u64>) {
+        match self.position {
             Some(place) => self.overwrite(place, value, expires),
             None => self.insert(value, expires),
         }
     }
 
     /// Stores a value and keeps the expiry.
-    pub fn put_keeping_expiry(&mut self, value: New<'_>) {
+    pub fn put_keeping_expiry(&mut self, value: NewEntryValue<'_>) {
         let expires = self.entry().and_then(EntryRef::expires);
         self.put(value, expires);
     }
 
     #[inline]
-    fn overwrite(&mut self, place: Place, value: New<'_>, expires: Option<u64>) {
+    fn overwrite(&mut self, place: EntryPosition, value: NewEntryValue<'_>, expires: Option<u64>) {
         self.capture(place);
         let old = place.entry();
         let before = old.footprint();
@@ -91,7 +91,13 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Stores a possibly reallocated entry in its bucket and updates the accounting.
     #[inline]
-    fn settle(&mut self, place: Place, new: Entry, before: usize, was_volatile: Option<u32>) {
+    fn settle(
+        &mut self,
+        place: EntryPosition,
+        new: Entry,
+        before: usize,
+        was_volatile: Option<u32>,
+    ) {
         // SAFETY: the place is valid, and `&mut self` excludes references into the bucket.
         unsafe { (*place.bucket()).moved(place.lane(), new) };
         let table = &mut *self.table;
@@ -104,12 +110,12 @@ impl<'t, 'k> Edit<'t, 'k> {
         }
     }
 
-    fn insert(&mut self, value: New<'_>, expires: Option<u64>) {
+    fn insert(&mut self, value: NewEntryValue<'_>, expires: Option<u64>) {
         let entry = Entry::new(self.key, value, expires);
         entry.set_access(self.access);
         let hash = self.hash.0;
-        if self.snapshot.is_attentive() {
-            self.tell_watchers();
+        if self.snapshot.observes_writes() {
+            self.touch_watched_key();
         }
         loop {
             let segment = self.table.segment(hash);
@@ -118,7 +124,7 @@ impl<'t, 'k> Edit<'t, 'k> {
             }
             // SAFETY: the segment is in the directory, and `&mut` excludes references into it.
             if let Some((bucket, lane)) = unsafe { segment.insert(self.table.bits, hash, entry) } {
-                self.place = Some(Place::new(self.table.bucket(segment, bucket), lane));
+                self.position = Some(EntryPosition::new(self.table.bucket(segment, bucket), lane));
                 break;
             }
             self.table.grow(hash, self.snapshot);
@@ -136,7 +142,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     fn capture_reach(&mut self, segment: Segment) {
         let bits = self.table.bits;
         let first = home(self.hash.0, segment.depth(), bits);
-        for step in 0..REACH.min(1 << bits) {
+        for step in 0..MAX_PROBE.min(1 << bits) {
             let index = (first + step) & ((1 << bits) - 1);
             self.table.capture(self.hash.0, index, self.snapshot);
         }
@@ -144,15 +150,15 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Notifies WATCH and the snapshot before the entry changes.
     #[inline]
-    fn capture(&mut self, place: Place) {
-        if self.snapshot.is_attentive() {
-            self.tell_watchers();
-            self.show_snapshot(place);
+    fn capture(&mut self, place: EntryPosition) {
+        if self.snapshot.observes_writes() {
+            self.touch_watched_key();
+            self.capture_bucket(place);
         }
     }
 
     #[inline]
-    fn show_snapshot(&mut self, place: Place) {
+    fn capture_bucket(&mut self, place: EntryPosition) {
         if self.snapshot.is_running() {
             let bucket = self.table.bucket_index(self.hash.0, place);
             self.table.capture(self.hash.0, bucket, self.snapshot);
@@ -160,21 +166,21 @@ impl<'t, 'k> Edit<'t, 'k> {
     }
 
     #[cold]
-    fn tell_watchers(&mut self) {
+    fn touch_watched_key(&mut self) {
         let (db, hash) = (self.table.database, self.hash);
         self.snapshot.watch(|watched| watched.touch(db, hash));
     }
 
     /// Marks the key as modified for WATCH, for no-ops that Redis treats as writes.
     pub fn touch(&mut self) {
-        if self.snapshot.is_attentive() {
-            self.tell_watchers();
+        if self.snapshot.observes_writes() {
+            self.touch_watched_key();
         }
     }
 
     /// Removes the key and returns whether it existed.
     pub fn remove(&mut self) -> bool {
-        let Some(place) = self.place else { return false };
+        let Some(place) = self.position else { return false };
         self.capture(place);
         let entry = place.entry();
         // SAFETY: the place is valid, and `&mut self` excludes references into the bucket.
@@ -185,7 +191,7 @@ impl<'t, 'k> Edit<'t, 'k> {
             self.table.drop_volatile(entry.index());
         }
         entry.free_later(self.snapshot.dropped());
-        self.place = None;
+        self.position = None;
         true
     }
 
@@ -198,7 +204,7 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Sets or clears the expiry. Returns whether the key exists.
     pub fn set_expires(&mut self, expires: Option<u64>) -> bool {
-        let Some(place) = self.place else { return false };
+        let Some(place) = self.position else { return false };
         self.capture(place);
         let old = place.entry();
         let before = old.footprint();
@@ -211,7 +217,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Overwrites an integer-encoded value. Returns false for any other value.
     #[inline]
     pub fn set_int(&mut self, n: i64) -> bool {
-        let Some(place) = self.place else { return false };
+        let Some(place) = self.position else { return false };
         self.capture(place);
         place.entry().set_int(n)
     }
@@ -223,7 +229,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// [`PACKED_MAX`](crate::value::PACKED_MAX).
     #[inline]
     pub fn splice(&mut self, range: Range<usize>, with: &[u8]) {
-        let Some(place) = self.place else { return };
+        let Some(place) = self.position else { return };
         self.capture(place);
         let old = place.entry();
         if old.packed().is_none() {
@@ -242,13 +248,13 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// A packed collection's bytes; empty when the key holds none.
     #[inline]
     pub fn packed(&self) -> &[u8] {
-        self.place.and_then(|place| place.entry().packed()).unwrap_or_default()
+        self.position.and_then(|place| place.entry().packed()).unwrap_or_default()
     }
 
     /// Changes a large collection; `None` when the key holds none.
     #[inline]
     pub fn change_large<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
-        self.place?;
+        self.position?;
         self.touch();
         self.change_large_unwatched(change)
     }
@@ -256,23 +262,23 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Like `change_large`, but does not trigger WATCH.
     #[inline]
     pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
-        let place = self.place?;
-        self.show_snapshot(place);
+        let place = self.position?;
+        self.capture_bucket(place);
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
         let large = unsafe { place.entry().large_mut() }?;
         let before = large.footprint();
         let result = change(large);
         let after = large.footprint();
         self.table.footprint = self.table.footprint - before + after;
-        self.table.giants |= after > GIANT;
+        self.table.has_huge_values |= after > HUGE_VALUE_BYTES;
         let copied = large.take_copied();
         self.snapshot.note_copied(copied);
         Some(result)
     }
 
     /// Changes a big string in place; `None` when the key holds no such value.
-    pub fn change_big<T>(&mut self, change: impl FnOnce(&mut Big) -> T) -> Option<T> {
-        let place = self.place?;
+    pub fn change_big<T>(&mut self, change: impl FnOnce(&mut BigString) -> T) -> Option<T> {
+        let place = self.position?;
         self.capture(place);
         let entry = place.entry();
         let before = entry.footprint();

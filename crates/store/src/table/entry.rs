@@ -13,8 +13,8 @@
 //! Invariant of this module: an [`Entry`] points to a live allocation made by [`Entry::new`], laid
 //! out as its own header says. The table that holds it owns it and frees it once.
 
-use crate::dropped::Dropped;
-use crate::value::{Big, Kind, Large, New, PACKED_MAX, Packing, View};
+use crate::lazy_free::LazyFreeQueue;
+use crate::value::{BigString, Kind, Large, NewEntryValue, PACKED_MAX, Packing, View};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
 use std::ops::Range;
 use std::ptr::{self, NonNull};
@@ -43,15 +43,15 @@ const KIND: u8 = 0x0F;
 const ACCESS: u32 = 0x80FF_FFFF;
 
 /// The meta byte of a new value, and how many bytes it takes.
-fn describe(value: &New<'_>) -> (u8, usize) {
+fn describe(value: &NewEntryValue<'_>) -> (u8, usize) {
     let (kind, encoding, len) = match value {
-        New::Bytes(bytes) => (Kind::String, INLINE, bytes.len()),
-        New::Raw(bytes) => (Kind::String, RAW, bytes.len()),
-        New::Int(_) => (Kind::String, INT, 8),
-        New::Big(_) => (Kind::String, BIG, 8),
-        New::Packed(Packing::Integers, bytes) => (Kind::Set, INTEGERS, bytes.len()),
-        New::Packed(packing, bytes) => (packing.kind(), INLINE, bytes.len()),
-        New::Large(large) => (large.kind(), BIG, 8),
+        NewEntryValue::Bytes(bytes) => (Kind::String, INLINE, bytes.len()),
+        NewEntryValue::Raw(bytes) => (Kind::String, RAW, bytes.len()),
+        NewEntryValue::Int(_) => (Kind::String, INT, 8),
+        NewEntryValue::Big(_) => (Kind::String, BIG, 8),
+        NewEntryValue::Packed(Packing::Integers, bytes) => (Kind::Set, INTEGERS, bytes.len()),
+        NewEntryValue::Packed(packing, bytes) => (packing.kind(), INLINE, bytes.len()),
+        NewEntryValue::Large(large) => (large.kind(), BIG, 8),
     };
     (kind as u8 | encoding << 4, len)
 }
@@ -63,7 +63,7 @@ pub(super) struct Entry(NonNull<u8>);
 
 impl Entry {
     /// Makes an entry. `expires` is in Unix milliseconds; its index is set by the table.
-    pub(super) fn new(key: &[u8], value: New<'_>, expires: Option<u64>) -> Entry {
+    pub(super) fn new(key: &[u8], value: NewEntryValue<'_>, expires: Option<u64>) -> Entry {
         // Longer keys are rejected on input; here a wrong length would corrupt memory.
         assert!(u32::try_from(key.len()).is_ok(), "a key is shorter than 4 GiB");
         let mut flags = 0;
@@ -196,7 +196,7 @@ impl Entry {
             // SAFETY: an integer is eight initialised bytes.
             INT => View::Int(unsafe { p.cast::<i64>().read_unaligned() }),
             // SAFETY: a big string is the pointer of a leaked box that this entry owns.
-            _ => View::Big(unsafe { &*p.cast::<*const Big>().read_unaligned() }),
+            _ => View::Big(unsafe { &*p.cast::<*const BigString>().read_unaligned() }),
         }
     }
 
@@ -290,12 +290,12 @@ impl Entry {
     ///
     /// # Safety
     /// No other reference to it may be alive.
-    pub(super) unsafe fn big_mut<'a>(self) -> Option<&'a mut Big> {
+    pub(super) unsafe fn big_mut<'a>(self) -> Option<&'a mut BigString> {
         if !self.is_string() || self.encoding() != BIG {
             return None;
         }
         // SAFETY: as in `view`; the caller promises that the reference is the only one.
-        Some(unsafe { &mut *self.value_at().cast::<*mut Big>().read_unaligned() })
+        Some(unsafe { &mut *self.value_at().cast::<*mut BigString>().read_unaligned() })
     }
 
     /// Overwrites an integer in place; whether there was one.
@@ -309,8 +309,8 @@ impl Entry {
     }
 
     /// Replaces the value. May reallocate, freeing the old entry.
-    pub(super) fn replace(self, value: New<'_>, dropped: &mut Dropped) -> Entry {
-        if let New::Bytes(bytes) | New::Raw(bytes) = &value
+    pub(super) fn replace(self, value: NewEntryValue<'_>, dropped: &mut LazyFreeQueue) -> Entry {
+        if let NewEntryValue::Bytes(bytes) | NewEntryValue::Raw(bytes) = &value
             && describe(&value).0 == self.meta()
         {
             let (start, keylen) = self.key_span();
@@ -326,7 +326,7 @@ impl Entry {
                 return self;
             }
         }
-        if let New::Int(n) = value
+        if let NewEntryValue::Int(n) = value
             && self.set_int(n)
         {
             return self;
@@ -349,10 +349,10 @@ impl Entry {
         }
         // A boxed value moves as the eight bytes of its pointer; an inline value is copied.
         let value = match self.view() {
-            View::Bytes(bytes) => New::Bytes(bytes),
-            View::Int(n) => New::Int(n),
-            View::Packed(packing, bytes) => New::Packed(packing, bytes),
-            View::Big(_) | View::Large(_) => New::Int(self.value_bits()),
+            View::Bytes(bytes) => NewEntryValue::Bytes(bytes),
+            View::Int(n) => NewEntryValue::Int(n),
+            View::Packed(packing, bytes) => NewEntryValue::Packed(packing, bytes),
+            View::Big(_) | View::Large(_) => NewEntryValue::Int(self.value_bits()),
         };
         let new = Entry::new(self.key(), value, expires);
         new.inherit(self);
@@ -402,7 +402,7 @@ impl Entry {
         unsafe { self.0.as_ptr().add(HEADER + 8).cast::<u32>().write_unaligned(index) };
     }
 
-    /// Returns the access bits; see [`Stamp`](crate::access::Stamp). The top bit selects LRU or
+    /// Returns the access bits; see [`AccessClock`](crate::access::Stamp). The top bit selects LRU or
     /// LFU.
     #[inline]
     pub(super) fn access(self) -> u32 {
@@ -429,7 +429,7 @@ impl Entry {
     /// Returns the memory usage in bytes, including a boxed value.
     pub(super) fn footprint(self) -> usize {
         let big = match self.view() {
-            View::Big(big) => big.footprint() + size_of::<Big>(),
+            View::Big(big) => big.footprint() + size_of::<BigString>(),
             View::Large(large) => large.footprint() + size_of::<Large>(),
             _ => 0,
         };
@@ -442,7 +442,7 @@ impl Entry {
     }
 
     /// Like [`Entry::free`], but queues a large collection for lazy freeing.
-    pub(super) fn free_later(self, dropped: &mut Dropped) {
+    pub(super) fn free_later(self, dropped: &mut LazyFreeQueue) {
         /// Collections up to this size are freed within microseconds.
         const SOON: usize = 64 * 1024;
         // SAFETY: the caller owns the entry and forgets it, and with it the collection.
@@ -461,7 +461,7 @@ impl Entry {
         unsafe {
             match (self.encoding(), self.is_string()) {
                 (BIG, true) => {
-                    drop(Box::from_raw(self.value_at().cast::<*mut Big>().read_unaligned()));
+                    drop(Box::from_raw(self.value_at().cast::<*mut BigString>().read_unaligned()));
                 }
                 (BIG, false) => {
                     drop(Box::from_raw(self.value_at().cast::<*mut Large>().read_unaligned()));
@@ -480,16 +480,20 @@ fn layout(size: usize) -> Layout {
 
 /// # Safety
 /// `at` has room for the value.
-unsafe fn write_value(at: *mut u8, value: New<'_>) {
+unsafe fn write_value(at: *mut u8, value: NewEntryValue<'_>) {
     // SAFETY: as the caller promises.
     unsafe {
         match value {
-            New::Bytes(bytes) | New::Raw(bytes) | New::Packed(_, bytes) => {
+            NewEntryValue::Bytes(bytes)
+            | NewEntryValue::Raw(bytes)
+            | NewEntryValue::Packed(_, bytes) => {
                 ptr::copy_nonoverlapping(bytes.as_ptr(), at, bytes.len());
             }
-            New::Int(n) => at.cast::<i64>().write_unaligned(n),
-            New::Big(big) => at.cast::<*mut Big>().write_unaligned(Box::into_raw(Box::new(big))),
-            New::Large(large) => {
+            NewEntryValue::Int(n) => at.cast::<i64>().write_unaligned(n),
+            NewEntryValue::Big(big) => {
+                at.cast::<*mut BigString>().write_unaligned(Box::into_raw(Box::new(big)))
+            }
+            NewEntryValue::Large(large) => {
                 at.cast::<*mut Large>().write_unaligned(Box::into_raw(Box::new(large)));
             }
         }
@@ -508,14 +512,14 @@ mod tests {
             let key = vec![b'k'; keylen];
             for expires in [None, Some(1 << 40)] {
                 for value in [
-                    New::Int(-5),
-                    New::Bytes(b""),
-                    New::Bytes(&[7; 4096]),
-                    New::Raw(b"raw"),
-                    New::Big(Big::Shared(Arc::from(vec![9; 5000]))),
-                    New::Packed(Packing::Hash, b"packed"),
-                    New::Packed(Packing::Integers, &[2, 1, 0]),
-                    New::Large(Large::Hash(Map::default())),
+                    NewEntryValue::Int(-5),
+                    NewEntryValue::Bytes(b""),
+                    NewEntryValue::Bytes(&[7; 4096]),
+                    NewEntryValue::Raw(b"raw"),
+                    NewEntryValue::Big(BigString::Shared(Arc::from(vec![9; 5000]))),
+                    NewEntryValue::Packed(Packing::Hash, b"packed"),
+                    NewEntryValue::Packed(Packing::Integers, &[2, 1, 0]),
+                    NewEntryValue::Large(Large::Hash(Map::default())),
                 ] {
                     let want = format!("{value:?}");
                     let entry = Entry::new(&key, value, expires);
@@ -527,12 +531,12 @@ mod tests {
                     assert_eq!(entry.expires(), expires);
                     assert_eq!(entry.access(), 0x80AB_CDEF);
                     let got = match entry.view() {
-                        View::Int(n) => format!("{:?}", New::Int(n)),
-                        View::Bytes(b) if entry.is_raw() => format!("{:?}", New::Raw(b)),
-                        View::Bytes(b) => format!("{:?}", New::Bytes(b)),
-                        View::Big(b) => format!("{:?}", New::Big(b.clone())),
-                        View::Packed(p, b) => format!("{:?}", New::Packed(p, b)),
-                        View::Large(l) => format!("{:?}", New::Large(l.clone())),
+                        View::Int(n) => format!("{:?}", NewEntryValue::Int(n)),
+                        View::Bytes(b) if entry.is_raw() => format!("{:?}", NewEntryValue::Raw(b)),
+                        View::Bytes(b) => format!("{:?}", NewEntryValue::Bytes(b)),
+                        View::Big(b) => format!("{:?}", NewEntryValue::Big(b.clone())),
+                        View::Packed(p, b) => format!("{:?}", NewEntryValue::Packed(p, b)),
+                        View::Large(l) => format!("{:?}", NewEntryValue::Large(l.clone())),
                     };
                     assert_eq!(got, want);
                     entry.free();
@@ -544,7 +548,7 @@ mod tests {
     #[test]
     fn packed_bytes_change_like_a_vector() {
         let mut model: Vec<u8> = (0..40).collect();
-        let mut entry = Entry::new(b"key", New::Packed(Packing::List, &model), Some(7));
+        let mut entry = Entry::new(b"key", NewEntryValue::Packed(Packing::List, &model), Some(7));
         let edits: [(Range<usize>, usize); 7] = [
             (40..40, 3),
             (0..0, 300),
@@ -567,10 +571,10 @@ mod tests {
 
     #[test]
     fn a_value_of_nearly_the_same_length_stays_in_place() {
-        let entry = Entry::new(b"key", New::Bytes(b"12345"), None);
-        let again = entry.replace(New::Bytes(b"1234"), &mut Dropped::default());
+        let entry = Entry::new(b"key", NewEntryValue::Bytes(b"12345"), None);
+        let again = entry.replace(NewEntryValue::Bytes(b"1234"), &mut LazyFreeQueue::default());
         assert_eq!(entry, again);
-        let moved = again.replace(New::Bytes(&[1; 99]), &mut Dropped::default());
+        let moved = again.replace(NewEntryValue::Bytes(&[1; 99]), &mut LazyFreeQueue::default());
         assert!(matches!(moved.view(), View::Bytes(b) if b == [1; 99]));
         moved.free();
     }

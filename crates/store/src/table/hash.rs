@@ -9,7 +9,7 @@ pub struct Hash(pub(crate) u64);
 impl Hash {
     /// Maps the hash to an index below `places`, for side tables keyed by hash.
     #[inline]
-    pub fn place(self, places: usize) -> usize {
+    pub fn index(self, places: usize) -> usize {
         (self.0 >> 8) as usize % places
     }
 }

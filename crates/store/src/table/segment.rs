@@ -12,7 +12,7 @@ pub(super) const LANES: usize = 7;
 /// The most buckets in a segment, as a power of two.
 pub(super) const MAX_BITS: u32 = 6;
 /// Maximum buckets probed for an entry, starting at its home bucket.
-pub(super) const REACH: usize = 4;
+pub(super) const MAX_PROBE: usize = 4;
 
 /// One cache line: a tag and pointer per entry, and an overflow flag.
 #[repr(C, align(64))]
@@ -172,7 +172,7 @@ impl Segment {
         entry: Entry,
     ) -> Option<(usize, usize)> {
         let (home, mask) = (home(hash, self.depth(), bits), (1 << bits) - 1);
-        for step in 0..REACH.min(1 << bits) {
+        for step in 0..MAX_PROBE.min(1 << bits) {
             let index = (home + step) & mask;
             // SAFETY: masked; as the caller promises.
             let bucket = unsafe { self.bucket_mut(index) };

@@ -4,7 +4,7 @@
 //! segment covers all of it. A scan therefore misses nothing but may return duplicates.
 
 use super::segment::{LANES, MAX_BITS, Segment};
-use super::{Head, Table};
+use super::{CaptureState, Table};
 use crate::snapshot::Snapshot;
 
 /// Two segments with no more entries than this become one, which is then half full.
@@ -70,7 +70,7 @@ impl Table {
         let span = 1 << (self.depth - depth);
         let from = self.head_index(position, halves[0]);
         self.directory[from..from + span].fill(joined);
-        self.heads[from] = Head { seen, written: u64::MAX };
+        self.heads[from] = CaptureState { seen, written: u64::MAX };
         self.segments -= 1;
         for half in halves {
             // SAFETY: no place of the directory leads to it any more; its entries are in `joined`.

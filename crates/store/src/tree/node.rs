@@ -27,7 +27,7 @@ pub(super) struct Child<C: Chunk> {
 
 /// Memory accounting of one modification.
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct MemoryDelta {
     pub(super) bytes: isize,
     pub(super) copied: usize,
 }
@@ -57,7 +57,7 @@ impl<C: Chunk> Node<C> {
 
 impl<C: Chunk> Child<C> {
     /// A chunk, which must not be empty.
-    pub(super) fn leaf(chunk: C, ledger: &mut Ledger) -> Self {
+    pub(super) fn leaf(chunk: C, ledger: &mut MemoryDelta) -> Self {
         let (count, mark) = (chunk.len(), chunk.mark());
         let node = Node::Leaf(chunk);
         ledger.bytes += node.own_bytes();
@@ -65,7 +65,7 @@ impl<C: Chunk> Child<C> {
     }
 
     /// An inner node; `None` without children.
-    fn inner(children: Vec<Child<C>>, ledger: &mut Ledger) -> Option<Self> {
+    fn inner(children: Vec<Child<C>>, ledger: &mut MemoryDelta) -> Option<Self> {
         let mark = children.first()?.mark.clone();
         let count = children.iter().map(|child| child.count).sum();
         let node = Node::Inner(children);
@@ -127,7 +127,7 @@ pub(super) fn child_of_mark<C: Chunk>(
 
 /// Returns the node for writing, copying it first if shared. Subtracts its size from the
 /// accounting; [`settle`] adds it back.
-fn own<'n, C: Chunk>(node: &'n mut Arc<Node<C>>, ledger: &mut Ledger) -> &'n mut Node<C> {
+fn own<'n, C: Chunk>(node: &'n mut Arc<Node<C>>, ledger: &mut MemoryDelta) -> &'n mut Node<C> {
     let bytes = node.own_bytes();
     ledger.bytes -= bytes;
     if !node.is_unique() {
@@ -136,7 +136,7 @@ fn own<'n, C: Chunk>(node: &'n mut Arc<Node<C>>, ledger: &mut Ledger) -> &'n mut
     Arc::make_mut(node)
 }
 
-fn settle<C: Chunk>(node: &Node<C>, ledger: &mut Ledger) {
+fn settle<C: Chunk>(node: &Node<C>, ledger: &mut MemoryDelta) {
     ledger.bytes += node.own_bytes();
 }
 
@@ -144,7 +144,7 @@ fn settle<C: Chunk>(node: &Node<C>, ledger: &mut Ledger) {
 /// an empty child.
 pub(super) fn edit<C: Chunk, R>(
     child: &mut Child<C>,
-    ledger: &mut Ledger,
+    ledger: &mut MemoryDelta,
     choose: &mut impl FnMut(&[Child<C>]) -> usize,
     change: impl FnOnce(&mut C) -> (R, Change<C>),
 ) -> (R, Extra<C>) {
@@ -183,7 +183,7 @@ pub(super) fn edit<C: Chunk, R>(
     (result, [right, None])
 }
 
-fn new_leaves<C: Chunk>(change: Change<C>, ledger: &mut Ledger) -> Extra<C> {
+fn new_leaves<C: Chunk>(change: Change<C>, ledger: &mut MemoryDelta) -> Extra<C> {
     let mut leaf = |chunk: C| (!chunk.is_empty()).then(|| Child::leaf(chunk, ledger));
     match change {
         Change::Kept => [None, None],
@@ -197,7 +197,7 @@ pub(super) fn push<C: Chunk>(
     child: &mut Child<C>,
     new: Child<C>,
     back: bool,
-    ledger: &mut Ledger,
+    ledger: &mut MemoryDelta,
 ) -> Option<Child<C>> {
     if let Node::Leaf(_) = &*child.node {
         return Some(if back { new } else { std::mem::replace(child, new) });
@@ -227,7 +227,7 @@ fn insert<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, new: Child<C>) {
 fn overflow<C: Chunk>(
     children: &mut Vec<Child<C>>,
     index: usize,
-    ledger: &mut Ledger,
+    ledger: &mut MemoryDelta,
 ) -> Option<Child<C>> {
     let over = children.len().checked_sub(FAN).filter(|over| *over > 0)?;
     let at = match index {
@@ -240,7 +240,7 @@ fn overflow<C: Chunk>(
 }
 
 /// Updates a child's count and mark after `right` was split off.
-fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut Ledger) {
+fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut MemoryDelta) {
     child.count -= right.as_ref().map_or(0, |right| right.count);
     if let Node::Inner(children) = &*child.node
         && let Some(first) = children.first()
@@ -251,7 +251,11 @@ fn finish<C: Chunk>(child: &mut Child<C>, right: &Option<Child<C>>, ledger: &mut
 }
 
 /// Adds a new root above the old root and its new siblings.
-pub(super) fn grow<C: Chunk>(root: Child<C>, extra: Extra<C>, ledger: &mut Ledger) -> Child<C> {
+pub(super) fn grow<C: Chunk>(
+    root: Child<C>,
+    extra: Extra<C>,
+    ledger: &mut MemoryDelta,
+) -> Child<C> {
     if extra.iter().all(Option::is_none) {
         return root;
     }
@@ -266,14 +270,14 @@ pub(super) fn grow<C: Chunk>(root: Child<C>, extra: Extra<C>, ledger: &mut Ledge
 }
 
 /// Joins a child that has become smaller with its neighbours, where that leaves no full node.
-fn join_around<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, ledger: &mut Ledger) {
+fn join_around<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, ledger: &mut MemoryDelta) {
     if !join(children, index, ledger) && index > 0 {
         join(children, index - 1, ledger);
     }
 }
 
 /// Joins a child with its right neighbour if both together are small enough.
-fn join<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, ledger: &mut Ledger) -> bool {
+fn join<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, ledger: &mut MemoryDelta) -> bool {
     let Some([left, right]) = children.get_mut(index..index + 2) else { return false };
     let fits = match (&*left.node, &*right.node) {
         (Node::Leaf(left), Node::Leaf(right)) => left.can_absorb(right),
@@ -296,7 +300,11 @@ fn join<C: Chunk>(children: &mut Vec<Child<C>>, index: usize, ledger: &mut Ledge
 }
 
 /// Removes a range of elements, which lies inside and is neither empty nor everything.
-pub(super) fn remove<C: Chunk>(child: &mut Child<C>, range: Range<usize>, ledger: &mut Ledger) {
+pub(super) fn remove<C: Chunk>(
+    child: &mut Child<C>,
+    range: Range<usize>,
+    ledger: &mut MemoryDelta,
+) {
     child.count -= range.len();
     let node = own(&mut child.node, ledger);
     match node {
@@ -319,7 +327,7 @@ pub(super) fn remove<C: Chunk>(child: &mut Child<C>, range: Range<usize>, ledger
 fn remove_below<C: Chunk>(
     children: &mut Vec<Child<C>>,
     range: Range<usize>,
-    ledger: &mut Ledger,
+    ledger: &mut MemoryDelta,
 ) -> usize {
     let (mut at, mut seam) = (0, None);
     for (index, child) in children.iter_mut().enumerate() {

@@ -174,7 +174,7 @@ impl Zset {
             Some(old) => self.take_score(old, hash, member),
             None => {
                 while self.members.by_hash(hash, &self.hasher).is_some() {
-                    self.hash_anew();
+                    self.rehash();
                     hash = self.hasher.hash(member);
                 }
             }
@@ -274,14 +274,14 @@ impl Zset {
         let doubled = hashes.windows(2).any(|pair| pair[0] == pair[1]);
         let mut zset = Zset { members, scores: Scores::chunks(&elements).collect(), hasher };
         if doubled {
-            zset.hash_anew();
+            zset.rehash();
         }
         zset
     }
 
     /// Hashes all members under another secret, since two had the same hash.
     #[cold]
-    pub(super) fn hash_anew(&mut self) {
+    pub(super) fn rehash(&mut self) {
         let [low, high] = [&b"low"[..], b"high"].map(|half| self.hasher.hash(half).0.to_le_bytes());
         let mut secret = [0; 16];
         secret[..8].copy_from_slice(&low);

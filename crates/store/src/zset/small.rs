@@ -1,6 +1,6 @@
 //! A sorted set as a pack: members, each followed by its score.
 
-use crate::pack::{At, Buffer, Element, Pack, PackMut, size_of_entry};
+use crate::pack::{Buffer, Element, EntryOffset, Pack, PackMut, size_of_entry};
 use std::ops::Range;
 use wire::number::{DoubleBuffer, parse_f64};
 
@@ -13,7 +13,7 @@ pub(super) fn score(element: Element<'_>) -> f64 {
 }
 
 /// Where a member is, and its score.
-pub(super) fn find(pack: Pack<'_>, member: &[u8]) -> Option<(At, f64)> {
+pub(super) fn find(pack: Pack<'_>, member: &[u8]) -> Option<(EntryOffset, f64)> {
     let at = pack.find(member, 1)?;
     Some((at, score(pack.get(pack.next(at)?))))
 }
@@ -63,19 +63,19 @@ pub(super) fn range<'a>(
 }
 
 /// A score as text. Packed, a zero has no sign, as in Redis; a large sorted set keeps it.
-fn spell(buffer: &mut DoubleBuffer, score: f64) -> &[u8] {
+fn format_score(buffer: &mut DoubleBuffer, score: f64) -> &[u8] {
     buffer.format(if score == 0.0 { 0.0 } else { score })
 }
 
 /// Bytes that a member takes, with its score.
 pub(super) fn size(member: &[u8], score: f64) -> usize {
-    size_of_entry(member) + size_of_entry(spell(&mut DoubleBuffer::new(), score))
+    size_of_entry(member) + size_of_entry(format_score(&mut DoubleBuffer::new(), score))
 }
 
 /// Adds a member that is not there.
 pub(super) fn insert<B: Buffer>(pack: &mut PackMut<'_, B>, member: &[u8], new: f64) {
     let mut text = DoubleBuffer::new();
-    let text = spell(&mut text, new);
+    let text = format_score(&mut text, new);
     match place(pack.pack(), member, new) {
         Some(at) => pack.insert_pair(at, member, text),
         None => pack.push_back_pair(member, text),
@@ -83,8 +83,8 @@ pub(super) fn insert<B: Buffer>(pack: &mut PackMut<'_, B>, member: &[u8], new: f
 }
 
 /// The first element that belongs behind a member; `None` at the end.
-fn place(pack: Pack<'_>, member: &[u8], new: f64) -> Option<At> {
-    let before = |at: At| {
+fn place(pack: Pack<'_>, member: &[u8], new: f64) -> Option<EntryOffset> {
+    let before = |at: EntryOffset| {
         let old = pack.next(at).map_or(0.0, |at| score(pack.get(at)));
         old < new || (old == new && pack.get(at).with(|text| text < member))
     };
@@ -101,9 +101,14 @@ fn place(pack: Pack<'_>, member: &[u8], new: f64) -> Option<At> {
 }
 
 /// Updates the score of the member at `at`.
-pub(super) fn set_score<B: Buffer>(pack: &mut PackMut<'_, B>, at: At, member: &[u8], new: f64) {
+pub(super) fn set_score<B: Buffer>(
+    pack: &mut PackMut<'_, B>,
+    at: EntryOffset,
+    member: &[u8],
+    new: f64,
+) {
     let whole = pack.pack();
-    let order = |at: At| {
+    let order = |at: EntryOffset| {
         let score = whole.next(at).map_or(0.0, |at| score(whole.get(at)));
         let order = score.partial_cmp(&new).unwrap_or(std::cmp::Ordering::Equal);
         order.then_with(|| whole.get(at).with(|text| text.cmp(member)))
@@ -115,7 +120,7 @@ pub(super) fn set_score<B: Buffer>(pack: &mut PackMut<'_, B>, at: At, member: &[
     match value {
         Some(value) if stays => {
             let mut text = DoubleBuffer::new();
-            pack.replace(value, spell(&mut text, new));
+            pack.replace(value, format_score(&mut text, new));
         }
         _ => {
             pack.remove(at, 2);
@@ -136,7 +141,7 @@ pub(super) fn pack<'m>(elements: impl Iterator<Item = (&'m [u8], f64)>) -> Vec<u
     let mut bytes = Vec::new();
     let mut pack = PackMut::new(&mut bytes);
     for (member, score) in elements {
-        pack.push_back_pair(member, spell(&mut DoubleBuffer::new(), score));
+        pack.push_back_pair(member, format_score(&mut DoubleBuffer::new(), score));
     }
     bytes
 }

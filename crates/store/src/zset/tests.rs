@@ -1,6 +1,6 @@
 //! Sorted sets of both forms against a plain ordered vector.
 
-use super::{Bound, Lex, Sorted, Zset, small};
+use super::{Bound, Lex, Zset, ZsetRef, small};
 use crate::pack::{Element, Pack, PackMut};
 use crate::table::Hasher;
 use proptest::prelude::*;
@@ -17,13 +17,13 @@ fn put(model: &mut Model, member: &[u8], score: f64) {
     sort(model);
 }
 
-fn listed(sorted: Sorted<'_>, ranks: std::ops::Range<usize>, reverse: bool) -> Model {
+fn listed(sorted: ZsetRef<'_>, ranks: std::ops::Range<usize>, reverse: bool) -> Model {
     let mut out = vec![];
     sorted.range(ranks, reverse, |member, score| out.push((score, Element::to_vec(member))));
     out
 }
 
-fn check(sorted: Sorted<'_>, model: &Model, bounds: &[(u8, bool)]) {
+fn check(sorted: ZsetRef<'_>, model: &Model, bounds: &[(u8, bool)]) {
     assert_eq!(sorted.len(), model.len());
     assert_eq!(&listed(sorted, 0..model.len(), false), model);
     for (rank, (score, member)) in model.iter().enumerate().step_by(7) {
@@ -121,16 +121,16 @@ proptest! {
                 Op::Keep => kept.push((zset.clone(), model.clone())),
             }
         }
-        check(Sorted::Small(Pack::new(&bytes)), &model, &bounds);
-        check(Sorted::Large(&zset), &model, &bounds);
+        check(ZsetRef::Small(Pack::new(&bytes)), &model, &bounds);
+        check(ZsetRef::Large(&zset), &model, &bounds);
         for (zset, model) in &kept {
-            check(Sorted::Large(zset), model, &bounds);
+            check(ZsetRef::Large(zset), model, &bounds);
         }
         let elements = model.iter().rev().map(|(score, member)| (member, *score));
         let mut again = Zset::collect(elements, Hasher::new([9; 16]));
-        check(Sorted::Large(&again), &model, &bounds);
-        again.hash_anew();
-        check(Sorted::Large(&again), &model, &bounds);
+        check(ZsetRef::Large(&again), &model, &bounds);
+        again.rehash();
+        check(ZsetRef::Large(&again), &model, &bounds);
     }
 
     #[test]
@@ -145,11 +145,11 @@ proptest! {
             let before = |member: &&String| *member < at || (*after && *member == at);
             let count = members.iter().filter(before).count();
             let bound = Lex::At(Bound { at: at.as_bytes(), after: *after });
-            prop_assert_eq!(Sorted::Large(&zset).count_before_lex(bound), count);
-            prop_assert_eq!(Sorted::Small(Pack::new(&bytes)).count_before_lex(bound), count);
+            prop_assert_eq!(ZsetRef::Large(&zset).count_before_lex(bound), count);
+            prop_assert_eq!(ZsetRef::Small(Pack::new(&bytes)).count_before_lex(bound), count);
         }
-        prop_assert_eq!(Sorted::Large(&zset).count_before_lex(Lex::Last), members.len());
-        prop_assert_eq!(Sorted::Large(&zset).count_before_lex(Lex::First), 0);
+        prop_assert_eq!(ZsetRef::Large(&zset).count_before_lex(Lex::Last), members.len());
+        prop_assert_eq!(ZsetRef::Large(&zset).count_before_lex(Lex::First), 0);
     }
 }
 

@@ -4,15 +4,16 @@ use crate::support::harness::Store;
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeMap;
-use store::access::Stamp;
-use store::evict::{Evicted, Order, Rule};
+use store::access::AccessClock;
+use store::evict::{Evicted, EvictionOrder, EvictionPolicy};
 use store::random::Random;
 
-const ORDERS: [Order; 4] = [Order::Idle, Order::Seldom, Order::Soonest, Order::Random];
+const ORDERS: [EvictionOrder; 4] =
+    [EvictionOrder::Lru, EvictionOrder::Lfu, EvictionOrder::Ttl, EvictionOrder::Random];
 
-fn rule(store: &Store, order: Order, volatile: bool) -> Rule {
-    let stamp = Stamp::new(store.now, order == Order::Seldom);
-    Rule { order, volatile, samples: 5, stamp, decay: 1 }
+fn rule(store: &Store, order: EvictionOrder, volatile: bool) -> EvictionPolicy {
+    let stamp = AccessClock::new(store.now, order == EvictionOrder::Lfu);
+    EvictionPolicy { order, volatile, samples: 5, stamp, decay: 1 }
 }
 
 /// Footprints and whether there is an expiry, by database and key.
@@ -105,7 +106,7 @@ fn a_nearly_empty_table_is_searched_to_its_last_key() {
     let mut store = Store::new(false);
     (0..50_000).for_each(|i| drop(store.line(&format!("set key:{i} v"))));
     (0..50_000).filter(|i| i % 25_000 > 0).for_each(|i| drop(store.line(&format!("del key:{i}"))));
-    let rule = rule(&store, Order::Idle, false);
+    let rule = rule(&store, EvictionOrder::Lru, false);
     let mut calls = 0;
     loop {
         let done = store.keyspace.evict(&rule, usize::MAX, u32::MAX, |_, _| ());
@@ -123,7 +124,7 @@ fn a_nearly_empty_table_is_searched_to_its_last_key() {
 fn the_ones_that_expire_soonest_go_first() {
     let mut store = Store::new(false);
     (1..=1000).for_each(|i| drop(store.line(&format!("set key:{i} v px {}", i * 1000))));
-    let rule = rule(&store, Order::Soonest, true);
+    let rule = rule(&store, EvictionOrder::Ttl, true);
     let mut gone = Vec::new();
     store.keyspace.evict(&rule, usize::MAX, 200, |_, key| {
         let text = String::from_utf8_lossy(key).into_owned();
@@ -135,11 +136,11 @@ fn the_ones_that_expire_soonest_go_first() {
 
 /// Hits of a cache that holds a tenth of the keys, in percent, under requests of which a few keys
 /// get most; keys come in the order `draw` gives.
-fn hits(order: Order, slotted: bool, mut draw: impl FnMut(&mut Random, u32) -> u32) -> u32 {
+fn hits(order: EvictionOrder, slotted: bool, mut draw: impl FnMut(&mut Random, u32) -> u32) -> u32 {
     const HELD: usize = 1000;
     const REQUESTS: u32 = 40_000;
     let mut store = Store::new(slotted);
-    store.lfu = order == Order::Seldom;
+    store.lfu = order == EvictionOrder::Lfu;
     let mut random = Random::new(11);
     let mut hits = 0;
     for request in 0..REQUESTS {
@@ -169,8 +170,8 @@ fn skewed(random: &mut Random, _: u32) -> u32 {
 #[test]
 fn skewed_requests_hit_more_often_than_with_random_eviction() {
     for slotted in [false, true] {
-        let [lru, lfu, random] =
-            [Order::Idle, Order::Seldom, Order::Random].map(|order| hits(order, slotted, skewed));
+        let [lru, lfu, random] = [EvictionOrder::Lru, EvictionOrder::Lfu, EvictionOrder::Random]
+            .map(|order| hits(order, slotted, skewed));
         println!("slotted {slotted}: lru {lru}, lfu {lfu}, random {random}");
         assert!(lru >= random + 2, "lru {lru}, random {random}");
         assert!(lfu >= random + 3, "lfu {lfu}, random {random}");
@@ -184,7 +185,8 @@ fn frequent_keys_survive_a_scan_under_lfu() {
         0 => random.below(800) as u32,
         _ => 20_000 + request,
     };
-    let [lru, lfu] = [Order::Idle, Order::Seldom].map(|order| hits(order, false, scanned));
+    let [lru, lfu] =
+        [EvictionOrder::Lru, EvictionOrder::Lfu].map(|order| hits(order, false, scanned));
     println!("lru {lru}, lfu {lfu}");
     assert!(lfu >= 32, "{lfu} of 50");
     assert!(lfu > lru + 5, "lfu {lfu}, lru {lru}");
@@ -197,7 +199,7 @@ fn lru_is_nearly_what_a_perfect_order_would_be() {
         store.now += 1000;
         store.line(&format!("set key:{i} v"));
     });
-    let rule = rule(&store, Order::Idle, false);
+    let rule = rule(&store, EvictionOrder::Lru, false);
     let mut newest = Vec::new();
     store.keyspace.evict(&rule, usize::MAX, 5000, |_, key| {
         let text = String::from_utf8_lossy(key).into_owned();
@@ -215,7 +217,7 @@ fn a_candidate_that_is_wanted_again_is_passed_over() {
     (0..40).for_each(|i| drop(store.line(&format!("set key:{i} v"))));
     store.now += 1_000_000;
     let mut gone = Vec::new();
-    let rule_now = Rule { samples: 64, ..rule(&store, Order::Idle, false) };
+    let rule_now = EvictionPolicy { samples: 64, ..rule(&store, EvictionOrder::Lru, false) };
     store.keyspace.evict(&rule_now, 1, 1, |_, key| gone.push(key.to_vec()));
     // All but one are used.
     store.now += 5000;
@@ -223,7 +225,7 @@ fn a_candidate_that_is_wanted_again_is_passed_over() {
     for i in (0..40).filter(|i| *i != forgotten) {
         store.line(&format!("get key:{i}"));
     }
-    let rule_now = Rule { samples: 64, ..rule(&store, Order::Idle, false) };
+    let rule_now = EvictionPolicy { samples: 64, ..rule(&store, EvictionOrder::Lru, false) };
     store.keyspace.evict(&rule_now, 1, 1, |_, key| gone.push(key.to_vec()));
     assert_eq!(gone[1], format!("key:{forgotten}").as_bytes());
 }

@@ -15,7 +15,7 @@ fn filled(slotted: bool, due: usize, alive: usize) -> Store {
     store
 }
 
-fn cycle(store: &mut Store, units: u32) -> (Vec<String>, store::keyspace::Cycle) {
+fn cycle(store: &mut Store, units: u32) -> (Vec<String>, store::keyspace::ExpireCycle) {
     let mut gone = Vec::new();
     let cycle = store.keyspace.expire_cycle(store.now, units, |_, key| {
         gone.push(String::from_utf8_lossy(key).into_owned());

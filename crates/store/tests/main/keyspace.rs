@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use store::keyspace::{Keyspace, Place};
-use store::value::{Big, New, Pages, View};
+use store::keyspace::{DbSlot, Keyspace};
+use store::value::{BigString, NewEntryValue, Pages, View};
 
 /// A key's value and expiry, spelled out.
 type Model = BTreeMap<(u32, Vec<u8>), (Vec<u8>, Option<u64>)>;
@@ -69,14 +69,14 @@ impl Pair {
         Pair { keyspace, model: Model::new(), slotted, snapshot: None }
     }
 
-    fn place(&self, db: u32, key: &[u8]) -> Place {
-        Place::new(db, if self.slotted { wire::slot::slot(key) % 3 } else { 0 })
+    fn place(&self, db: u32, key: &[u8]) -> DbSlot {
+        DbSlot::new(db, if self.slotted { wire::slot::slot(key) % 3 } else { 0 })
     }
 
     fn put(&mut self, db: u32, key: &[u8], value: &[u8], expires: Option<u64>) {
         let hash = self.keyspace.hash(key);
         let place = self.place(db, key);
-        self.keyspace.edit(place, hash, key).put(New::raw(value), expires);
+        self.keyspace.edit(place, hash, key).put(NewEntryValue::raw(value), expires);
         self.model.insert((db, key.to_vec()), (value.to_vec(), expires));
     }
 
@@ -103,10 +103,10 @@ impl Pair {
         let (hash, place) = (self.keyspace.hash(key), self.place(db, key));
         let mut edit = self.keyspace.edit(place, hash, key);
         let changed = edit.change_big(|big| {
-            if let Big::Shared(bytes) = big {
-                *big = Big::Paged(Pages::of(bytes));
+            if let BigString::Shared(bytes) = big {
+                *big = BigString::Paged(Pages::of(bytes));
             }
-            let Big::Paged(pages) = big else { unreachable!() };
+            let BigString::Paged(pages) = big else { unreachable!() };
             pages.append(b"tail");
             pages.write(3, b"middle");
         });
@@ -182,7 +182,7 @@ impl Pair {
         let (hash, place) = (self.keyspace.hash(&key), self.place(db, &key));
         let mut edit = self.keyspace.edit(place, hash, &key);
         if !edit.set_int(n) {
-            edit.put_keeping_expiry(New::Int(n));
+            edit.put_keeping_expiry(NewEntryValue::Int(n));
         }
         let entry = self.model.entry((db, key)).or_default();
         entry.0 = n.to_string().into_bytes();
@@ -191,7 +191,7 @@ impl Pair {
     fn walk(&mut self, units: u32) {
         let Some((want, got)) = &mut self.snapshot else { return };
         self.keyspace.walk_snapshot(units).expect("a snapshot is complete");
-        while let Some(portion) = self.keyspace.snapshot().next_portion() {
+        while let Some(portion) = self.keyspace.snapshot().next_batch() {
             for record in portion.iter() {
                 let value = (record.value.to_vec(), record.expires);
                 let twice = got.insert((record.db, record.key.to_vec()), value);
@@ -313,8 +313,8 @@ fn footprints_return_to_zero() {
     }
     let shared: Arc<[u8]> = Arc::from(vec![0; 70_000]);
     let hash = pair.keyspace.hash(b"5");
-    let mut edit = pair.keyspace.edit(Place::default(), hash, b"5");
-    edit.put(New::Big(Big::Shared(shared)), None);
+    let mut edit = pair.keyspace.edit(DbSlot::default(), hash, b"5");
+    edit.put(NewEntryValue::Big(BigString::Shared(shared)), None);
     assert!(matches!(edit.entry().unwrap().view(), View::Big(_)));
     for i in 0..2000 {
         pair.remove(0, format!("{i}").as_bytes());

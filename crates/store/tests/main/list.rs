@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::sync::Arc;
-use store::list::{Item, Limit, List, ListRef, Part, Side, Text};
+use store::list::{ChunkLimit, Item, List, ListChunk, ListRef, NewElement, Side};
 use store::pack::{self, Pack};
 
 fn text() -> impl Strategy<Value = Vec<u8>> {
@@ -50,7 +50,7 @@ fn op() -> impl Strategy<Value = Op> {
 struct Pair {
     list: List,
     model: Vec<Vec<u8>>,
-    limit: Limit,
+    limit: ChunkLimit,
     frozen: Vec<(List, Vec<Vec<u8>>)>,
 }
 
@@ -60,7 +60,7 @@ fn remove_matches(list: &mut List, text: &[u8], most: usize, side: Side) -> usiz
 
 impl Pair {
     fn push(&mut self, side: Side, text: &[u8]) {
-        self.list.push(side, Text::new(text), self.limit);
+        self.list.push(side, NewElement::new(text), self.limit);
         let at = if side == Side::Left { 0 } else { self.model.len() };
         self.model.insert(at, text.to_vec());
     }
@@ -93,13 +93,13 @@ impl Pair {
             }
             Op::Insert(at, text) => {
                 let at = at % (len + 1);
-                self.list.insert(at, Text::new(&text), self.limit);
+                self.list.insert(at, NewElement::new(&text), self.limit);
                 self.model.insert(at, text);
             }
             Op::Set(at, text) => {
                 let at = at % (len + 1);
                 let shared: Arc<[u8]> = Arc::from(&text[..]);
-                let new = Text { bytes: &text, shared: Some(&shared) };
+                let new = NewElement { bytes: &text, shared: Some(&shared) };
                 assert_eq!(self.list.set(at, new, self.limit), at < len);
                 if let Some(held) = self.model.get_mut(at) {
                     *held = text;
@@ -126,8 +126,8 @@ fn agree(list: &List, model: &[Vec<u8>]) {
     let mut count = 0;
     for part in list.parts() {
         match part {
-            Part::Plain(_) => count += 1,
-            Part::Pack(bytes) => {
+            ListChunk::Plain(_) => count += 1,
+            ListChunk::Pack(bytes) => {
                 let pack = Pack::new(bytes);
                 assert_eq!(pack::check(pack.entries()), Some(pack.len()));
                 assert!(!pack.is_empty() && bytes.len() <= 17_000, "{} bytes", bytes.len());
@@ -157,7 +157,7 @@ proptest! {
         ops in prop::collection::vec(op(), 1..60),
     ) {
         let (list, model, frozen) = (List::default(), vec![], vec![]);
-        let mut pair = Pair { list, model, limit: Limit::new(setting).with_plain(plain), frozen };
+        let mut pair = Pair { list, model, limit: ChunkLimit::new(setting).with_plain(plain), frozen };
         for op in ops {
             pair.apply(op);
             agree(&pair.list, &pair.model);
@@ -176,17 +176,17 @@ proptest! {
 
 #[test]
 fn a_long_list_fills_its_chunks_and_forgets_them() {
-    let limit = Limit::default();
+    let limit = ChunkLimit::default();
     let mut list = List::default();
     for n in 0..100_000 {
-        list.push(Side::Right, Text::new(format!("element:{n:06}").as_bytes()), limit);
+        list.push(Side::Right, NewElement::new(format!("element:{n:06}").as_bytes()), limit);
     }
     let bytes = 100_000 * 16;
     assert!(list.footprint() < bytes * 11 / 10, "{} for {bytes}", list.footprint());
     assert_eq!(list.take_copied(), 0);
     let clone = list.clone();
     list.pop(Side::Left);
-    list.set(50_000, Text::new(b"x"), limit);
+    list.set(50_000, NewElement::new(b"x"), limit);
     assert!((1..60_000).contains(&list.take_copied()));
     assert_eq!((clone.len(), list.len()), (100_000, 99_999));
     (1..100_000).for_each(|_| list.pop(Side::Right));
@@ -196,30 +196,31 @@ fn a_long_list_fills_its_chunks_and_forgets_them() {
 
 #[test]
 fn chunks_keep_to_the_limit_wherever_elements_come_and_grow() {
-    let limit = Limit::default();
+    let limit = ChunkLimit::default();
     let mut list = List::default();
     let largest = |list: &List| {
-        let bytes = |part: &Part| match part {
-            Part::Pack(bytes) => bytes.len(),
-            Part::Plain(text) => text.len(),
+        let bytes = |part: &ListChunk| match part {
+            ListChunk::Pack(bytes) => bytes.len(),
+            ListChunk::Plain(text) => text.len(),
         };
         list.parts().map(bytes).max().unwrap_or(0)
     };
     for n in 0..5000usize {
-        list.insert(n / 2, Text::new(format!("element:{n}").as_bytes()), limit);
+        list.insert(n / 2, NewElement::new(format!("element:{n}").as_bytes()), limit);
         assert!(largest(&list) <= 8192, "{} bytes", largest(&list));
     }
     assert!(list.parts().count() < 20);
     for n in 0..200 {
-        list.set(2000 + n, Text::new(&[b'x'; 8000]), limit);
+        list.set(2000 + n, NewElement::new(&[b'x'; 8000]), limit);
         assert!(largest(&list) <= 16_384, "{} bytes", largest(&list));
     }
-    list.set(2000, Text::new(&[b'x'; 8193]), limit);
+    list.set(2000, NewElement::new(&[b'x'; 8193]), limit);
     assert_eq!(largest(&list), 8193);
     let mut few = List::default();
-    (0..10).for_each(|n| few.insert(n / 2, Text::new(b"x"), Limit::new(3)));
+    (0..10).for_each(|n| few.insert(n / 2, NewElement::new(b"x"), ChunkLimit::new(3)));
     assert!(
-        few.parts().all(|part| matches!(part, Part::Pack(bytes) if Pack::new(bytes).len() <= 3))
+        few.parts()
+            .all(|part| matches!(part, ListChunk::Pack(bytes) if Pack::new(bytes).len() <= 3))
     );
 }
 
@@ -228,7 +229,7 @@ fn equal_elements_go_in_one_pass() {
     let mut list = List::default();
     for n in 0..200_000u32 {
         let text: &[u8] = if n.is_multiple_of(2) { b"same" } else { b"other" };
-        list.push(Side::Right, Text::new(text), Limit::default());
+        list.push(Side::Right, NewElement::new(text), ChunkLimit::default());
     }
     assert_eq!(remove_matches(&mut list, b"same", 1000, Side::Right), 1000);
     assert_eq!(remove_matches(&mut list, b"same", usize::MAX, Side::Left), 99_000);

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeMap;
 use store::command::Expired;
-use store::keyspace::Place;
+use store::keyspace::DbSlot;
 use store::list::ListRef;
 
 type Lists = BTreeMap<String, Vec<String>>;
@@ -321,7 +321,7 @@ fn a_list_is_packed_again_at_half_the_limit() {
     let mut form = |line: &str| {
         store.say(line);
         let hash = store.keyspace.hash(b"k");
-        let entry = store.keyspace.edit_existing(Place::new(0, 0), hash, b"k")?.into_entry()?;
+        let entry = store.keyspace.edit_existing(DbSlot::new(0, 0), hash, b"k")?.into_entry()?;
         Some(matches!(ListRef::of(entry.view())?, ListRef::Packed(_)))
     };
     let (small, large) = (Some(true), Some(false));

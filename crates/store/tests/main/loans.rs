@@ -1,8 +1,8 @@
 //! What a snapshot alone keeps of large collections is counted until it has been written.
 
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::map::Map;
-use store::value::{Large, New, View};
+use store::value::{Large, NewEntryValue, View};
 
 const FIELDS: u32 = 20_000;
 
@@ -20,13 +20,13 @@ fn keyspace() -> (Keyspace, usize) {
     }
     let footprint = map.footprint();
     let hash = keyspace.hash(b"h");
-    keyspace.edit(Place::default(), hash, b"h").put(New::Large(Large::Hash(map)), None);
+    keyspace.edit(DbSlot::default(), hash, b"h").put(NewEntryValue::Large(Large::Hash(map)), None);
     (keyspace, footprint)
 }
 
 fn change_all(keyspace: &mut Keyspace) {
     let (hasher, hash) = (keyspace.hasher(), keyspace.hash(b"h"));
-    let changed = keyspace.edit(Place::default(), hash, b"h").change_large(|large| {
+    let changed = keyspace.edit(DbSlot::default(), hash, b"h").change_large(|large| {
         let Large::Hash(map) = large else { unreachable!("it is a hash") };
         for n in 0..FIELDS {
             map.put(hasher, (hasher.hash(&name(n)), &name(n)), b"new! value", None);
@@ -43,7 +43,7 @@ fn free(keyspace: &mut Keyspace) {
 
 /// Writes what the snapshot has taken.
 fn write(keyspace: &mut Keyspace) {
-    while let Some(mut portion) = keyspace.snapshot().next_portion() {
+    while let Some(mut portion) = keyspace.snapshot().next_batch() {
         let emptied = portion.empty(&mut || {});
         keyspace.snapshot().recycle(portion, emptied);
     }
@@ -71,7 +71,7 @@ fn a_deleted_collection_counts_as_held_until_it_is_written() {
     let (mut keyspace, footprint) = keyspace();
     keyspace.start_snapshot();
     let hash = keyspace.hash(b"h");
-    keyspace.edit(Place::default(), hash, b"h").remove();
+    keyspace.edit(DbSlot::default(), hash, b"h").remove();
     assert_eq!(keyspace.dropped_bytes(), footprint);
     free(&mut keyspace);
     assert_eq!(keyspace.dropped_bytes(), 0);
@@ -86,13 +86,13 @@ fn a_moved_collection_is_not_held_and_a_given_up_one_not_dropped() {
     let (mut keyspace, _) = keyspace();
     keyspace.start_snapshot();
     let (from, to) = (keyspace.hash(b"h"), keyspace.hash(b"new"));
-    let mut edit = keyspace.edit(Place::default(), from, b"h");
+    let mut edit = keyspace.edit(DbSlot::default(), from, b"h");
     let Some(View::Large(large)) = edit.entry().map(|entry| entry.view()) else {
         unreachable!("it is large")
     };
     let large = large.clone();
     edit.move_away();
-    keyspace.edit(Place::default(), to, b"new").put(New::Large(large), None);
+    keyspace.edit(DbSlot::default(), to, b"new").put(NewEntryValue::Large(large), None);
     free(&mut keyspace);
     assert_eq!(keyspace.snapshot().orphaned(), 0);
     keyspace.abort_snapshot();

@@ -14,9 +14,9 @@ use crate::support::rdb::{
 };
 use proptest::prelude::*;
 use std::sync::Arc;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::{Checksum, Encoded, Encoder, Item, LoadOptions, Options};
-use store::value::{Big, New};
+use store::value::{BigString, NewEntryValue};
 
 fn string() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
@@ -82,7 +82,7 @@ fn pre_images_of_other_databases_keep_their_database() {
         let i = 3000u32.saturating_sub(turn * 7);
         let key = format!("key:{i}").into_bytes();
         let hash = keyspace.hash(&key);
-        keyspace.edit(Place::new(i % 3, 0), hash, &key).put(New::raw(b"new"), None);
+        keyspace.edit(DbSlot::new(i % 3, 0), hash, &key).put(NewEntryValue::raw(b"new"), None);
     });
     let (loaded, _) = load(&file, &[4096], LoadOptions::default());
     assert!(contents(&loaded) == model);
@@ -98,13 +98,13 @@ fn long_values_are_shared_and_short_ones_compressed() {
     let long: Arc<[u8]> = Arc::from(noise(1, 1 << 20));
     let mut keyspace = Keyspace::new(1, false, [1; 16]);
     let hash = keyspace.hash(b"long");
-    let value = New::Big(Big::Shared(Arc::clone(&long)));
-    keyspace.edit(Place::default(), hash, b"long").put(value, None);
+    let value = NewEntryValue::Big(BigString::Shared(Arc::clone(&long)));
+    keyspace.edit(DbSlot::default(), hash, b"long").put(value, None);
     let hash = keyspace.hash(b"short");
-    keyspace.edit(Place::default(), hash, b"short").put(New::raw(&[7; 4000]), None);
+    keyspace.edit(DbSlot::default(), hash, b"short").put(NewEntryValue::raw(&[7; 4000]), None);
     keyspace.start_snapshot();
     keyspace.walk_snapshot(u32::MAX).unwrap();
-    let portion = keyspace.snapshot().next_portion().unwrap();
+    let portion = keyspace.snapshot().next_batch().unwrap();
     let mut out = Encoded::default();
     let mut encoder = Encoder::new(ALL);
     while !encoder.records(&portion, &[], &mut out, &mut || {}) {}

@@ -81,7 +81,7 @@ fn a_change_beside_a_snapshot_copies_a_few_kib() {
     let limits = NodeLimits::of(&Thresholds::default());
     (1..=999_950).for_each(|ms| stream.log.push(Id { ms, seq: 0 }, &[b"field", b"value"], limits));
     let mut store = Store::new(false);
-    let value = store::value::New::Large(store::value::Large::Stream(Box::new(stream)));
+    let value = store::value::NewEntryValue::Large(store::value::Large::Stream(Box::new(stream)));
     let hash = store.keyspace.hash(b"s");
     store.keyspace.edit(Default::default(), hash, b"s").put(value, None);
     store.line("xgroup create s g 0");
@@ -112,7 +112,7 @@ fn a_long_stream_is_written_in_pieces_in_both_forms() {
     let (mut encoder, mut out) = (store::aof::Encoder::new(String::new()), Encoded::default());
     store.keyspace.start_snapshot();
     store.keyspace.walk_snapshot(u32::MAX).expect("it is complete");
-    while let Some(portion) = store.keyspace.snapshot().next_portion() {
+    while let Some(portion) = store.keyspace.snapshot().next_batch() {
         while !encoder.records(&portion, &mut out) {}
     }
     // All but SELECT.

@@ -1,11 +1,11 @@
 //! A store without a node: runs commands and shows replies and effects.
 
 use machine::Splice;
-use store::access::Stamp;
+use store::access::AccessClock;
 use store::command::{Context, Counters, Data, Expired, Request, handler};
 use store::effects::Effects;
-use store::events::{Classes, Happenings};
-use store::keyspace::{Keyspace, Place};
+use store::events::{EventClasses, KeyEvents};
+use store::keyspace::{DbSlot, Keyspace};
 use store::thresholds::Thresholds;
 use wire::command::{lookup, lookup_sub};
 use wire::reply::{Protocol, Reply};
@@ -40,7 +40,7 @@ impl Store {
         let databases = if slotted { 1 } else { 16 };
         let mut effects = Effects::default();
         effects.record(true);
-        effects.tell(Classes::ALL);
+        effects.set_event_classes(EventClasses::ALL);
         Store {
             keyspace: Keyspace::new(databases, slotted, [3; 16]),
             now: 1_700_000_000_000,
@@ -68,10 +68,12 @@ impl Store {
     pub(crate) fn run(&mut self, args: &[&[u8]]) -> Outcome {
         let mut bytes = Vec::new();
         let mut splices = Vec::new();
-        let row = lookup(args[0]).filter(|row| row.built).expect("a built command");
+        let row = lookup(args[0]).filter(|row| row.implemented).expect("a built command");
         let row = match row.subcommands {
             [] => row,
-            _ => lookup_sub(row, args[1]).filter(|row| row.built).expect("a built subcommand"),
+            _ => {
+                lookup_sub(row, args[1]).filter(|row| row.implemented).expect("a built subcommand")
+            }
         };
         if row.accepts(args.len()) {
             let run = handler(row.id).expect("a command on data");
@@ -81,9 +83,9 @@ impl Store {
             let mut context = Context {
                 data: Data {
                     keyspace: &mut self.keyspace,
-                    place: Place::new(self.db, slot),
+                    db_slot: DbSlot::new(self.db, slot),
                     now: self.now,
-                    access: Stamp::new(self.now, self.lfu),
+                    access: AccessClock::new(self.now, self.lfu),
                     expired: self.expired,
                     effects: &mut self.effects,
                     counters: &mut self.counters,
@@ -118,8 +120,8 @@ impl Store {
             let words: Vec<_> = args.iter().map(|arg| String::from_utf8_lossy(arg)).collect();
             effects.push(words.join(" "));
         }
-        let mut events = Happenings::default();
-        self.effects.take_happenings(&mut events);
+        let mut events = KeyEvents::default();
+        self.effects.take_key_events(&mut events);
         let events = events.iter().map(|(event, db, key)| {
             let (class, key) = (char::from(event.class.letter()), String::from_utf8_lossy(key));
             let db = if db == 0 { String::new() } else { format!("@{db}") };

@@ -4,12 +4,12 @@ pub(crate) mod collections;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::{
     Encoded, Encoder, Error, Item, LoadOptions, Loader, Options, Reader, Settings, Sizes, Usage,
 };
 use store::thresholds::Thresholds;
-use store::value::{Big, New, Pages};
+use store::value::{BigString, NewEntryValue, Pages};
 
 /// Values and expiries by database and key.
 pub(crate) type Model = BTreeMap<(u32, Vec<u8>), (Vec<u8>, Option<u64>)>;
@@ -20,8 +20,8 @@ pub(crate) fn settings() -> Settings {
     Settings::new(&Keyspace::new(1, false, [4; 16]), &Thresholds::default())
 }
 
-pub(crate) fn place(slotted: bool, db: u32, key: &[u8]) -> Place {
-    Place::new(db, if slotted { wire::slot::slot(key) } else { 0 })
+pub(crate) fn place(slotted: bool, db: u32, key: &[u8]) -> DbSlot {
+    DbSlot::new(db, if slotted { wire::slot::slot(key) } else { 0 })
 }
 
 pub(crate) fn keyspace(model: &Model, slotted: bool) -> Keyspace {
@@ -31,11 +31,11 @@ pub(crate) fn keyspace(model: &Model, slotted: bool) -> Keyspace {
         let mut edit = keyspace.edit(place(slotted, *db, key), hash, key);
         if value.len() > 30_000 && i % 2 == 0 {
             let pages = Pages::of(&Arc::from(&value[..]));
-            edit.put(New::Big(Big::Paged(pages)), *expires);
+            edit.put(NewEntryValue::Big(BigString::Paged(pages)), *expires);
         } else if i % 3 == 0 {
-            edit.put(New::raw(value), *expires);
+            edit.put(NewEntryValue::raw(value), *expires);
         } else {
-            edit.put(New::string(value), *expires);
+            edit.put(NewEntryValue::string(value), *expires);
         }
     }
     keyspace
@@ -87,7 +87,7 @@ pub(crate) fn save_with(
     encoder.begin(&[("redis-ver", "7.0.0"), ("redis-bits", "64")], &keyspace.functions, &mut out);
     keyspace.start_snapshot();
     loop {
-        while let Some(portion) = keyspace.snapshot().next_portion() {
+        while let Some(portion) = keyspace.snapshot().next_batch() {
             while !encoder.records(&portion, &sizes, &mut out, &mut || {}) {
                 drain(&mut out, &mut file);
             }

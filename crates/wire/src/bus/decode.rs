@@ -1,9 +1,9 @@
 //! Decodes bus packets. Lengths and counts are checked before anything is allocated.
 
 use super::{
-    Body, BusError, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Name, Own,
-    Packet, SIGNATURE, SlotSet, Touch, VERSION, at, extension, is_human_name, kind, light,
-    packet_flag,
+    Body, BusError, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, HeartbeatKind,
+    HoldfastFields, IP_LEN, MAGIC, Name, Packet, SIGNATURE, SlotSet, VERSION, at, extension,
+    is_human_name, kind, light, packet_flag,
 };
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -98,9 +98,9 @@ fn header(bytes: &[u8]) -> Result<Header, BusError> {
         sender: name(bytes, at::SENDER)?,
         slots: SlotSet::from_bytes(&array(bytes, at::SLOTS)),
         primary: if primary == [0; 40] { None } else { Some(name(bytes, at::PRIMARY)?) },
-        ip: text(&bytes[at::IP..at::IP + IP_ROOM])?,
-        own: ours.then(|| Own {
-            boot: u64_at(bytes, at::OWN + 4),
+        ip: text(&bytes[at::IP..at::IP + IP_LEN])?,
+        holdfast: ours.then(|| HoldfastFields {
+            boot_id: u64_at(bytes, at::OWN + 4),
             flags: u16_at(bytes, at::OWN + 12),
             history: u64_at(bytes, at::OWN + 14),
             promised: u64_at(bytes, at::OWN + 22),
@@ -117,9 +117,9 @@ fn body(bytes: &[u8]) -> Result<Body, BusError> {
         return Err(BusError::Mismatch { kind, length: bytes.len() as u32 });
     };
     match kind {
-        kind::PING => touch(Touch::Ping, bytes),
-        kind::PONG => touch(Touch::Pong, bytes),
-        kind::MEET => touch(Touch::Meet, bytes),
+        kind::PING => touch(HeartbeatKind::Ping, bytes),
+        kind::PONG => touch(HeartbeatKind::Pong, bytes),
+        kind::MEET => touch(HeartbeatKind::Meet, bytes),
         kind => body_of(kind, data, bytes.len()),
     }
 }
@@ -171,7 +171,7 @@ pub(super) fn body_of(kind: u16, data: &[u8], whole: usize) -> Result<Body, BusE
     }
 }
 
-fn touch(touch: Touch, bytes: &[u8]) -> Result<Body, BusError> {
+fn touch(touch: HeartbeatKind, bytes: &[u8]) -> Result<Body, BusError> {
     let mismatch = BusError::Mismatch { kind: u16_at(bytes, at::KIND), length: bytes.len() as u32 };
     let count = usize::from(u16_at(bytes, at::COUNT));
     let data = &bytes[HEADER..];
@@ -201,12 +201,12 @@ fn gossip(entry: &[u8]) -> Result<Gossip, BusError> {
         name: name(entry, 0)?,
         ping_sent: u32_at(entry, 40),
         pong_received: u32_at(entry, 44),
-        ip: text(&entry[48..48 + IP_ROOM])?,
+        ip: text(&entry[48..48 + IP_LEN])?,
         port: u16_at(entry, 94),
         bus_port: u16_at(entry, 96),
         flags: u16_at(entry, 98),
         plain_port: u16_at(entry, 100),
-        own: u16_at(entry, 102),
+        holdfast_flags: u16_at(entry, 102),
     })
 }
 

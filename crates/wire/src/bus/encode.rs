@@ -1,8 +1,8 @@
 //! Encodes bus packets.
 
 use super::{
-    Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, IP_ROOM, MAGIC, Packet, SIGNATURE,
-    Touch, VERSION, at, extension, kind, packet_flag,
+    Body, Extension, GOSSIP, Gossip, HEADER, Handoff, Header, HeartbeatKind, IP_LEN, MAGIC, Packet,
+    SIGNATURE, VERSION, at, extension, kind, packet_flag,
 };
 use alloc::vec::Vec;
 
@@ -45,10 +45,10 @@ fn put_header(header: &Header, into: &mut [u8]) {
     if let Some(primary) = &header.primary {
         put(into, at::PRIMARY, primary);
     }
-    put_text(into, at::IP, IP_ROOM, &header.ip);
-    if let Some(own) = &header.own {
+    put_text(into, at::IP, IP_LEN, &header.ip);
+    if let Some(own) = &header.holdfast {
         put(into, at::OWN, MAGIC);
-        put(into, at::OWN + 4, &own.boot.to_be_bytes());
+        put(into, at::OWN + 4, &own.boot_id.to_be_bytes());
         put(into, at::OWN + 12, &own.flags.to_be_bytes());
         put(into, at::OWN + 14, &own.history.to_be_bytes());
         put(into, at::OWN + 22, &own.promised.to_be_bytes());
@@ -65,9 +65,9 @@ pub(super) fn put_body(body: &Body, out: &mut Vec<u8>) -> (u16, u16, u16) {
     let kind = match body {
         Body::Touch { touch, gossip, extensions } => {
             let kind = match touch {
-                Touch::Ping => kind::PING,
-                Touch::Pong => kind::PONG,
-                Touch::Meet => kind::MEET,
+                HeartbeatKind::Ping => kind::PING,
+                HeartbeatKind::Pong => kind::PONG,
+                HeartbeatKind::Meet => kind::MEET,
             };
             gossip.iter().for_each(|entry| put_gossip(entry, out));
             extensions.iter().for_each(|entry| put_extension(entry, out));
@@ -116,12 +116,12 @@ fn put_gossip(entry: &Gossip, out: &mut Vec<u8>) {
     put(&mut bytes, 0, &entry.name);
     put(&mut bytes, 40, &entry.ping_sent.to_be_bytes());
     put(&mut bytes, 44, &entry.pong_received.to_be_bytes());
-    put_text(&mut bytes, 48, IP_ROOM, &entry.ip);
+    put_text(&mut bytes, 48, IP_LEN, &entry.ip);
     put(&mut bytes, 94, &entry.port.to_be_bytes());
     put(&mut bytes, 96, &entry.bus_port.to_be_bytes());
     put(&mut bytes, 98, &entry.flags.to_be_bytes());
     put(&mut bytes, 100, &entry.plain_port.to_be_bytes());
-    put(&mut bytes, 102, &entry.own.to_be_bytes());
+    put(&mut bytes, 102, &entry.holdfast_flags.to_be_bytes());
     out.extend_from_slice(&bytes);
 }
 

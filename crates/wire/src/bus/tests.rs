@@ -9,8 +9,8 @@ fn name(digit: u8) -> Name {
     [b"0123456789abcdef"[usize::from(digit % 16)]; 40]
 }
 
-fn own(sender: u8) -> Option<Own> {
-    let own = Own { boot: 9, flags: 3, history: 4, promised: 2 };
+fn own(sender: u8) -> Option<HoldfastFields> {
+    let own = HoldfastFields { boot_id: 9, flags: 3, history: 4, promised: 2 };
     sender.is_multiple_of(3).then_some(own)
 }
 
@@ -26,7 +26,7 @@ fn header(sender: u8, epoch: u64) -> Header {
         slots: (0..100).chain(16000..16384).collect(),
         primary: (sender % 2 == 1).then(|| name(sender / 2)),
         ip: "10.0.0.1".to_string(),
-        own: own(sender),
+        holdfast: own(sender),
         flags: flag::PRIMARY | flag::MYSELF,
         down: sender.is_multiple_of(5),
         packet_flags: [0; 3],
@@ -43,7 +43,7 @@ fn gossip(digit: u8, number: u32) -> Gossip {
         bus_port: 17,
         flags: flag::PFAIL,
         plain_port: 3,
-        own: 1,
+        holdfast_flags: 1,
     }
 }
 
@@ -55,7 +55,8 @@ fn bytes_of(packet: &Packet) -> Vec<u8> {
 
 #[test]
 fn fields_stand_where_redis_puts_them() {
-    let body = Body::Touch { touch: Touch::Meet, gossip: vec![gossip(1, 6)], extensions: vec![] };
+    let body =
+        Body::Touch { touch: HeartbeatKind::Meet, gossip: vec![gossip(1, 6)], extensions: vec![] };
     let bytes = bytes_of(&Packet { header: header(3, 0x0102), body });
     assert_eq!(bytes.len(), 2256 + 104);
     assert_eq!(&bytes[..16], b"RCmb\0\0\x09\x38\0\x01\x1b\x59\0\x02\0\x01");
@@ -89,7 +90,7 @@ fn lengths_are_bounded_before_they_are_believed() {
 fn a_strange_extension_never_costs_the_packet() {
     let of = |kind: u16, content: &[u8]| {
         let extensions = vec![Extension::Other(kind, content.to_vec())];
-        let body = Body::Touch { touch: Touch::Ping, gossip: vec![], extensions };
+        let body = Body::Touch { touch: HeartbeatKind::Ping, gossip: vec![], extensions };
         match decode(&bytes_of(&Packet { header: header(1, 1), body })).expect("it is read").body {
             Body::Touch { extensions, .. } => extensions,
             other => panic!("{other:?}"),
@@ -136,7 +137,11 @@ fn extensions() -> impl Strategy<Value = Vec<Extension>> {
 }
 
 fn bodies() -> impl Strategy<Value = Body> {
-    let touch = prop_oneof![Just(Touch::Ping), Just(Touch::Pong), Just(Touch::Meet)];
+    let touch = prop_oneof![
+        Just(HeartbeatKind::Ping),
+        Just(HeartbeatKind::Pong),
+        Just(HeartbeatKind::Meet)
+    ];
     let entries = proptest::collection::vec(any::<(u8, u32)>(), 0..5);
     let gossips = entries.prop_map(|all| all.into_iter().map(|(d, n)| gossip(d, n)).collect());
     let bytes = || proptest::collection::vec(any::<u8>(), 0..40);

@@ -3,7 +3,7 @@
 //! A name of up to 16 bytes is lowercased as two 64-bit words, which are hashed and compared
 //! directly. The few longer names use a linear search.
 
-use super::rows::{COUNT, TABLE};
+use super::table::{COUNT, TABLE};
 use super::{Command, get};
 
 /// Names that fit into two words.

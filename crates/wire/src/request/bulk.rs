@@ -7,8 +7,8 @@ use crate::{ProtocolError, number};
 pub const BIG_BULK: usize = 32 * 1024;
 
 /// Limits for unauthenticated clients.
-const STRANGER_ARGS: i64 = 10;
-const STRANGER_BULK: i64 = 16384;
+const MAX_UNAUTHENTICATED_ARGS: i64 = 10;
+const MAX_UNAUTHENTICATED_BULK: i64 = 16384;
 
 /// The result of reading one argument.
 pub(super) enum Bulk {
@@ -55,7 +55,7 @@ fn long_count(rest: &[u8], limits: &Limits) -> Result<Option<(u32, usize)>, Prot
     let count = number::parse_i64(&rest[1..end])
         .filter(|&count| count <= i64::from(i32::MAX))
         .ok_or(ProtocolError::InvalidCount)?;
-    if count > STRANGER_ARGS && !limits.authenticated {
+    if count > MAX_UNAUTHENTICATED_ARGS && !limits.authenticated {
         return Err(ProtocolError::UnauthenticatedCount);
     }
     Ok(Some((count.max(0) as u32, end + 2)))
@@ -86,7 +86,7 @@ fn length(rest: &[u8], limits: &Limits) -> Result<Option<(usize, usize)>, Protoc
     let len = number::parse_i64(rest.get(1..end).unwrap_or_default())
         .filter(|&len| len >= 0 && len as u64 <= limits.max_bulk)
         .ok_or(ProtocolError::InvalidLength)?;
-    if len > STRANGER_BULK && !limits.authenticated {
+    if len > MAX_UNAUTHENTICATED_BULK && !limits.authenticated {
         return Err(ProtocolError::UnauthenticatedLength);
     }
     let len = usize::try_from(len).map_err(|_| ProtocolError::InvalidLength)?;

@@ -6,14 +6,14 @@ use super::Finding;
 use wire::command::{Command, flag};
 
 /// Under which path and rule the number stands in the list of exceptions.
-pub(crate) const PATH: &str = "crates/wire/src/command/rows.rs";
+pub(crate) const PATH: &str = "crates/wire/src/command/table.rs";
 /// See [`PATH`].
 pub(crate) const RULE: &str = "unbuilt";
 
 /// Rows of the command table that are not built. What only Sentinels have is none of the servers'.
 pub(crate) fn unbuilt() -> usize {
     let of_servers = |command: &&Command| !command.flags.has(flag::ONLY_SENTINEL);
-    wire::command::all().iter().filter(of_servers).filter(|command| !command.built).count()
+    wire::command::all().iter().filter(of_servers).filter(|command| !command.implemented).count()
 }
 
 /// What the ratchet weighs.

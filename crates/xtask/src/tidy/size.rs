@@ -10,7 +10,7 @@ const STRUCT_FIELDS: usize = 15;
 const COLUMNS: usize = 100;
 
 /// Flat lists: long, but there is nothing in them to understand twice.
-const LISTS: &str = "crates/wire/src/command/rows/";
+const LISTS: &str = "crates/wire/src/command/table/";
 /// A list of parts; [`super::house`] sees to it that they are such.
 const PARTS: &str = "crates/node/src/node.rs";
 

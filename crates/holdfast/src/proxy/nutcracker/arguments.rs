@@ -36,27 +36,27 @@ pub(super) struct Stats {
 
 /// The kind of value that an option takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Takes {
+enum ValueKind {
     Nothing,
     Number,
     Text,
     File,
 }
 
-const OPTIONS: [(u8, &str, Takes); 13] = [
-    (b'h', "help", Takes::Nothing),
-    (b'V', "version", Takes::Nothing),
-    (b't', "test-conf", Takes::Nothing),
-    (b'd', "daemonize", Takes::Nothing),
-    (b'D', "describe-stats", Takes::Nothing),
-    (b'v', "verbose", Takes::Number),
-    (b'o', "output", Takes::File),
-    (b'c', "conf-file", Takes::File),
-    (b's', "stats-port", Takes::Number),
-    (b'i', "stats-interval", Takes::Number),
-    (b'a', "stats-addr", Takes::Text),
-    (b'p', "pid-file", Takes::File),
-    (b'm', "mbuf-size", Takes::Number),
+const OPTIONS: [(u8, &str, ValueKind); 13] = [
+    (b'h', "help", ValueKind::Nothing),
+    (b'V', "version", ValueKind::Nothing),
+    (b't', "test-conf", ValueKind::Nothing),
+    (b'd', "daemonize", ValueKind::Nothing),
+    (b'D', "describe-stats", ValueKind::Nothing),
+    (b'v', "verbose", ValueKind::Number),
+    (b'o', "output", ValueKind::File),
+    (b'c', "conf-file", ValueKind::File),
+    (b's', "stats-port", ValueKind::Number),
+    (b'i', "stats-interval", ValueKind::Number),
+    (b'a', "stats-addr", ValueKind::Text),
+    (b'p', "pid-file", ValueKind::File),
+    (b'm', "mbuf-size", ValueKind::Number),
 ];
 
 /// Valid `--mbuf-size` values. The option is validated but has no effect.
@@ -98,12 +98,12 @@ impl Arguments {
                 return Err(format!("invalid option -- '{}'", letter.escape_ascii()));
             };
             let rest = &letters[at + 1..];
-            if *takes == Takes::Nothing {
+            if *takes == ValueKind::Nothing {
                 self.set(*letter, Vec::new())?;
                 continue;
             }
             let value = if rest.is_empty() { words.pop_front() } else { Some(rest.to_vec()) };
-            return self.set(*letter, value.ok_or_else(|| lacks(*letter, *takes))?);
+            return self.set(*letter, value.ok_or_else(|| missing_value(*letter, *takes))?);
         }
         Ok(())
     }
@@ -117,23 +117,23 @@ impl Arguments {
         let only = begun().next().filter(|_| begun().count() == 1);
         let value = equals.map(|at| word[at + 1..].to_vec());
         let (letter, takes) = match exact.or(only) {
-            Some((letter, _, takes)) if *takes != Takes::Nothing || value.is_none() => {
+            Some((letter, _, takes)) if *takes != ValueKind::Nothing || value.is_none() => {
                 (*letter, *takes)
             }
             _ => return Err(format!("invalid option -- '--{}'", word.escape_ascii())),
         };
         let value = match takes {
-            Takes::Nothing => Some(Vec::new()),
+            ValueKind::Nothing => Some(Vec::new()),
             _ => value.or_else(|| words.pop_front()),
         };
-        self.set(letter, value.ok_or_else(|| lacks(letter, takes))?)
+        self.set(letter, value.ok_or_else(|| missing_value(letter, takes))?)
     }
 
     fn set(&mut self, letter: u8, value: Vec<u8>) -> Result<(), String> {
         let number = || {
             let text = str::from_utf8(&value).ok().filter(|text| !text.starts_with('+'));
             let number = text.and_then(|text| text.parse::<u32>().ok());
-            number.ok_or_else(|| lacks(letter, Takes::Number))
+            number.ok_or_else(|| missing_value(letter, ValueKind::Number))
         };
         match letter {
             b'h' => self.task = Task::Help,
@@ -167,10 +167,10 @@ fn path(value: Vec<u8>) -> PathBuf {
     PathBuf::from(OsString::from_vec(value))
 }
 
-fn lacks(letter: u8, takes: Takes) -> String {
+fn missing_value(letter: u8, takes: ValueKind) -> String {
     let what = match takes {
-        Takes::File => "file name",
-        Takes::Text => "string",
+        ValueKind::File => "file name",
+        ValueKind::Text => "string",
         _ => "number",
     };
     format!("option -{} requires a {what}", char::from(letter))

@@ -1,6 +1,6 @@
 //! The log, with nutcracker's levels, which may change while it runs.
 
-use super::background;
+use super::daemon;
 use machine::Level;
 use shell::{LogSink, RedisLog, Role};
 use std::io::{self, Write};
@@ -48,7 +48,7 @@ impl Log {
         }
         let is_told = state.starting && level == Level::Warning;
         if is_told {
-            background::tell(&format!("nutcracker: {text}"));
+            daemon::report(&format!("nutcracker: {text}"));
         }
         match &mut state.file {
             Some(file) => file.write(level, text),
@@ -64,7 +64,7 @@ impl Log {
     }
 
     /// Changes the log level by `by` and returns the new level.
-    pub(super) fn turn(&self, by: i32) -> u32 {
+    pub(super) fn adjust_level(&self, by: i32) -> u32 {
         let mut state = self.state();
         state.verbosity = state.verbosity.saturating_add_signed(by).min(MOST_VERBOSE);
         state.verbosity

@@ -15,13 +15,13 @@ const SIGNALS: [(i32, &str, i32); 5] = [
 ];
 
 /// Installs the handlers. Each logs a line at any log level, which reopens a rotated log.
-pub(super) fn take(log: &Log) -> std::io::Result<()> {
+pub(super) fn install(log: &Log) -> std::io::Result<()> {
     SIGNALS.into_iter().try_for_each(|(signal, name, by)| {
         let log = log.clone();
         at_signal(signal, move || {
             let text = match by {
                 0 => format!("Received {name}"),
-                _ => format!("Received {name}: log level is now {}", log.turn(by)),
+                _ => format!("Received {name}: log level is now {}", log.adjust_level(by)),
             };
             log.write(Level::Warning, &text);
         })

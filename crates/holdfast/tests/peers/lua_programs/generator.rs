@@ -3,7 +3,7 @@
 //! It leaves out what the compatibility page lists, and what Lua does not define: the
 //! order of `pairs`, and the length of a table with holes.
 
-use machine::Chance;
+use machine::Rng;
 
 /// `$n`: a number.
 const NUMBERS: &str = "$N|$N|n|#$s|#$t|- id($n)|($n)|$n + $n|$n - $n|$n * id($n)|$n % $n|\
@@ -101,13 +101,13 @@ const DIGITS: &str = "0|1|2|3|4|5|6|7|8|9";
 const MAX_DEPTH: u32 = 4;
 
 pub(super) struct Generator {
-    random: Chance,
+    random: Rng,
     text: Vec<u8>,
 }
 
 impl Generator {
     pub(super) fn new(seed: u64) -> Self {
-        Generator { random: Chance::new(seed), text: Vec::new() }
+        Generator { random: Rng::new(seed), text: Vec::new() }
     }
 
     /// The body of a function with `...`. It may use the variables of the harness.

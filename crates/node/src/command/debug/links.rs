@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use cluster::NodeId;
-use cluster::mail::ToCluster;
+use cluster::message::ToCluster;
 use machine::Out;
 use wire::reply::Reply;
 
@@ -30,7 +30,7 @@ impl Node {
                 return reply.error(&format!("ERR Unknown direction {direction}"));
             }
         };
-        clustering.tell(ToCluster::Unlink { id, to, from }, out);
+        clustering.send_to_control_plane(ToCluster::Unlink { id, to, from }, out);
         reply.ok();
     }
 }

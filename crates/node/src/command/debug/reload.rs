@@ -19,7 +19,7 @@ impl Node {
             expired_before: None,
             access: self.config.stamp(now),
         });
-        let settings = Settings { limits: Limits { string: usize::MAX }, ..self.reading() };
+        let settings = Settings { limits: Limits { string: usize::MAX }, ..self.load_settings() };
         for db in 0..self.data.keyspace.databases() {
             for (_, table) in self.data.keyspace.tables(db) {
                 let mut entries = Vec::with_capacity(table.len());

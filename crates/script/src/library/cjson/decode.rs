@@ -3,7 +3,7 @@
 
 use super::settings::{REFUSED, Settings};
 use crate::library::arguments::error;
-use crate::library::{SLOTS_MAX, numeral};
+use crate::library::{SLOTS_MAX, strtod};
 use crate::raw::Plan;
 use mlua::{Error, Result};
 
@@ -50,7 +50,7 @@ enum Token {
     Colon,
     Comma,
     End,
-    Wrong(&'static str),
+    Invalid(&'static str),
 }
 
 /// What may come next.
@@ -174,14 +174,14 @@ impl Decoder<'_> {
             _ if rest.starts_with(b"true") => (4, Token::Boolean(true)),
             _ if rest.starts_with(b"false") => (5, Token::Boolean(false)),
             _ if rest.starts_with(b"null") => (4, Token::Null),
-            Some(b'+' | b'i' | b'I' | b'n' | b'N') if self.lax && is_foreign(rest) => {
+            Some(b'+' | b'i' | b'I' | b'n' | b'N') if self.lax && is_non_json_number(rest) => {
                 number(rest, true)
             }
-            _ => (0, Token::Wrong("invalid token")),
+            _ => (0, Token::Invalid("invalid token")),
         };
         self.at = start + len;
         // An error inside a string is where it was found, not where the string begins.
-        (if let Token::Wrong(_) = token { self.at } else { start }, token)
+        (if let Token::Invalid(_) = token { self.at } else { start }, token)
     }
 }
 
@@ -196,9 +196,9 @@ fn quoted(text: &[u8], start: usize) -> (usize, Token) {
             Some(b'"') => return (at + 1, Token::String { end: start + at + 1, plain }),
             Some(b'\\') => match escape(&text[at..]) {
                 Ok((_, len)) => (at, plain) = (at + len, false),
-                Err(why) => return (at, Token::Wrong(why)),
+                Err(why) => return (at, Token::Invalid(why)),
             },
-            _ => return (at, Token::Wrong("unexpected end of string")),
+            _ => return (at, Token::Invalid("unexpected end of string")),
         }
     }
 }
@@ -248,15 +248,15 @@ fn unit(text: &[u8]) -> Option<u32> {
 }
 
 fn number(text: &[u8], lax: bool) -> (usize, Token) {
-    match numeral::read(text) {
-        Some((value, len)) if lax || !is_foreign(text) => (len, Token::Number(value)),
-        _ => (0, Token::Wrong("invalid number")),
+    match strtod::read(text) {
+        Some((value, len)) if lax || !is_non_json_number(text) => (len, Token::Number(value)),
+        _ => (0, Token::Invalid("invalid number")),
     }
 }
 
 /// Returns whether the text starts with a number that C accepts but JSON does not: a plus sign,
 /// hexadecimal, leading zeros, infinity or NaN.
-fn is_foreign(text: &[u8]) -> bool {
+fn is_non_json_number(text: &[u8]) -> bool {
     match text.strip_prefix(b"-").unwrap_or(text) {
         [b'+', ..] => !text.starts_with(b"-"),
         [b'0', b'x' | b'X' | b'0'..=b'9', ..] => true,
@@ -280,7 +280,7 @@ fn wrong(expected: &str, at: usize, found: Token) -> Error {
         Token::Colon => "T_COLON",
         Token::Comma => "T_COMMA",
         Token::End => "T_END",
-        Token::Wrong(why) => why,
+        Token::Invalid(why) => why,
     };
     error(format!("Expected {expected} but found {found} at character {}", at + 1))
 }

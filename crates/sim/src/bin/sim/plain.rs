@@ -8,7 +8,7 @@ use crate::raiser::{Ack, Journal, TAGS, key};
 use crate::server::{PORT, ip};
 use client::Target;
 use machine::{Action, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Span, Token};
-use proxy::{Front, Relay, RelaySetup, Seeds, Servers};
+use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
 use sim::Chance;
 use sim::desk::{request, take};
 use std::cell::RefCell;
@@ -55,10 +55,10 @@ impl Deployment {
 
 fn relay(nodes: Vec<Target>) -> Relay {
     let on = ListenOn::Tcp(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), ENTRY));
-    let servers = Servers::Cluster(Seeds { nodes, credentials: None });
-    let front = Front::new(vec![(on, true)], 511, servers);
+    let servers = BackendConfig::Cluster(Seeds { nodes, credentials: None });
+    let front = Frontend::new(vec![(on, true)], 511, servers);
     Relay::new(RelaySetup {
-        fronts: vec![front],
+        frontends: vec![front],
         files: 1000,
         version: "",
         statistics: None,

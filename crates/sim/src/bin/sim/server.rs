@@ -1,6 +1,6 @@
 //! A server's process as it really is: a node and a control plane, joined by mail.
 
-use cluster::mail::ToNode;
+use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
 use cluster::{Cluster, NodeId};
 use machine::{Address, Event, Instant, Machine, Now, Out};
@@ -226,7 +226,7 @@ struct Watched {
 
 impl Machine for Watched {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
-        if let Event::Mail { letter, .. } = &event
+        if let Event::Message { letter, .. } = &event
             && let Some(letter) = letter.downcast_ref::<ToNode>()
         {
             let mut view = self.view.borrow_mut();

@@ -2,7 +2,7 @@
 
 use super::super::args::{is, text};
 use super::super::{Block, timeout};
-use super::change::Change;
+use super::editor::ListEditor;
 use super::{Context, Request, limit, popped, reply_item, side};
 use crate::list::{ListRef, Side};
 use crate::table::Hash;
@@ -66,7 +66,7 @@ fn take(
         (_, Side::Left) => list.items(0).take(taken).for_each(reply),
         (_, Side::Right) => list.items_back(len.saturating_sub(1)).take(taken).for_each(reply),
     }
-    let mut change = Change::new(&mut edit, limit);
+    let mut change = ListEditor::new(&mut edit, limit);
     match (taken, side) {
         (0, _) => return Taken::Some(0),
         (1, _) => change.pop(side),
@@ -74,7 +74,7 @@ fn take(
         (_, Side::Right) => change.remove(len - taken..len),
     }
     change.finish();
-    cx.data.emptied(popped(side), hash, key);
+    cx.data.notify_removal(popped(side), hash, key);
     Taken::Some(taken)
 }
 
@@ -102,13 +102,13 @@ pub(super) fn pop(cx: &mut Context<'_>, request: &Request<'_>, side: Side) {
 }
 
 /// The arguments of LMPOP.
-struct Many<'a> {
+struct LmpopOptions<'a> {
     keys: &'a [&'a [u8]],
     side: Side,
     count: usize,
 }
 
-impl<'a> Many<'a> {
+impl<'a> LmpopOptions<'a> {
     fn parse(args: &'a [&'a [u8]]) -> Result<Self, &'static str> {
         let positive = |word: &[u8]| {
             number::parse_i64(word).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0)
@@ -129,12 +129,12 @@ impl<'a> Many<'a> {
             }
             _ => return Err(text::SYNTAX),
         };
-        Ok(Many { keys, side, count })
+        Ok(LmpopOptions { keys, side, count })
     }
 }
 
 pub(super) fn lmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    match Many::parse(request.args.get(1..).unwrap_or_default()) {
+    match LmpopOptions::parse(request.args.get(1..).unwrap_or_default()) {
         Err(error) => cx.reply.error(error),
         Ok(many) => {
             if !take_first(cx, &many) {
@@ -147,7 +147,7 @@ pub(super) fn lmpop(cx: &mut Context<'_>, request: &Request<'_>) {
 /// BLMPOP.
 pub(super) fn blmpop(cx: &mut Context<'_>, request: &Request<'_>) {
     let asked = timeout::parse(request.arg(1), cx.data.now).and_then(|millis| {
-        Many::parse(request.args.get(2..).unwrap_or_default()).map(|many| (many, millis))
+        LmpopOptions::parse(request.args.get(2..).unwrap_or_default()).map(|many| (many, millis))
     });
     match asked {
         Err(error) => cx.reply.error(error),
@@ -183,7 +183,7 @@ pub(super) fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, side: Sid
 }
 
 /// Pops from the first non-empty key. Returns whether a reply was written.
-fn take_first(cx: &mut Context<'_>, many: &Many<'_>) -> bool {
+fn take_first(cx: &mut Context<'_>, many: &LmpopOptions<'_>) -> bool {
     for &key in many.keys {
         let hash = cx.data.keyspace.hash(key);
         match take(cx, (hash, key), many.side, many.count, Shape::Named) {

@@ -75,7 +75,7 @@ fn store_result(cx: &mut Context<'_>, request: &Request<'_>, operation: Operatio
         Operation::Intersection => Event::SINTERSTORE,
         Operation::Difference => Event::SDIFFSTORE,
     };
-    cx.data.stored(event, request.arg(1), existed, members.len());
+    cx.data.notify_store(event, request.arg(1), existed, members.len());
     cx.reply.integer(members.len() as i64);
 }
 
@@ -142,7 +142,7 @@ fn members(
         let set = as_set(cx.data.read(hash, key))?;
         found.push((hash, set.is_some()));
     }
-    let (keyspace, place) = (&*cx.data.keyspace, cx.data.place);
+    let (keyspace, place) = (&*cx.data.keyspace, cx.data.db_slot);
     let sets: Vec<Option<SetRef<'_>>> = keys
         .iter()
         .zip(found)

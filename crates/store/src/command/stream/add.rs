@@ -1,17 +1,17 @@
 //! XADD, XTRIM, XDEL and XSETID: what changes a stream's entries.
 
-use super::{Outcome, change, change_log, find, key_at, make, words};
+use super::{Outcome, arguments, change, change_log, find, key_at, make};
 use crate::command::args::{is, text};
 use crate::command::{Context, Data, Expired, Request};
 use crate::events::Event;
-use crate::stream::{Id, Keep, Log, NodeLimits};
+use crate::stream::{Id, Log, NodeLimits, TrimStrategy};
 
 /// The most bytes of an entry's fields and values.
 const LARGEST: usize = 1 << 30;
 
 /// The ID that XADD is given.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-enum Wanted {
+enum IdSpec {
     /// `*`.
     #[default]
     Any,
@@ -20,12 +20,12 @@ enum Wanted {
     Exactly(Id),
 }
 
-impl Wanted {
+impl IdSpec {
     fn read(word: &[u8]) -> Result<Self, &'static str> {
         match word.strip_suffix(b"-*").filter(|ms| !ms.contains(&b'-')) {
-            _ if word == b"*" => Ok(Wanted::Any),
-            Some(ms) => Ok(Wanted::Within(words::id(ms)?.ms)),
-            None => words::id(word).map(Wanted::Exactly),
+            _ if word == b"*" => Ok(IdSpec::Any),
+            Some(ms) => Ok(IdSpec::Within(arguments::id(ms)?.ms)),
+            None => arguments::id(word).map(IdSpec::Exactly),
         }
     }
 
@@ -35,9 +35,9 @@ impl Wanted {
         let next = next
             .ok_or("ERR The stream has exhausted the last possible ID, unable to add more items")?;
         match self {
-            Wanted::Any => Ok(next.max(Id { ms: now, seq: 0 })),
-            Wanted::Within(ms) if ms >= next.ms => Ok(next.max(Id { ms, seq: 0 })),
-            Wanted::Exactly(id) if id >= next => Ok(id),
+            IdSpec::Any => Ok(next.max(Id { ms: now, seq: 0 })),
+            IdSpec::Within(ms) if ms >= next.ms => Ok(next.max(Id { ms, seq: 0 })),
+            IdSpec::Exactly(id) if id >= next => Ok(id),
             _ => Err(
                 "ERR The ID specified in XADD is equal or smaller than the target stream top item",
             ),
@@ -48,12 +48,12 @@ impl Wanted {
 /// The options of XADD or XTRIM.
 #[derive(Default)]
 struct Options {
-    keep: Option<Keep>,
+    keep: Option<TrimStrategy>,
     /// Index of the `~` argument: trim only whole nodes, at most `limit` entries.
     roughly: Option<usize>,
     limit: Option<usize>,
     only_existing: bool,
-    wanted: Wanted,
+    wanted: IdSpec,
     /// Which argument follows the options.
     end: usize,
 }
@@ -65,7 +65,7 @@ impl Options {
             if (is(word, "maxlen") || is(word, "minid")) && !rest.is_empty() {
                 options.read_keep(is(word, "maxlen"), rest)?;
             } else if is(word, "limit") && !rest.is_empty() {
-                let limit = usize::try_from(words::integer(rest[0])?);
+                let limit = usize::try_from(arguments::integer(rest[0])?);
                 options.limit = Some(limit.map_err(|_| "ERR The LIMIT argument must be >= 0.")?);
                 options.end += 2;
             } else if !adds {
@@ -73,7 +73,7 @@ impl Options {
             } else if is(word, "nomkstream") {
                 (options.only_existing, options.end) = (true, options.end + 1);
             } else {
-                options.wanted = Wanted::read(word)?;
+                options.wanted = IdSpec::read(word)?;
                 break;
             }
         }
@@ -91,10 +91,10 @@ impl Options {
         self.roughly = (signs == 1 && rest[0] == b"~").then_some(self.end + 1);
         self.end += 2 + signs;
         self.keep = Some(if by_length {
-            let count = usize::try_from(words::integer(rest[signs])?);
-            Keep::Newest(count.map_err(|_| "ERR The MAXLEN argument must be >= 0.")?)
+            let count = usize::try_from(arguments::integer(rest[signs])?);
+            TrimStrategy::MaxLen(count.map_err(|_| "ERR The MAXLEN argument must be >= 0.")?)
         } else {
-            Keep::From(words::id(rest[signs])?)
+            TrimStrategy::MinId(arguments::id(rest[signs])?)
         });
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Options {
             (Some(_), _) if self.roughly.is_none() => {
                 return Err("ERR syntax error, LIMIT cannot be used without the special ~ option");
             }
-            (Some(limit), _) => Some(words::or_all(limit)),
+            (Some(limit), _) => Some(arguments::or_all(limit)),
             (None, 0) => Some(10_000),
             (None, entries) => Some(100 * entries.min(10_000) as usize),
         };
@@ -131,24 +131,26 @@ impl Options {
     }
 
     /// Trims and returns the number removed and, for `~`, the equivalent exact threshold.
-    fn trim(&self, log: &mut Log) -> (usize, Option<Keep>) {
+    fn trim(&self, log: &mut Log) -> (usize, Option<TrimStrategy>) {
         let excess = self.excess(log);
         if excess > 0 {
             log.trim(excess);
         }
         let kept = self.roughly.and(self.keep).map(|keep| match keep {
-            Keep::Newest(_) => Keep::Newest(log.len()),
-            Keep::From(_) => Keep::From(log.first().map_or(Id::MAX, |entry| entry.id)),
+            TrimStrategy::MaxLen(_) => TrimStrategy::MaxLen(log.len()),
+            TrimStrategy::MinId(_) => {
+                TrimStrategy::MinId(log.first().map_or(Id::MAX, |entry| entry.id))
+            }
         });
         (excess, kept)
     }
 
     /// Propagates the request with an explicit ID and exact threshold, independent of time and node
     /// layout.
-    fn pass_on(
+    fn propagate(
         &self,
         args: &[&[u8]],
-        done: (Option<&[u8]>, Option<Keep>),
+        done: (Option<&[u8]>, Option<TrimStrategy>),
         changes: u64,
         data: &mut Data<'_>,
     ) {
@@ -156,8 +158,8 @@ impl Options {
             return data.effects.verbatim(changes);
         }
         let kept = done.1.map(|kept| match kept {
-            Keep::Newest(count) => count.to_string().into_bytes(),
-            Keep::From(id) => id.text().to_vec(),
+            TrimStrategy::MaxLen(count) => count.to_string().into_bytes(),
+            TrimStrategy::MinId(id) => id.text().to_vec(),
         });
         let mut args = args.to_vec();
         if let Some(id) = done.0 {
@@ -177,7 +179,7 @@ pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     if words.is_empty() || words.len() % 2 == 1 {
         return Err("ERR wrong number of arguments for 'xadd' command".into());
     }
-    if options.wanted == Wanted::Exactly(Id::MIN) {
+    if options.wanted == IdSpec::Exactly(Id::MIN) {
         return Err("ERR The ID specified in XADD must be greater than 0-0".into());
     }
     let last = find(data, key)?.map(|stream| stream.log.last_id);
@@ -197,13 +199,13 @@ pub(super) fn xadd(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         log.push(id, words, limits);
         options.trim(log)
     });
-    data.happened(Event::XADD, key.1);
+    data.notify(Event::XADD, key.1);
     if trimmed > 0 {
-        data.happened(Event::XTRIM, key.1);
+        data.notify(Event::XTRIM, key.1);
     }
     let text = id.text();
-    let made = (options.wanted != Wanted::Exactly(id)).then_some(&text[..]);
-    options.pass_on(request.args, (made, kept), 1, data);
+    let made = (options.wanted != IdSpec::Exactly(id)).then_some(&text[..]);
+    options.propagate(request.args, (made, kept), 1, data);
     cx.reply.bulk(&text);
     Ok(())
 }
@@ -214,8 +216,8 @@ pub(super) fn xtrim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let excess = find(data, key)?.map_or(0, |stream| options.excess(&stream.log));
     if excess > 0 {
         let (_, kept) = change_log(data, key, |log| options.trim(log));
-        data.happened(Event::XTRIM, key.1);
-        options.pass_on(request.args, (None, kept), excess as u64, data);
+        data.notify(Event::XTRIM, key.1);
+        options.propagate(request.args, (None, kept), excess as u64, data);
     }
     cx.reply.integer(excess as i64);
     Ok(())
@@ -225,10 +227,10 @@ pub(super) fn xdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key) = (&mut cx.data, key_at(request, 1));
     let mut deleted = 0;
     if let Some(stream) = find(data, key)? {
-        let ids = words::ids(&request.args[2..])?;
+        let ids = arguments::ids(&request.args[2..])?;
         if ids.iter().any(|id| stream.log.get(*id).is_some()) {
             deleted = change_log(data, key, |log| ids.iter().filter(|id| log.delete(**id)).count());
-            data.happened(Event::XDEL, key.1);
+            data.notify(Event::XDEL, key.1);
             data.effects.verbatim(deleted as u64);
         }
     }
@@ -239,17 +241,17 @@ pub(super) fn xdel(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 pub(super) fn xsetid(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let smaller = |what: &str, than: &str| {
         let text = format!("ERR The {what} specified in XSETID is smaller than {than}");
-        Err(words::Refusal(text.into_bytes().into()))
+        Err(arguments::ErrorReply(text.into_bytes().into()))
     };
     let (data, key) = (&mut cx.data, key_at(request, 1));
-    let (id, mut added, mut deleted) = (words::id(request.arg(2))?, None, Id::MIN);
+    let (id, mut added, mut deleted) = (arguments::id(request.arg(2))?, None, Id::MIN);
     for option in request.args[3..].chunks(2) {
         match option {
             [name, count] if is(name, "entriesadded") => {
-                let count = u64::try_from(words::integer(count)?);
+                let count = u64::try_from(arguments::integer(count)?);
                 added = Some(count.map_err(|_| "ERR entries_added must be positive")?);
             }
-            [name, word] if is(name, "maxdeletedid") => deleted = words::id(word)?,
+            [name, word] if is(name, "maxdeletedid") => deleted = arguments::id(word)?,
             _ => return Err(text::SYNTAX.into()),
         }
         if id < deleted {
@@ -258,7 +260,7 @@ pub(super) fn xsetid(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     }
     // Primaries before Redis 7.2 allow more.
     let strict = data.expired != Expired::Ignore;
-    let log = &find(data, key)?.ok_or(words::NO_KEY)?.log;
+    let log = &find(data, key)?.ok_or(arguments::NO_KEY)?.log;
     if id < log.max_deleted && strict {
         return smaller("ID", "current max_deleted_entry_id");
     }
@@ -275,7 +277,7 @@ pub(super) fn xsetid(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         }
         effects.verbatim(1);
     });
-    data.happened(Event::XSETID, key.1);
+    data.notify(Event::XSETID, key.1);
     cx.reply.ok();
     Ok(())
 }

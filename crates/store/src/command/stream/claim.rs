@@ -1,7 +1,7 @@
 //! XCLAIM and XAUTOCLAIM.
 
+use super::arguments::{self, ErrorReply};
 use super::delivery::{self, Delivery};
-use super::words::{self, Refusal};
 use super::{Outcome, key_at, pending, reply_each, reply_entry};
 use crate::command::args::{is, text};
 use crate::command::{Context, Request};
@@ -14,7 +14,7 @@ const EFFORT: i64 = 10;
 
 /// The options of XCLAIM and XAUTOCLAIM.
 #[derive(Default)]
-struct Terms {
+struct ClaimOptions {
     least_idle: u64,
     /// Also those that are not pending.
     force: bool,
@@ -32,10 +32,10 @@ enum Claim {
     Deleted,
 }
 
-impl Terms {
+impl ClaimOptions {
     fn new(least_idle: &[u8], wrong: &'static str) -> Result<Self, &'static str> {
         let least_idle = parse_i64(least_idle).ok_or(wrong)?.max(0) as u64;
-        Ok(Terms { least_idle, ..Terms::default() })
+        Ok(ClaimOptions { least_idle, ..ClaimOptions::default() })
     }
 
     /// The options of XCLAIM.
@@ -44,8 +44,9 @@ impl Terms {
         let past = |time: i64| u64::try_from(time).ok().filter(|time| *time <= now);
         while let Some(word) = rest.split_off_first() {
             let name = word.to_ascii_uppercase();
-            let unknown = || Refusal::of(&[b"ERR Unrecognized XCLAIM option '", word, b"'"]);
-            let wrong = || Refusal::of(&[b"ERR Invalid ", &name, b" option argument for XCLAIM"]);
+            let unknown = || ErrorReply::of(&[b"ERR Unrecognized XCLAIM option '", word, b"'"]);
+            let wrong =
+                || ErrorReply::of(&[b"ERR Invalid ", &name, b" option argument for XCLAIM"]);
             let mut value = || rest.split_off_first().ok_or_else(unknown);
             let mut number = || parse_i64(value()?).ok_or_else(wrong);
             match &name[..] {
@@ -54,7 +55,7 @@ impl Terms {
                 b"IDLE" => self.delivered = past((now as i64).saturating_sub(number()?)),
                 b"TIME" => self.delivered = past(number()?),
                 b"RETRYCOUNT" => self.count = u64::try_from(number()?).ok(),
-                b"LASTID" => self.last_id = words::id(value()?)?,
+                b"LASTID" => self.last_id = arguments::id(value()?)?,
                 _ => return Err(unknown()),
             }
         }
@@ -85,7 +86,8 @@ impl Terms {
 pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     pending::group(data, request)?;
-    let mut terms = Terms::new(request.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
+    let mut terms =
+        ClaimOptions::new(request.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<Id> = request.args[5..].iter().map_while(|word| Id::parse(word, 0)).collect();
     terms.read(&request.args[5 + ids.len()..], data.now)?;
     delivery::visit(data, key_at(request, 1), [request.arg(2), request.arg(3)], |delivery| {
@@ -101,8 +103,8 @@ pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 pub(super) fn xautoclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let mut terms =
-        Terms::new(request.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
-    let (from, mut count, mut rest) = (words::start(request.arg(5))?, 100, &request.args[6..]);
+        ClaimOptions::new(request.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
+    let (from, mut count, mut rest) = (arguments::start(request.arg(5))?, 100, &request.args[6..]);
     while let Some(word) = rest.split_off_first() {
         if is(word, "justid") {
             terms.just_id = true;

@@ -16,8 +16,8 @@ pub(super) struct Delivery<'d> {
     consumer: Name,
     effects: &'d mut Effects,
     /// Whether replicas know the consumer, and the group state last propagated.
-    introduced: bool,
-    told: (Id, Option<u64>),
+    consumer_propagated: bool,
+    propagated: (Id, Option<u64>),
 }
 
 /// Runs `work` for a consumer of an existing group, creating the consumer if needed.
@@ -29,15 +29,24 @@ pub(super) fn visit(
 ) {
     let (now, names) = (data.now, [key.1, name]);
     let new = change_group(data, (key, name), |group, log, effects| {
-        let ((consumer, new), told) = (group.meet(consumer, now), (group.last_id, group.read));
-        let mut delivery =
-            Delivery { group, log, now, names, consumer, effects, introduced: !new, told };
+        let ((consumer, new), told) =
+            (group.touch_consumer(consumer, now), (group.last_id, group.read));
+        let mut delivery = Delivery {
+            group,
+            log,
+            now,
+            names,
+            consumer,
+            effects,
+            consumer_propagated: !new,
+            propagated: told,
+        };
         work(&mut delivery);
-        delivery.tell_the_rest();
+        delivery.propagate_group_state();
         new
     });
     if new {
-        data.happened(Event::XGROUP_CREATECONSUMER, key.1);
+        data.notify(Event::XGROUP_CREATECONSUMER, key.1);
     }
 }
 
@@ -45,27 +54,27 @@ impl Delivery<'_> {
     /// Assigns an entry to the consumer with this delivery time and count.
     pub(super) fn assign(&mut self, id: Id, delivered: u64, count: u64) {
         let pending = Pending { consumer: Name::clone(&self.consumer), delivered, count };
-        self.tell(id, &pending);
-        self.introduced = true;
+        self.propagate_claim(id, &pending);
+        self.consumer_propagated = true;
         self.group.assign(id, pending, Some(self.now));
     }
 
     /// Records redelivery of an entry that the consumer owns.
     pub(super) fn repeat(&mut self, id: Id, old: Pending) {
         let pending = Pending { delivered: self.now, count: old.count.wrapping_add(1), ..old };
-        self.tell(id, &pending);
+        self.propagate_claim(id, &pending);
         self.group.assign(id, pending, None);
     }
 
     /// Removes a deleted entry from the PEL. The propagated XCLAIM does the same on replicas.
     pub(super) fn forget(&mut self, id: Id) {
         if let Some(pending) = self.group.acknowledge(id) {
-            self.tell(id, &pending);
+            self.propagate_claim(id, &pending);
         }
     }
 
-    fn tell(&mut self, id: Id, pending: &Pending) {
-        self.told.0 = self.group.last_id;
+    fn propagate_claim(&mut self, id: Id, pending: &Pending) {
+        self.propagated.0 = self.group.last_id;
         if !self.effects.is_recording() {
             return self.effects.verbatim(1);
         }
@@ -73,14 +82,14 @@ impl Delivery<'_> {
         pending.as_claim(self.names, id, self.group.last_id, say);
     }
 
-    fn tell_the_rest(self) {
+    fn propagate_group_state(self) {
         let Delivery { group, effects, names: [key, name], .. } = self;
-        if !self.introduced {
+        if !self.consumer_propagated {
             effects.command(1, &[b"XGROUP", b"CREATECONSUMER", key, name, &self.consumer]);
         }
         // A SETID that only accompanies claims does not count as a change.
-        let changes = u64::from(self.told.0 != group.last_id);
-        if changes > 0 || self.told.1 != group.read && effects.is_recording() {
+        let changes = u64::from(self.propagated.0 != group.last_id);
+        if changes > 0 || self.propagated.1 != group.read && effects.is_recording() {
             let (last, mut digits) = (group.last_id.text(), itoa::Buffer::new());
             let read = digits.format(group.read_or_unknown()).as_bytes();
             effects

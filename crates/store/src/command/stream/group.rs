@@ -1,6 +1,6 @@
 //! XGROUP.
 
-use super::words::{self, Refusal};
+use super::arguments::{self, ErrorReply};
 use super::{Outcome, change, change_group, find, key_at, make};
 use crate::command::args::is;
 use crate::command::{Context, Data, Request};
@@ -27,7 +27,7 @@ const NO_STREAM: &str = "ERR The XGROUP subcommand requires the key to exist. No
     you may want to use the MKSTREAM option to create an empty stream automatically.";
 
 /// Parses MKSTREAM and ENTRIESREAD.
-fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), Refusal> {
+fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), ErrorReply> {
     let (mut makes, mut read, mut rest) = (false, -1, &args[5..]);
     while let Some(word) = rest.split_off_first() {
         if may_make && is(word, "mkstream") {
@@ -35,22 +35,26 @@ fn options(args: &[&[u8]], may_make: bool) -> Result<(bool, Option<u64>), Refusa
             continue;
         }
         let value = rest.split_off_first().filter(|_| is(word, "entriesread"));
-        read = words::integer(value.ok_or_else(|| Refusal::subcommand(args))?)?;
+        read = arguments::integer(value.ok_or_else(|| ErrorReply::subcommand(args))?)?;
         if read < -1 {
             return Err("ERR value for ENTRIESREAD must be positive or -1".into());
         }
     }
-    if args.len() > 8 { Err(Refusal::subcommand(args)) } else { Ok((makes, read.try_into().ok())) }
+    if args.len() > 8 {
+        Err(ErrorReply::subcommand(args))
+    } else {
+        Ok((makes, read.try_into().ok()))
+    }
 }
 
 /// Looks up the request's group and its stream's entries.
 fn named<'d>(
     data: &'d mut Data<'_>,
     request: &Request<'_>,
-) -> Result<(&'d Group, &'d Log), Refusal> {
+) -> Result<(&'d Group, &'d Log), ErrorReply> {
     let (key, name) = (key_at(request, 2), request.arg(3));
     let stream = find(data, key)?.ok_or(NO_STREAM)?;
-    Ok((stream.groups.get(name).ok_or_else(|| Refusal::no_group(key.1, name))?, &stream.log))
+    Ok((stream.groups.get(name).ok_or_else(|| ErrorReply::no_group(key.1, name))?, &stream.log))
 }
 
 /// Edits the request's group and propagates the request unchanged.
@@ -60,13 +64,13 @@ fn edit<R>(
     event: Event,
     edit: impl FnOnce(&mut Group) -> R,
 ) -> R {
-    tell(data, request, event);
+    propagate_and_notify(data, request, event);
     change_group(data, (key_at(request, 2), request.arg(3)), |group, _, _| edit(group))
 }
 
-fn tell(data: &mut Data<'_>, request: &Request<'_>, event: Event) {
+fn propagate_and_notify(data: &mut Data<'_>, request: &Request<'_>, event: Event) {
     data.effects.verbatim(1);
-    data.happened(event, request.arg(2));
+    data.notify(event, request.arg(2));
 }
 
 pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
@@ -76,7 +80,7 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let last_id = match request.arg(4) {
         _ if stream.is_none() && !makes => return Err(NO_STREAM.into()),
         b"$" => stream.map(|stream| stream.log.last_id).unwrap_or_default(),
-        word => words::id(word)?,
+        word => arguments::id(word)?,
     };
     match stream.map(|stream| stream.groups.get(name)) {
         Some(Some(_)) => return Err("BUSYGROUP Consumer Group name already exists".into()),
@@ -84,7 +88,7 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         None => make(data, key),
     }
     change(data, key, |stream, _| stream.groups.insert(name.into(), Group::new(last_id, read)));
-    tell(data, request, Event::XGROUP_CREATE);
+    propagate_and_notify(data, request, Event::XGROUP_CREATE);
     cx.reply.ok();
     Ok(())
 }
@@ -92,7 +96,8 @@ pub(super) fn create(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 pub(super) fn set_id(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (_, read) = options(request.args, false)?;
     let (_, log) = named(&mut cx.data, request)?;
-    let id = if request.arg(4) == b"$" { log.last_id } else { words::bound(request.arg(4), 0)? };
+    let id =
+        if request.arg(4) == b"$" { log.last_id } else { arguments::bound(request.arg(4), 0)? };
     let set = |group: &mut Group| (group.last_id, group.read) = (id, read);
     edit(&mut cx.data, request, Event::XGROUP_SETID, set);
     cx.reply.ok();
@@ -104,25 +109,27 @@ pub(super) fn destroy(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let there = find(data, key)?.ok_or(NO_STREAM)?.groups.get(name).is_some();
     if there {
         change(data, key, |stream, _| stream.groups.remove(name));
-        tell(data, request, Event::XGROUP_DESTROY);
+        propagate_and_notify(data, request, Event::XGROUP_DESTROY);
     }
     cx.reply.integer(there.into());
     Ok(())
 }
 
 /// CREATECONSUMER.
-pub(super) fn admit(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+pub(super) fn create_consumer(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (name, now) = (request.arg(4), cx.data.now);
     let new = named(&mut cx.data, request)?.0.consumers().get(name).is_none();
     if new {
-        edit(&mut cx.data, request, Event::XGROUP_CREATECONSUMER, |group| group.meet(name, now));
+        edit(&mut cx.data, request, Event::XGROUP_CREATECONSUMER, |group| {
+            group.touch_consumer(name, now)
+        });
     }
     cx.reply.integer(new.into());
     Ok(())
 }
 
 /// DELCONSUMER.
-pub(super) fn dismiss(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
+pub(super) fn delete_consumer(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, name, mut pending) = (&mut cx.data, request.arg(4), None);
     if named(data, request)?.0.consumers().get(name).is_some() {
         pending = edit(data, request, Event::XGROUP_DELCONSUMER, |of| of.remove_consumer(name));

@@ -1,6 +1,6 @@
 //! XINFO.
 
-use super::words::{self, NO_KEY, Refusal};
+use super::arguments::{self, ErrorReply, NO_KEY};
 use super::{Outcome, key_at, read, reply_each, reply_entry};
 use crate::command::args::is;
 use crate::command::{Context, Request};
@@ -34,9 +34,9 @@ pub(super) fn stream(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
         [] => None,
         [full] if is(full, "full") => Some(SHOWN),
         [full, name, count] if is(full, "full") && is(name, "count") => {
-            Some(usize::try_from(words::integer(count)?).map_or(SHOWN, words::or_all))
+            Some(usize::try_from(arguments::integer(count)?).map_or(SHOWN, arguments::or_all))
         }
-        _ => return Err(Refusal::subcommand(request.args)),
+        _ => return Err(ErrorReply::subcommand(request.args)),
     };
     let reply = &mut cx.reply;
     reply.map(if full.is_some() { 9 } else { 10 });
@@ -120,7 +120,7 @@ pub(super) fn groups(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 pub(super) fn consumers(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (key, name, now) = (key_at(request, 2), request.arg(3), cx.data.now);
     let group = read(&mut cx.data, key)?.ok_or(NO_KEY)?.groups.get(name);
-    let group = group.ok_or_else(|| Refusal::no_group(key.1, name))?;
+    let group = group.ok_or_else(|| ErrorReply::no_group(key.1, name))?;
     let since = |time| now.saturating_sub(time) as i64;
     reply_each(&mut cx.reply, group.consumers().iter(), |reply, (name, consumer)| {
         reply.map(4);

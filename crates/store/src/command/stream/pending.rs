@@ -1,6 +1,6 @@
 //! XACK and XPENDING.
 
-use super::words::{self, Refusal};
+use super::arguments::{self, ErrorReply};
 use super::{Outcome, change_group, key_at, read, reply_each};
 use crate::command::args::{is, text};
 use crate::command::{Context, Data, Request};
@@ -11,7 +11,7 @@ pub(super) fn xack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, key, name) = (&mut cx.data, key_at(request, 1), request.arg(2));
     let mut acknowledged = 0;
     if read(data, key)?.is_some_and(|stream| stream.groups.get(name).is_some()) {
-        let ids = words::ids(&request.args[3..])?;
+        let ids = arguments::ids(&request.args[3..])?;
         acknowledged = change_group(data, (key, name), |group, _, _| {
             ids.iter().filter_map(|id| group.acknowledge(*id)).count()
         });
@@ -27,21 +27,22 @@ pub(super) fn xack(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 pub(super) fn group<'d>(
     data: &'d mut Data<'_>,
     request: &Request<'_>,
-) -> Result<&'d Group, Refusal> {
+) -> Result<&'d Group, ErrorReply> {
     let (key, name) = (key_at(request, 1), request.arg(2));
     let group = read(data, key)?.and_then(|stream| stream.groups.get(name));
-    group.ok_or_else(|| Refusal::no_key_or_group(key.1, name, b""))
+    group.ok_or_else(|| ErrorReply::no_key_or_group(key.1, name, b""))
 }
 
 pub(super) fn xpending(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (idle, rest) = match &request.args[3..] {
         [] => return group(&mut cx.data, request).map(|group| summary(group, &mut cx.reply)),
         rest if !(3..=6).contains(&rest.len()) => return Err(text::SYNTAX.into()),
-        [name, idle, rest @ ..] if is(name, "idle") => (words::count(idle)? as u64, rest),
+        [name, idle, rest @ ..] if is(name, "idle") => (arguments::count(idle)? as u64, rest),
         rest => (0, rest),
     };
     let [start, end, count, consumer @ ..] = rest else { return Err(text::SYNTAX.into()) };
-    let (count, start, end) = (words::count(count)?, words::start(start)?, words::end(end)?);
+    let (count, start, end) =
+        (arguments::count(count)?, arguments::start(start)?, arguments::end(end)?);
     let now = cx.data.now;
     let group = group(&mut cx.data, request)?;
     let all: &mut dyn Iterator<Item = (Id, &Pending)> = match consumer.first() {

@@ -1,10 +1,10 @@
 //! XLEN, XRANGE, XREVRANGE, XREAD and XREADGROUP.
 
+use super::arguments::{self, ErrorReply};
 use super::delivery::{self, Delivery};
-use super::words::{self, Refusal};
 use super::{Key, Outcome, key_at, read, reply_each, reply_entry};
 use crate::command::args::{is, text};
-use crate::command::{Block, Context, Data, Request, Want, timeout};
+use crate::command::{Block, Context, Data, Request, WakeCondition, timeout};
 use crate::stream::{Id, Log};
 use smallvec::SmallVec;
 use std::ops::Range;
@@ -17,12 +17,12 @@ pub(super) fn xlen(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 }
 
 pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Outcome {
-    let start = words::start(request.arg(2 + usize::from(reverse)))?;
-    let end = words::end(request.arg(3 - usize::from(reverse)))?;
+    let start = arguments::start(request.arg(2 + usize::from(reverse)))?;
+    let end = arguments::end(request.arg(3 - usize::from(reverse)))?;
     let mut count = usize::MAX;
     for option in request.args[4..].chunks(2) {
         match option {
-            [name, word] if is(name, "count") => count = words::count(word)?,
+            [name, word] if is(name, "count") => count = arguments::count(word)?,
             _ => return Err(text::SYNTAX.into()),
         }
     }
@@ -43,7 +43,7 @@ pub(super) fn range(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) 
 }
 
 /// The options of XREAD or XREADGROUP.
-struct Wish<'a> {
+struct XreadOptions<'a> {
     count: usize,
     block: Option<u64>,
     /// The group and the consumer.
@@ -56,20 +56,25 @@ struct Wish<'a> {
 /// What `>` is read as: nothing is pending after it.
 const NEW: Id = Id::MAX;
 
-impl<'a> Wish<'a> {
-    fn read(args: &[&'a [u8]], grouped: bool, now: u64) -> Result<Self, Refusal> {
+impl<'a> XreadOptions<'a> {
+    fn read(args: &[&'a [u8]], grouped: bool, now: u64) -> Result<Self, ErrorReply> {
         let only_grouped = |option: &[u8]| {
             let why = b" option is only supported by XREADGROUP. You called XREAD instead.";
-            if grouped { Ok(()) } else { Err(Refusal::of(&[b"ERR The ", option, why])) }
+            if grouped { Ok(()) } else { Err(ErrorReply::of(&[b"ERR The ", option, why])) }
         };
-        let mut wish =
-            Wish { count: usize::MAX, block: None, member: None, acknowledges: true, keys: 0..0 };
+        let mut wish = XreadOptions {
+            count: usize::MAX,
+            block: None,
+            member: None,
+            acknowledges: true,
+            keys: 0..0,
+        };
         let mut rest = &args[1..];
         loop {
             rest = match rest {
                 [name, _, ..] if is(name, "streams") => break,
                 [name, word, rest @ ..] if is(name, "count") => {
-                    wish.count = words::or_all(words::count(word)?);
+                    wish.count = arguments::or_all(arguments::count(word)?);
                     rest
                 }
                 [name, word, rest @ ..] if is(name, "block") => {
@@ -95,7 +100,7 @@ impl<'a> Wish<'a> {
                 "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{sign}' \
                  must be specified."
             );
-            return Err(Refusal(text.into_bytes().into()));
+            return Err(ErrorReply(text.into_bytes().into()));
         }
         if grouped && wish.member.is_none() {
             return Err("ERR Missing GROUP option for XREADGROUP".into());
@@ -105,19 +110,23 @@ impl<'a> Wish<'a> {
     }
 
     /// After which ID a stream is to be read.
-    fn after(&self, data: &mut Data<'_>, key: Key<'_>, word: &[u8]) -> Result<Id, Refusal> {
+    fn after(&self, data: &mut Data<'_>, key: Key<'_>, word: &[u8]) -> Result<Id, ErrorReply> {
         let stream = read(data, key)?;
         if let Some([name, _]) = self.member
             && stream.is_none_or(|stream| stream.groups.get(name).is_none())
         {
-            return Err(Refusal::no_key_or_group(key.1, name, b" in XREADGROUP with GROUP option"));
+            return Err(ErrorReply::no_key_or_group(
+                key.1,
+                name,
+                b" in XREADGROUP with GROUP option",
+            ));
         }
         match (word, self.member) {
             (b">", Some(_)) => Ok(NEW),
             (b">", None) => Err(ONLY_GROUPED.into()),
             (b"$", Some(_)) => Err(NOT_GROUPED.into()),
             (b"$", None) => Ok(stream.map_or(Id::MIN, |stream| stream.log.last_id)),
-            _ => Ok(words::id(word)?),
+            _ => Ok(arguments::id(word)?),
         }
     }
 }
@@ -130,7 +139,7 @@ const NOT_GROUPED: &str = "ERR The $ ID is meaningless in the context of XREADGR
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
-    let wish = Wish::read(request.args, grouped, data.now)?;
+    let wish = XreadOptions::read(request.args, grouped, data.now)?;
     let mut streams = SmallVec::<[(Key<'_>, Id); 2]>::new();
     for (name, word) in request.args[wish.keys.clone()].iter().zip(&request.args[wish.keys.end..]) {
         let key = (data.keyspace.hash(name), *name);
@@ -168,8 +177,9 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
         (_, Protocol::Resp3) => reply.insert(start, |reply| reply.map(answered)),
     }
     if let Some(millis) = wish.block.filter(|_| answered == 0) {
-        let new = wish.member.map(|[group, _]| Want::NewTo(group.into()));
-        let wants = streams.iter().map(|(_, after)| new.clone().unwrap_or(Want::After(*after)));
+        let new = wish.member.map(|[group, _]| WakeCondition::NewTo(group.into()));
+        let wants =
+            streams.iter().map(|(_, after)| new.clone().unwrap_or(WakeCondition::After(*after)));
         *cx.block = Some(Block { keys: wish.keys, wants: wants.collect(), millis });
     }
     Ok(())
@@ -181,7 +191,7 @@ fn next(log: &Log, after: Id) -> Option<Id> {
 }
 
 /// Delivers entries that are new to the group.
-fn deliver(delivery: &mut Delivery<'_>, from: Id, wish: &Wish<'_>, reply: &mut Reply<'_>) {
+fn deliver(delivery: &mut Delivery<'_>, from: Id, wish: &XreadOptions<'_>, reply: &mut Reply<'_>) {
     let log = delivery.log;
     reply_each(reply, log.from(from).take(wish.count), |reply, entry| {
         delivery.group.advance(entry.id, log);

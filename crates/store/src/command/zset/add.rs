@@ -1,9 +1,9 @@
 //! ZADD and ZINCRBY.
 
 use super::super::args::{is, text};
-use super::{Context, NOT_A_NUMBER, Request, Stop, finish};
+use super::{Context, ErrorText, NOT_A_NUMBER, Request, finish};
 use crate::events::Event;
-use crate::zset::Change;
+use crate::zset::ZsetEditor;
 use wire::number::parse_f64;
 
 /// The options of ZADD.
@@ -52,7 +52,7 @@ impl Options {
         (options, words.len())
     }
 
-    fn check(self, words: usize) -> Result<(), Stop> {
+    fn check(self, words: usize) -> Result<(), ErrorText> {
         if words == 0 || !words.is_multiple_of(2) {
             return Err(text::SYNTAX);
         }
@@ -69,7 +69,12 @@ impl Options {
         Ok(())
     }
 
-    fn apply(self, zset: &mut Change<'_, '_>, member: &[u8], score: f64) -> Result<Done, Stop> {
+    fn apply(
+        self,
+        zset: &mut ZsetEditor<'_, '_>,
+        member: &[u8],
+        score: f64,
+    ) -> Result<Done, ErrorText> {
         let Some(old) = zset.score(member) else {
             if self.only_old {
                 return Ok(Done::Refused);
@@ -112,7 +117,7 @@ fn add(
     request: &Request<'_>,
     options: Options,
     pairs: &[&[u8]],
-) -> Result<(), Stop> {
+) -> Result<(), ErrorText> {
     options.check(pairs.len())?;
     // All of them are read before anything changes; most commands have one.
     let first = parse_f64(pairs[0]).ok_or(text::NOT_FLOAT)?;
@@ -140,7 +145,7 @@ fn add(
     if added + changed > 0 {
         cx.data.effects.verbatim(added + changed);
         let event = if options.increment { Event::ZINCR } else { Event::ZADD };
-        cx.data.filled(event, request.arg(1), new);
+        cx.data.notify_write(event, request.arg(1), new);
     }
     match (options.increment, last) {
         (true, Some(score)) => cx.reply.double(score),

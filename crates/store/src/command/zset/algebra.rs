@@ -1,8 +1,8 @@
 //! Unions, intersections and differences.
 
 use super::super::args::{is, text};
-use super::source::{Source, look, sources, store};
-use super::{Context, Data, Pairs, Request, Stop};
+use super::source::{Source, check_types, sources, store};
+use super::{Context, Data, ErrorText, Pairs, Request};
 use crate::events::Event;
 use crate::map::Map;
 use crate::pack::Element;
@@ -73,7 +73,7 @@ fn number(value: f64) -> f64 {
 }
 
 /// The options of a request.
-struct Wish {
+struct CombineOptions {
     weights: Vec<f64>,
     aggregate: Aggregate,
     scores: bool,
@@ -124,16 +124,25 @@ fn run(cx: &mut Context<'_>, request: &Request<'_>, operation: Operation, to: To
     let Some((keys, options)) = words.split_at_checked(number) else {
         return cx.reply.error(text::SYNTAX);
     };
-    let wish = look(&mut cx.data, keys).and_then(|()| parse(options, number, operation, to));
+    let wish = check_types(&mut cx.data, keys).and_then(|()| parse(options, number, operation, to));
     match wish {
         Ok(wish) => give(cx, request, keys, &wish, operation, to),
         Err(error) => cx.reply.error(error),
     }
 }
 
-fn parse(words: &[&[u8]], keys: usize, operation: Operation, to: To) -> Result<Wish, Stop> {
-    let mut wish =
-        Wish { weights: vec![1.0; keys], aggregate: Aggregate::Sum, scores: false, limit: 0 };
+fn parse(
+    words: &[&[u8]],
+    keys: usize,
+    operation: Operation,
+    to: To,
+) -> Result<CombineOptions, ErrorText> {
+    let mut wish = CombineOptions {
+        weights: vec![1.0; keys],
+        aggregate: Aggregate::Sum,
+        scores: false,
+        limit: 0,
+    };
     let mut rest = words;
     let weighted = operation != Operation::Diff && to != To::Count;
     while let [word, others @ ..] = rest {
@@ -175,7 +184,7 @@ fn give(
     cx: &mut Context<'_>,
     request: &Request<'_>,
     keys: &[&[u8]],
-    wish: &Wish,
+    wish: &CombineOptions,
     operation: Operation,
     to: To,
 ) {
@@ -198,7 +207,12 @@ fn give(
 }
 
 /// The result, in no order.
-fn combine(data: &Data<'_>, keys: &[&[u8]], wish: &Wish, operation: Operation) -> Elements {
+fn combine(
+    data: &Data<'_>,
+    keys: &[&[u8]],
+    wish: &CombineOptions,
+    operation: Operation,
+) -> Elements {
     let sources = sources(data, keys);
     let mut inputs: Vec<(Source<'_>, f64)> =
         sources.into_iter().zip(wish.weights.iter().copied()).collect();
@@ -235,7 +249,7 @@ fn unite(data: &Data<'_>, inputs: &[(Source<'_>, f64)], aggregate: Aggregate) ->
     elements
 }
 
-fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], wish: &Wish) -> Elements {
+fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], wish: &CombineOptions) -> Elements {
     let mut elements = Vec::new();
     let Some(((first, weight), others)) = inputs.split_first() else { return elements };
     first.each(|member, score| {

@@ -1,8 +1,8 @@
 //! Parsing of rank, score and lex ranges.
 
 use super::super::args::text;
-use super::Stop;
-use crate::zset::{Bound, Lex, Sorted};
+use super::ErrorText;
+use crate::zset::{Bound, Lex, ZsetRef};
 use std::ops::Range;
 use wire::number::{parse_f64, parse_i64};
 
@@ -16,36 +16,36 @@ pub(super) enum By {
 
 /// A range as a request gives it.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ends<'a> {
+pub(super) enum RangeSpec<'a> {
     /// From one rank to another, both inside; from the end if negative.
     Ranks(i64, i64),
     Scores(Bound<f64>, Bound<f64>),
     Lex(Lex<'a>, Lex<'a>),
 }
 
-impl<'a> Ends<'a> {
-    pub(super) fn parse(by: By, min: &'a [u8], max: &'a [u8]) -> Result<Self, Stop> {
+impl<'a> RangeSpec<'a> {
+    pub(super) fn parse(by: By, min: &'a [u8], max: &'a [u8]) -> Result<Self, ErrorText> {
         match by {
             By::Rank => {
                 let rank = |word| parse_i64(word).ok_or(text::NOT_INTEGER);
-                Ok(Ends::Ranks(rank(min)?, rank(max)?))
+                Ok(RangeSpec::Ranks(rank(min)?, rank(max)?))
             }
             By::Score => {
                 let bound = |word, end| score(word, end).ok_or("ERR min or max is not a float");
-                Ok(Ends::Scores(bound(min, false)?, bound(max, true)?))
+                Ok(RangeSpec::Scores(bound(min, false)?, bound(max, true)?))
             }
             By::Lex => {
                 let bound =
                     |word, end| lex(word, end).ok_or("ERR min or max not valid string range item");
-                Ok(Ends::Lex(bound(min, false)?, bound(max, true)?))
+                Ok(RangeSpec::Lex(bound(min, false)?, bound(max, true)?))
             }
         }
     }
 
     /// The ranks between the ends; with `reverse`, ranks are counted from the end.
-    pub(super) fn ranks(self, sorted: Sorted<'_>, reverse: bool) -> Range<usize> {
+    pub(super) fn ranks(self, sorted: ZsetRef<'_>, reverse: bool) -> Range<usize> {
         let (start, end) = match self {
-            Ends::Ranks(from, to) => {
+            RangeSpec::Ranks(from, to) => {
                 let ranks = inside(from, to, sorted.len());
                 return if reverse {
                     sorted.len() - ranks.end..sorted.len() - ranks.start
@@ -53,8 +53,10 @@ impl<'a> Ends<'a> {
                     ranks
                 };
             }
-            Ends::Scores(min, max) => (sorted.count_before(min), sorted.count_before(max)),
-            Ends::Lex(min, max) => (sorted.count_before_lex(min), sorted.count_before_lex(max)),
+            RangeSpec::Scores(min, max) => (sorted.count_before(min), sorted.count_before(max)),
+            RangeSpec::Lex(min, max) => {
+                (sorted.count_before_lex(min), sorted.count_before_lex(max))
+            }
         };
         start..end.max(start)
     }

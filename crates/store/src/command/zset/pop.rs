@@ -2,10 +2,10 @@
 
 use super::super::args::{is, text};
 use super::super::{Block, timeout};
-use super::{Context, Data, Pairs, Request, Stop, finish};
+use super::{Context, Data, ErrorText, Pairs, Request, finish};
 use crate::events::Event;
 use crate::value::Kind;
-use crate::zset::Change;
+use crate::zset::ZsetEditor;
 use wire::number::parse_i64;
 
 /// Which end.
@@ -39,7 +39,7 @@ impl Data<'_> {
     fn change_first<'s, 'k>(
         &'s mut self,
         keys: &[&'k [u8]],
-    ) -> Result<Option<(usize, Change<'s, 'k>)>, Stop> {
+    ) -> Result<Option<(usize, ZsetEditor<'s, 'k>)>, ErrorText> {
         for (index, key) in keys.iter().enumerate() {
             let hash = self.keyspace.hash(key);
             // A key that is not there must not get a table made for it.
@@ -61,7 +61,7 @@ pub(super) fn zpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), Stop> {
+fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
     let count = match &request.args[2..] {
         [] => None,
         [word] => {
@@ -87,21 +87,21 @@ fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), Stop
     }
     if taken > 0 {
         data.effects.verbatim(taken as u64);
-        data.emptied(end.event(), request.hash, request.arg(1));
+        data.notify_removal(end.event(), request.hash, request.arg(1));
     }
     Ok(())
 }
 
 /// The arguments of ZMPOP.
-struct Wish<'a> {
+struct ZmpopOptions<'a> {
     keys: &'a [&'a [u8]],
     end: End,
     count: usize,
 }
 
-impl<'a> Wish<'a> {
+impl<'a> ZmpopOptions<'a> {
     /// Reads what comes after the command's name.
-    fn parse(words: &'a [&'a [u8]]) -> Result<Self, Stop> {
+    fn parse(words: &'a [&'a [u8]]) -> Result<Self, ErrorText> {
         let positive = |word: &[u8], error| {
             parse_i64(word).and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0).ok_or(error)
         };
@@ -124,12 +124,12 @@ impl<'a> Wish<'a> {
             }
             _ => return Err(text::SYNTAX),
         };
-        Ok(Wish { keys, end, count })
+        Ok(ZmpopOptions { keys, end, count })
     }
 }
 
 pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    let wish = Wish::parse(&request.args[1..]);
+    let wish = ZmpopOptions::parse(&request.args[1..]);
     let result = wish.and_then(|wish| pop_many(cx, &wish).map(|_| ()));
     finish(cx, result);
 }
@@ -139,9 +139,9 @@ pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), Stop> {
+fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let millis = timeout::parse(request.arg(1), cx.data.now)?;
-    let wish = Wish::parse(&request.args[2..])?;
+    let wish = ZmpopOptions::parse(&request.args[2..])?;
     if !pop_many(cx, &wish)? {
         *cx.block = Some(Block::new(3..3 + wish.keys.len(), Kind::Zset, millis));
     }
@@ -158,7 +158,7 @@ pub(super) fn bzpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), Stop> {
+fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
     let last = request.args.len() - 1;
     let millis = timeout::parse(request.arg(last), cx.data.now)?;
     let keys = &request.args[1..last];
@@ -175,12 +175,12 @@ fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<
         reply.double(score);
     });
     data.effects.command(1, &[end.command(), keys[index]]);
-    data.emptied(end.event(), data.keyspace.hash(keys[index]), keys[index]);
+    data.notify_removal(end.event(), data.keyspace.hash(keys[index]), keys[index]);
     Ok(())
 }
 
 /// Pops from the first key that has any members; whether there was one.
-fn pop_many(cx: &mut Context<'_>, wish: &Wish<'_>) -> Result<bool, Stop> {
+fn pop_many(cx: &mut Context<'_>, wish: &ZmpopOptions<'_>) -> Result<bool, ErrorText> {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     let Some((index, mut zset)) = data.change_first(wish.keys)? else {
         reply.null_array();
@@ -199,6 +199,6 @@ fn pop_many(cx: &mut Context<'_>, wish: &Wish<'_>) -> Result<bool, Stop> {
     let mut digits = itoa::Buffer::new();
     let effect = [wish.end.command(), key, digits.format(count).as_bytes()];
     data.effects.command(count as u64, &effect);
-    data.emptied(wish.end.event(), data.keyspace.hash(key), key);
+    data.notify_removal(wish.end.event(), data.keyspace.hash(key), key);
     Ok(true)
 }

@@ -1,14 +1,14 @@
 //! ZRANDMEMBER and ZSCAN.
 
 use super::super::args::{is, text};
-use super::super::draw::parse_count;
-use super::super::draw::{REPEATED_MAX, is_too_much};
-use super::super::scan::{Step, scan_collection};
-use super::super::walk::Found;
-use super::{Context, Pairs, Request, Stop, finish};
+use super::super::sampling::parse_count;
+use super::super::sampling::{REPEATED_MAX, is_reply_too_large};
+use super::super::scan_keys::Found;
+use super::super::scan_members::{Step, scan_collection};
+use super::{Context, ErrorText, Pairs, Request, finish};
 use crate::pack::Element;
 use crate::random::Random;
-use crate::zset::Sorted;
+use crate::zset::ZsetRef;
 use std::collections::BTreeSet;
 use wire::number::DoubleBuffer;
 
@@ -20,7 +20,7 @@ pub(super) fn zrandmember(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn one(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), Stop> {
+fn one(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let number = cx.data.keyspace.random.number();
     match cx.data.sorted(request)? {
         None => cx.reply.null(),
@@ -32,7 +32,7 @@ fn one(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-fn many(cx: &mut Context<'_>, request: &Request<'_>, options: &[&[u8]]) -> Result<(), Stop> {
+fn many(cx: &mut Context<'_>, request: &Request<'_>, options: &[&[u8]]) -> Result<(), ErrorText> {
     let count = parse_count(options.first().copied().unwrap_or_default())?;
     let scores = match &options[1..] {
         [] => false,
@@ -50,7 +50,7 @@ fn many(cx: &mut Context<'_>, request: &Request<'_>, options: &[&[u8]]) -> Resul
         reply.array(0);
         return Ok(());
     };
-    if is_too_much(count, zset.footprint(), zset.len()) {
+    if is_reply_too_large(count, zset.footprint(), zset.len()) {
         return Err("ERR value is out of range");
     }
     let (len, most) = (zset.len(), usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
@@ -87,13 +87,13 @@ fn sample(len: usize, count: usize, random: &mut Random) -> BTreeSet<usize> {
 pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
     scan_collection(cx, request, |view, wish, cursor| {
         let add = |found: &mut Found, member: Element<'_>, score: f64| {
-            if member.with(|member| wish.likes(member)) {
+            if member.with(|member| wish.matches_pattern(member)) {
                 found.add_element(member);
                 found.add(DoubleBuffer::new().format(score));
             }
         };
-        Some(match Sorted::of(view)? {
-            Sorted::Large(zset) => wish.from(cursor, |position, found| {
+        Some(match ZsetRef::of(view)? {
+            ZsetRef::Large(zset) => wish.from(cursor, |position, found| {
                 let mut visited = 0;
                 let next = zset.scan(position, |member, score| {
                     visited += 1;
@@ -101,7 +101,7 @@ pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
                 });
                 (next, visited)
             }),
-            small @ Sorted::Small(_) => {
+            small @ ZsetRef::Small(_) => {
                 let mut step = Step::default();
                 small.each(|member, score| add(&mut step.found, member, score));
                 step

@@ -1,11 +1,11 @@
 //! ZRANGE, its variants and ZRANGESTORE.
 
 use super::super::args::{is, text};
-use super::bounds::{By, Ends};
+use super::bounds::{By, RangeSpec};
 use super::source::store;
-use super::{Context, Pairs, Request, Stop, finish};
+use super::{Context, ErrorText, Pairs, Request, finish};
 use crate::events::Event;
-use crate::zset::Sorted;
+use crate::zset::ZsetRef;
 use std::ops::Range;
 use wire::number::parse_i64;
 
@@ -19,8 +19,8 @@ struct Limit {
 
 /// The parsed arguments of a range command.
 #[derive(Clone, Copy)]
-struct Wish<'a> {
-    ends: Ends<'a>,
+struct RangeOptions<'a> {
+    ends: RangeSpec<'a>,
     reverse: bool,
     limit: Limit,
     scores: bool,
@@ -29,9 +29,9 @@ struct Wish<'a> {
 /// The range type and direction implied by the command name; `None` for ZRANGE.
 type Named = Option<(By, bool)>;
 
-impl<'a> Wish<'a> {
+impl<'a> RangeOptions<'a> {
     /// Reads both ends and the options. `storing`: the result is not replied.
-    fn parse(words: &'a [&'a [u8]], named: Named, storing: bool) -> Result<Self, Stop> {
+    fn parse(words: &'a [&'a [u8]], named: Named, storing: bool) -> Result<Self, ErrorText> {
         let (mut by, mut reverse) = named.unwrap_or((By::Rank, false));
         let mut limit = Limit { offset: 0, count: -1 };
         let (mut scores, mut ranks) = (false, named.is_none());
@@ -62,14 +62,14 @@ impl<'a> Wish<'a> {
             return Err("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
         }
         let (min, max) = if reverse && by != By::Rank { (to, from) } else { (from, to) };
-        let ends = Ends::parse(by, min, max)?;
-        Ok(Wish { ends, reverse, limit, scores })
+        let ends = RangeSpec::parse(by, min, max)?;
+        Ok(RangeOptions { ends, reverse, limit, scores })
     }
 
     /// The ranks wanted.
-    fn ranks(&self, sorted: Sorted<'_>) -> Range<usize> {
+    fn ranks(&self, sorted: ZsetRef<'_>) -> Range<usize> {
         let ranks = self.ends.ranks(sorted, self.reverse);
-        if let Ends::Ranks(..) = self.ends {
+        if let RangeSpec::Ranks(..) = self.ends {
             return ranks;
         }
         // A negative offset selects nothing, a negative count everything.
@@ -111,12 +111,16 @@ pub(super) fn zrevrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
-    let wish = Wish::parse(&request.args[2..], named, false);
+    let wish = RangeOptions::parse(&request.args[2..], named, false);
     let result = wish.and_then(|wish| reply(cx, request, &wish));
     finish(cx, result);
 }
 
-fn reply(cx: &mut Context<'_>, request: &Request<'_>, wish: &Wish<'_>) -> Result<(), Stop> {
+fn reply(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    wish: &RangeOptions<'_>,
+) -> Result<(), ErrorText> {
     let Some(sorted) = cx.data.sorted(request)? else {
         cx.reply.array(0);
         return Ok(());
@@ -129,17 +133,21 @@ fn reply(cx: &mut Context<'_>, request: &Request<'_>, wish: &Wish<'_>) -> Result
 }
 
 pub(super) fn zrangestore(cx: &mut Context<'_>, request: &Request<'_>) {
-    let wish = Wish::parse(&request.args[3..], None, true);
+    let wish = RangeOptions::parse(&request.args[3..], None, true);
     let result = wish.and_then(|wish| keep(cx, request, &wish));
     finish(cx, result);
 }
 
-fn keep(cx: &mut Context<'_>, request: &Request<'_>, wish: &Wish<'_>) -> Result<(), Stop> {
+fn keep(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+    wish: &RangeOptions<'_>,
+) -> Result<(), ErrorText> {
     let (to, from) = (request.arg(1), request.arg(2));
     let hash = cx.data.keyspace.hash(from);
     let mut elements = Vec::new();
     if let Some(entry) = cx.data.read(hash, from) {
-        let sorted = Sorted::of(entry.view()).ok_or(text::WRONG_TYPE)?;
+        let sorted = ZsetRef::of(entry.view()).ok_or(text::WRONG_TYPE)?;
         let ranks = wish.ranks(sorted);
         elements.reserve(ranks.len());
         sorted.range(ranks, false, |member, score| elements.push((member.to_vec(), score)));

@@ -1,8 +1,8 @@
 //! Reading a member, or counting them.
 
 use super::super::args::{is, text};
-use super::bounds::{By, Ends};
-use super::{Context, Request, Stop, finish};
+use super::bounds::{By, RangeSpec};
+use super::{Context, ErrorText, Request, finish};
 
 pub(super) fn zcard(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = cx.data.sorted(request).map(|zset| zset.map_or(0, |zset| zset.len()));
@@ -44,7 +44,7 @@ pub(super) fn zrevrank(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<(), Stop> {
+fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<(), ErrorText> {
     let with_score = match &request.args[3..] {
         [] => false,
         [word] if is(word, "withscore") => true,
@@ -77,8 +77,8 @@ pub(super) fn zlexcount(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn count(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), Stop> {
-    let ends = Ends::parse(by, request.arg(2), request.arg(3))?;
+fn count(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {
+    let ends = RangeSpec::parse(by, request.arg(2), request.arg(3))?;
     let count = cx.data.sorted(request)?.map_or(0, |zset| ends.ranks(zset, false).len());
     cx.reply.integer(count as i64);
     Ok(())

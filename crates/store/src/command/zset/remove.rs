@@ -1,7 +1,7 @@
 //! ZREM, and removing ranges.
 
-use super::bounds::{By, Ends};
-use super::{Context, Request, Stop, finish};
+use super::bounds::{By, RangeSpec};
+use super::{Context, ErrorText, Request, finish};
 use crate::events::Event;
 
 pub(super) fn zrem(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -28,8 +28,8 @@ pub(super) fn zremrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
     finish(cx, result);
 }
 
-fn remove_range(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), Stop> {
-    let ends = Ends::parse(by, request.arg(2), request.arg(3))?;
+fn remove_range(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {
+    let ends = RangeSpec::parse(by, request.arg(2), request.arg(3))?;
     let mut zset = cx.data.change(request.hash, request.arg(1))?;
     let ranks = zset.sorted().map_or(0..0, |sorted| ends.ranks(sorted, false));
     let removed = ranks.len();
@@ -46,7 +46,7 @@ fn remove_range(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(
 fn report(cx: &mut Context<'_>, request: &Request<'_>, removed: usize, event: Event) {
     if removed > 0 {
         cx.data.effects.verbatim(removed as u64);
-        cx.data.emptied(event, request.hash, request.arg(1));
+        cx.data.notify_removal(event, request.hash, request.arg(1));
     }
     cx.reply.integer(removed as i64);
 }

@@ -1,26 +1,26 @@
 //! Inputs and result storage for ZUNION, ZINTER and ZDIFF.
 
 use super::super::args::text;
-use super::{Context, Data, Stop};
+use super::{Context, Data, ErrorText};
 use crate::events::Event;
 use crate::pack::Element;
 use crate::set::SetRef;
 use crate::value::View;
-use crate::zset::{Limits, Sorted, new};
+use crate::zset::{Limits, ZsetRef, new};
 
 /// An input: a sorted set, or a set whose members all score 1.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     /// No such key.
     Nothing,
-    Sorted(Sorted<'a>),
+    Sorted(ZsetRef<'a>),
     Set(SetRef<'a>),
 }
 
 impl<'a> Source<'a> {
     /// A value as a source; `None` when it is of another type.
     fn of(view: View<'a>) -> Option<Self> {
-        SetRef::of(view).map(Source::Set).or_else(|| Sorted::of(view).map(Source::Sorted))
+        SetRef::of(view).map(Source::Set).or_else(|| ZsetRef::of(view).map(Source::Sorted))
     }
 
     pub(super) fn len(self) -> usize {
@@ -53,7 +53,7 @@ impl<'a> Source<'a> {
 }
 
 /// Looks up the keys as reads and fails on the first that is neither a set nor a sorted set.
-pub(super) fn look(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), Stop> {
+pub(super) fn check_types(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), ErrorText> {
     for key in keys {
         let hash = data.keyspace.hash(key);
         if let Some(entry) = data.read(hash, key)
@@ -68,7 +68,7 @@ pub(super) fn look(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), Stop> {
 /// Returns the inputs for checked keys. Expired keys count as missing.
 pub(super) fn sources<'d>(data: &'d Data<'_>, keys: &[&[u8]]) -> Vec<Source<'d>> {
     let source = |key: &&[u8]| {
-        let entry = data.keyspace.get(data.place, data.keyspace.hash(key), key);
+        let entry = data.keyspace.get(data.db_slot, data.keyspace.hash(key), key);
         let entry = entry.filter(|entry| !super::super::is_expired(*entry, data.now, data.expired));
         entry.and_then(|entry| Source::of(entry.view())).unwrap_or(Source::Nothing)
     };
@@ -90,6 +90,6 @@ pub(super) fn store(cx: &mut Context<'_>, key: &[u8], elements: Vec<(Vec<u8>, f6
     if existed || len > 0 {
         cx.data.effects.verbatim(1);
     }
-    cx.data.stored(event, key, existed, len);
+    cx.data.notify_store(event, key, existed, len);
     cx.reply.integer(len as i64);
 }

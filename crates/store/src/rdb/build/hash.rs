@@ -1,6 +1,6 @@
 //! Builds hashes from RDB data.
 
-use super::{Fault, Packed, are_different, has_room, put_new};
+use super::{CollectionError, Packed, are_different, has_room, put_new};
 use crate::map::Map;
 use crate::pack::{self, Element, Pack, PackMut, size_of_entry};
 use crate::rdb::reader::{Loaded, Settings};
@@ -8,17 +8,17 @@ use crate::value::{Kind, Large, PACKED_MAX, Packing};
 
 /// A hash under construction.
 #[derive(Debug)]
-pub(in crate::rdb) enum Hashes {
+pub(in crate::rdb) enum HashBuilder {
     Small(Vec<u8>),
     Large(Map),
 }
 
-impl Hashes {
+impl HashBuilder {
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.hash_entries {
-            Hashes::Large(Map::default())
+            HashBuilder::Large(Map::default())
         } else {
-            Hashes::Small(pack::EMPTY.to_vec())
+            HashBuilder::Small(pack::EMPTY.to_vec())
         }
     }
 
@@ -27,8 +27,8 @@ impl Hashes {
         field: &[u8],
         value: &[u8],
         settings: &Settings,
-    ) -> Result<(), Fault> {
-        if let Hashes::Small(bytes) = self {
+    ) -> Result<(), CollectionError> {
+        if let HashBuilder::Small(bytes) = self {
             let most = settings.thresholds.hash_value;
             let short = field.len().max(value.len()) as u64 <= most;
             let few = Pack::new(bytes).len() as u64 / 2 < settings.thresholds.hash_entries;
@@ -40,7 +40,11 @@ impl Hashes {
         put_new(self.large(settings)?, field, value, settings.hasher)
     }
 
-    pub(super) fn take(&mut self, packed: Packed<'_>, settings: &Settings) -> Result<(), Fault> {
+    pub(super) fn take(
+        &mut self,
+        packed: Packed<'_>,
+        settings: &Settings,
+    ) -> Result<(), CollectionError> {
         let most = settings.thresholds.hash_entries.saturating_mul(2);
         // Redis checks element lengths against the limit only for zipmaps.
         let longest = match packed {
@@ -50,9 +54,9 @@ impl Hashes {
         let short = longest as u64 <= settings.thresholds.hash_value;
         if let Some(bytes) = packed.to_pack(most, PACKED_MAX).filter(|_| short) {
             if !packed.len().is_multiple_of(2) {
-                return Err(Fault::Odd);
+                return Err(CollectionError::Odd);
             }
-            *self = Hashes::Small(bytes);
+            *self = HashBuilder::Small(bytes);
             return Ok(());
         }
         let map = self.large(settings)?;
@@ -62,32 +66,32 @@ impl Hashes {
     }
 
     /// Returns the large encoding, converting first if needed.
-    fn large(&mut self, settings: &Settings) -> Result<&mut Map, Fault> {
-        if let Hashes::Small(bytes) = self {
+    fn large(&mut self, settings: &Settings) -> Result<&mut Map, CollectionError> {
+        if let HashBuilder::Small(bytes) = self {
             let mut map = Map::default();
             Packed::of(Pack::new(bytes)).pairs(|field, value| {
                 let hasher = settings.hasher;
                 field.with(|field| value.with(|value| put_new(&mut map, field, value, hasher)))
             })?;
-            *self = Hashes::Large(map);
+            *self = HashBuilder::Large(map);
         }
         match self {
-            Hashes::Large(map) => Ok(map),
-            Hashes::Small(_) => Err(Fault::Form),
+            HashBuilder::Large(map) => Ok(map),
+            HashBuilder::Small(_) => Err(CollectionError::Encoding),
         }
     }
 
-    pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, Fault> {
+    pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, CollectionError> {
         Ok(match self {
-            Hashes::Large(map) if map.is_empty() => Loaded::Empty(Kind::Hash),
-            Hashes::Large(map) => Loaded::Large(Large::Hash(map)),
-            Hashes::Small(bytes) => {
+            HashBuilder::Large(map) if map.is_empty() => Loaded::Empty(Kind::Hash),
+            HashBuilder::Large(map) => Loaded::Large(Large::Hash(map)),
+            HashBuilder::Small(bytes) => {
                 let pack = Pack::new(&bytes);
                 if pack.is_empty() {
                     return Ok(Loaded::Empty(Kind::Hash));
                 }
                 if !are_different(pack.iter().step_by(2), settings.hasher) {
-                    return Err(Fault::Twice);
+                    return Err(CollectionError::Duplicate);
                 }
                 Loaded::Packed(Packing::Hash, bytes)
             }
@@ -96,8 +100,8 @@ impl Hashes {
 
     pub(super) fn held(&self) -> usize {
         match self {
-            Hashes::Small(bytes) => bytes.capacity(),
-            Hashes::Large(map) => map.footprint(),
+            HashBuilder::Small(bytes) => bytes.capacity(),
+            HashBuilder::Large(map) => map.footprint(),
         }
     }
 }

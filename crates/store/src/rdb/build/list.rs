@@ -1,29 +1,33 @@
 //! Builds lists from RDB data.
 
-use super::{Fault, Packed};
-use crate::list::{Limit, List, Part, Side, Text};
+use super::{CollectionError, Packed};
+use crate::list::{ChunkLimit, List, ListChunk, NewElement, Side};
 use crate::pack::Pack;
 use crate::rdb::reader::{Loaded, Settings};
 use crate::value::{Kind, Large, Packing};
 
 /// A list under construction. It is converted to a pack at the end if small.
 #[derive(Debug, Default)]
-pub(in crate::rdb) struct Lists(List);
+pub(in crate::rdb) struct ListBuilder(List);
 
 /// Nodes up to this size are kept as they are; slightly above Redis's maximum.
 const PART: usize = 80 * 1024;
 
-impl Lists {
+impl ListBuilder {
     pub(super) fn add(&mut self, text: &[u8], settings: &Settings) {
-        let limit = Limit::new(settings.thresholds.list_size);
-        self.0.push(Side::Right, Text::new(text), limit);
+        let limit = ChunkLimit::new(settings.thresholds.list_size);
+        self.0.push(Side::Right, NewElement::new(text), limit);
     }
 
     /// Adds all elements of a packed form.
-    pub(super) fn take(&mut self, packed: Packed<'_>, settings: &Settings) -> Result<(), Fault> {
+    pub(super) fn take(
+        &mut self,
+        packed: Packed<'_>,
+        settings: &Settings,
+    ) -> Result<(), CollectionError> {
         match packed.to_pack(u64::MAX, PART) {
             Some(bytes) => {
-                self.0.push_part(Part::Pack(bytes.into()));
+                self.0.push_part(ListChunk::Pack(bytes.into()));
                 Ok(())
             }
             None => packed.each(|element| {
@@ -34,11 +38,11 @@ impl Lists {
     }
 
     pub(super) fn finish(self, settings: &Settings) -> Loaded {
-        let limit = Limit::new(settings.thresholds.list_size);
+        let limit = ChunkLimit::new(settings.thresholds.list_size);
         let mut parts = self.0.parts();
         match (parts.next(), parts.next()) {
             (None, _) => Loaded::Empty(Kind::List),
-            (Some(Part::Pack(bytes)), None) if limit.stays_packed(Pack::new(bytes), &[]) => {
+            (Some(ListChunk::Pack(bytes)), None) if limit.stays_packed(Pack::new(bytes), &[]) => {
                 Loaded::Packed(Packing::List, bytes.to_vec())
             }
             _ => Loaded::Large(Large::List(self.0)),

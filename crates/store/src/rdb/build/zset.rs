@@ -1,16 +1,16 @@
 //! Builds sorted sets from RDB data.
 
-use super::{Fault, Packed, are_different};
+use super::{CollectionError, Packed, are_different};
 use crate::pack::{Element, Pack};
 use crate::rdb::reader::{Loaded, Settings};
 use crate::table::Hasher;
-use crate::value::{Kind, Large, New, PACKED_MAX, Packing};
+use crate::value::{Kind, Large, NewEntryValue, PACKED_MAX, Packing};
 use crate::zset::{self, Limits, Zset};
 use wire::number::parse_f64;
 
 /// A sorted set under construction. Members may arrive in any order.
 #[derive(Debug)]
-pub(in crate::rdb) enum Zsets {
+pub(in crate::rdb) enum ZsetBuilder {
     Small {
         elements: Vec<(Vec<u8>, f64)>,
         /// Bytes of all members.
@@ -24,12 +24,12 @@ pub(in crate::rdb) enum Zsets {
 /// What an element takes besides its member.
 const AROUND: usize = size_of::<(Vec<u8>, f64)>();
 
-impl Zsets {
+impl ZsetBuilder {
     pub(super) fn new(announced: u64, settings: &Settings) -> Self {
         if announced > settings.thresholds.zset_entries {
-            Zsets::Large(Zset::new(settings.hasher))
+            ZsetBuilder::Large(Zset::new(settings.hasher))
         } else {
-            Zsets::Small { elements: Vec::new(), bytes: 0 }
+            ZsetBuilder::Small { elements: Vec::new(), bytes: 0 }
         }
     }
 
@@ -38,8 +38,8 @@ impl Zsets {
         member: &[u8],
         score: f64,
         settings: &Settings,
-    ) -> Result<(), Fault> {
-        if let Zsets::Small { elements, bytes } = self {
+    ) -> Result<(), CollectionError> {
+        if let ZsetBuilder::Small { elements, bytes } = self {
             let few = (elements.len() as u64) < settings.thresholds.zset_entries;
             let short = member.len() as u64 <= settings.thresholds.zset_value;
             if few && short && *bytes + member.len() <= PACKED_MAX {
@@ -51,23 +51,27 @@ impl Zsets {
         put_new(self.large(settings.hasher)?, member, score)
     }
 
-    pub(super) fn take(&mut self, packed: Packed<'_>, settings: &Settings) -> Result<(), Fault> {
+    pub(super) fn take(
+        &mut self,
+        packed: Packed<'_>,
+        settings: &Settings,
+    ) -> Result<(), CollectionError> {
         let most = settings.thresholds.zset_entries.saturating_mul(2);
         let small = packed.to_pack(most, PACKED_MAX);
         let (mut last, mut in_order) = (None, true);
         packed.pairs(|member, score| {
-            let new = (score.with(parse_f64).ok_or(Fault::Score)?, member);
+            let new = (score.with(parse_f64).ok_or(CollectionError::Score)?, member);
             in_order &= last.is_none_or(|last| is_before(last, new));
             last = Some(new);
             Ok(())
         })?;
         if let Some(bytes) = small {
-            *self = if in_order { Zsets::Packed(bytes) } else { Zsets::sorted(&bytes) };
+            *self = if in_order { ZsetBuilder::Packed(bytes) } else { ZsetBuilder::sorted(&bytes) };
             return Ok(());
         }
         let zset = self.large(settings.hasher)?;
         packed.pairs(|member, score| {
-            let score = score.with(parse_f64).ok_or(Fault::Score)?;
+            let score = score.with(parse_f64).ok_or(CollectionError::Score)?;
             member.with(|member| put_new(zset, member, score))
         })
     }
@@ -79,45 +83,45 @@ impl Zsets {
             elements.push((member.to_vec(), score.with(parse_f64).unwrap_or_default()));
             Ok(())
         });
-        Zsets::Small { elements, bytes: bytes.len() }
+        ZsetBuilder::Small { elements, bytes: bytes.len() }
     }
 
     /// Returns the large encoding, converting first if needed.
-    fn large(&mut self, hasher: Hasher) -> Result<&mut Zset, Fault> {
-        if let Zsets::Small { elements, .. } = self {
+    fn large(&mut self, hasher: Hasher) -> Result<&mut Zset, CollectionError> {
+        if let ZsetBuilder::Small { elements, .. } = self {
             let mut zset = Zset::new(hasher);
             for (member, score) in elements {
                 put_new(&mut zset, member, *score)?;
             }
-            *self = Zsets::Large(zset);
+            *self = ZsetBuilder::Large(zset);
         }
         match self {
-            Zsets::Large(zset) => Ok(zset),
-            _ => Err(Fault::Form),
+            ZsetBuilder::Large(zset) => Ok(zset),
+            _ => Err(CollectionError::Encoding),
         }
     }
 
-    pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, Fault> {
+    pub(super) fn finish(self, settings: &Settings) -> Result<Loaded, CollectionError> {
         let elements = match self {
-            Zsets::Packed(bytes) => {
+            ZsetBuilder::Packed(bytes) => {
                 let pack = Pack::new(&bytes);
                 if pack.is_empty() {
                     return Ok(Loaded::Empty(Kind::Zset));
                 }
                 if !are_different(pack.iter().step_by(2), settings.hasher) {
-                    return Err(Fault::Twice);
+                    return Err(CollectionError::Duplicate);
                 }
                 return Ok(Loaded::Packed(Packing::Zset, bytes));
             }
-            Zsets::Large(zset) if zset.is_empty() => return Ok(Loaded::Empty(Kind::Zset)),
-            Zsets::Large(zset) => return Ok(Loaded::Large(Large::Zset(Box::new(zset)))),
-            Zsets::Small { elements, .. } if elements.is_empty() => {
+            ZsetBuilder::Large(zset) if zset.is_empty() => return Ok(Loaded::Empty(Kind::Zset)),
+            ZsetBuilder::Large(zset) => return Ok(Loaded::Large(Large::Zset(Box::new(zset)))),
+            ZsetBuilder::Small { elements, .. } if elements.is_empty() => {
                 return Ok(Loaded::Empty(Kind::Zset));
             }
-            Zsets::Small { elements, .. } => {
+            ZsetBuilder::Small { elements, .. } => {
                 let members = elements.iter().map(|(member, _)| Element::Bytes(member));
                 if !are_different(members, settings.hasher) {
-                    return Err(Fault::Twice);
+                    return Err(CollectionError::Duplicate);
                 }
                 elements
             }
@@ -126,8 +130,8 @@ impl Zsets {
         let mut loaded = Loaded::Empty(Kind::Zset);
         zset::new(elements, limits, settings.hasher, |new| {
             loaded = match new {
-                New::Packed(packing, bytes) => Loaded::Packed(packing, bytes.to_vec()),
-                New::Large(large) => Loaded::Large(large),
+                NewEntryValue::Packed(packing, bytes) => Loaded::Packed(packing, bytes.to_vec()),
+                NewEntryValue::Large(large) => Loaded::Large(large),
                 _ => Loaded::Empty(Kind::Zset),
             };
         });
@@ -136,15 +140,15 @@ impl Zsets {
 
     pub(super) fn held(&self) -> usize {
         match self {
-            Zsets::Small { elements, bytes } => elements.capacity() * AROUND + bytes,
-            Zsets::Packed(bytes) => bytes.capacity(),
-            Zsets::Large(zset) => zset.footprint(),
+            ZsetBuilder::Small { elements, bytes } => elements.capacity() * AROUND + bytes,
+            ZsetBuilder::Packed(bytes) => bytes.capacity(),
+            ZsetBuilder::Large(zset) => zset.footprint(),
         }
     }
 }
 
-fn put_new(zset: &mut Zset, member: &[u8], score: f64) -> Result<(), Fault> {
-    if zset.put(member, score) { Ok(()) } else { Err(Fault::Twice) }
+fn put_new(zset: &mut Zset, member: &[u8], score: f64) -> Result<(), CollectionError> {
+    if zset.put(member, score) { Ok(()) } else { Err(CollectionError::Duplicate) }
 }
 
 /// Whether an element comes ahead of another.

@@ -3,7 +3,7 @@
 use super::super::error::ErrorKind;
 use super::super::format::{encoding, length};
 use super::super::lzf;
-use super::text::{Sink, Target};
+use super::string_sink::{Sink, Target};
 use super::{Limits, Loaded};
 
 /// A length, or in its place the way a string is encoded.

@@ -7,7 +7,7 @@
 //! consumer: name, time seen, [time active], n, ID * n
 //! ```
 
-use super::super::build::Fault;
+use super::super::build::CollectionError;
 use super::super::error::ErrorKind;
 use super::super::format::code;
 use super::super::stream_node;
@@ -16,7 +16,7 @@ use crate::stream::{Group, Id, Name, Pending, Stream};
 use std::collections::BTreeMap;
 
 /// A partially decoded stream value.
-pub(super) struct Arriving {
+pub(super) struct StreamDecoder {
     code: u8,
     stream: Stream,
     record: Record,
@@ -72,9 +72,9 @@ impl Record {
     }
 }
 
-impl Arriving {
+impl StreamDecoder {
     pub(super) fn new(code: u8) -> Self {
-        Arriving {
+        StreamDecoder {
             code,
             stream: Stream::default(),
             record: Record::Nodes,
@@ -133,7 +133,7 @@ impl Arriving {
     }
 
     /// Applies a complete record.
-    fn take(&mut self) -> Result<(), Fault> {
+    fn take(&mut self) -> Result<(), CollectionError> {
         let (numbers, log, group) = (&self.numbers, &mut self.stream.log, &mut self.group.1);
         let id = |at: usize| Id { ms: numbers[at], seq: numbers[at + 1] };
         let known = |at: usize| Some(numbers[at]).filter(|number| *number != u64::MAX);
@@ -141,11 +141,12 @@ impl Arriving {
         match self.record {
             Record::Nodes => self.left[0] = announced,
             Record::Node => {
-                let base = self.texts[0][..].try_into().map_err(|_| Fault::Form)?;
-                stream_node::read(Id::from_bytes(base), &self.texts[1], log).ok_or(Fault::Form)?;
+                let base = self.texts[0][..].try_into().map_err(|_| CollectionError::Encoding)?;
+                stream_node::read(Id::from_bytes(base), &self.texts[1], log)
+                    .ok_or(CollectionError::Encoding)?;
             }
             Record::Summary if id(1) < log.last_id => {
-                return Err(Fault::Summary);
+                return Err(CollectionError::Summary);
             }
             Record::Summary => {
                 (log.last_id, log.added, self.left[0]) = (id(1), log.len() as u64, announced);
@@ -159,11 +160,13 @@ impl Arriving {
                 self.group = (self.texts[0][..].into(), Group::new(id(0), read));
                 self.left[1] = announced;
             }
-            Record::Pending if self.unowned.contains_key(&id(0)) => return Err(Fault::Twice),
+            Record::Pending if self.unowned.contains_key(&id(0)) => {
+                return Err(CollectionError::Duplicate);
+            }
             Record::Pending => drop(self.unowned.insert(id(0), (numbers[2], numbers[3]))),
             Record::Consumers => self.left[1] = announced,
             Record::Consumer if group.consumers().get(&self.texts[0][..]).is_some() => {
-                return Err(Fault::Twice);
+                return Err(CollectionError::Duplicate);
             }
             Record::Consumer => {
                 let active = known(usize::from(self.code == code::STREAM_3));
@@ -171,7 +174,8 @@ impl Arriving {
                 self.left[2] = announced;
             }
             Record::Owned => {
-                let (delivered, count) = self.unowned.remove(&id(0)).ok_or(Fault::Pending)?;
+                let (delivered, count) =
+                    self.unowned.remove(&id(0)).ok_or(CollectionError::Pending)?;
                 let consumer = Name::clone(&self.consumer);
                 group.assign(id(0), Pending { consumer, delivered, count }, None);
             }
@@ -180,7 +184,7 @@ impl Arriving {
     }
 
     /// Returns the record type that follows the current one.
-    fn following(&mut self) -> Result<Option<Record>, Fault> {
+    fn following(&mut self) -> Result<Option<Record>, CollectionError> {
         let mut another = |level: usize, record| {
             self.left[level] = self.left[level].checked_sub(1)?;
             Some(record)
@@ -197,11 +201,11 @@ impl Arriving {
                     return Ok(within);
                 }
                 if !self.unowned.is_empty() {
-                    return Err(Fault::Pending);
+                    return Err(CollectionError::Pending);
                 }
                 let (name, group) = std::mem::take(&mut self.group);
                 if self.stream.groups.insert(name, group).is_some() {
-                    return Err(Fault::Twice);
+                    return Err(CollectionError::Duplicate);
                 }
                 another(0, Record::Group)
             }
@@ -209,7 +213,7 @@ impl Arriving {
     }
 }
 
-impl std::fmt::Debug for Arriving {
+impl std::fmt::Debug for StreamDecoder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?}, at {:?}", self.stream, self.record)
     }

@@ -5,7 +5,7 @@ use crate::rdb::damage::sealed;
 use crate::support::harness::Store;
 use crate::support::rdb::settings;
 use store::digest::Digest;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::lzf::Compressor;
 use store::rdb::payload::{self, PayloadError};
 use store::rdb::{ErrorKind, Limits, Settings};
@@ -39,7 +39,7 @@ pub(super) fn bodies() -> Vec<(String, Vec<u8>)> {
             assert!(reply.starts_with(b":"), "{line}: {}", reply.escape_ascii());
             for compressor in [None, Some(&mut Compressor::new())] {
                 let hash = store.keyspace.hash(words[1]);
-                let entry = store.keyspace.get(Place::default(), hash, words[1]).expect("a key");
+                let entry = store.keyspace.get(DbSlot::default(), hash, words[1]).expect("a key");
                 let payload = payload::encode(entry.view(), compressor).to_vec();
                 bodies.push((line.clone(), payload[..payload.len() - 10].to_vec()));
             }
@@ -67,7 +67,7 @@ fn use_it(body: &[u8], settings: &Settings, keyspace: &mut Keyspace) -> Option<E
         Err(PayloadError::Format(error)) => return Some(error.kind),
         Err(PayloadError::VersionOrChecksum) => panic!("it was sealed"),
     };
-    let (place, hash) = (Place::default(), keyspace.hash(b"k"));
+    let (place, hash) = (DbSlot::default(), keyspace.hash(b"k"));
     let new = value.as_new().expect("nothing empty comes of a payload");
     keyspace.edit(place, hash, b"k").put(new, None);
     let entry = keyspace.get(place, hash, b"k").expect("just put");

@@ -3,13 +3,13 @@
 use crate::support::rdb::collections::{commands, encodings, filled};
 use crate::support::rdb::{ALL, load, read, save, settings};
 use store::digest::Digest;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::map::Map;
 use store::rdb::{
     Encoded, Encoder, Item, LoadOptions, Loaded, Loader, PIECE, Reader, Settings, payload,
 };
 use store::thresholds::Thresholds;
-use store::value::{Large, New, View};
+use store::value::{Large, NewEntryValue, View};
 
 #[test]
 fn what_is_saved_comes_back_in_the_same_form_however_it_is_cut() {
@@ -102,13 +102,13 @@ fn a_large_hash_is_encoded_in_pieces_while_it_changes() {
     }
     let before = map.clone();
     let hash = keyspace.hash(b"h");
-    let place = Place::default();
-    keyspace.edit(place, hash, b"h").put(New::Large(Large::Hash(map)), None);
+    let place = DbSlot::default();
+    keyspace.edit(place, hash, b"h").put(NewEntryValue::Large(Large::Hash(map)), None);
     let small = keyspace.hash(b"s");
-    keyspace.edit(place, small, b"s").put(New::raw(b"small"), None);
+    keyspace.edit(place, small, b"s").put(NewEntryValue::raw(b"small"), None);
     keyspace.start_snapshot();
     keyspace.walk_snapshot(u32::MAX).expect("all of it");
-    let portion = keyspace.snapshot().next_portion().expect("a portion");
+    let portion = keyspace.snapshot().next_batch().expect("a portion");
     let mut encoder = Encoder::new(ALL);
     let mut file = vec![];
     let mut pieces = 0;

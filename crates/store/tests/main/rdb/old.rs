@@ -2,12 +2,12 @@
 
 use crate::rdb::damage::{file, sealed};
 use crate::support::rdb::settings;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::pack::{Element, Pack, PackMut, write_listpack};
 use store::rdb::payload::{self, PayloadError};
-use store::rdb::{ErrorKind, Fault, Loaded};
-use store::value::{New, View};
-use store::zset::Sorted;
+use store::rdb::{CollectionError, ErrorKind, Loaded};
+use store::value::{NewEntryValue, View};
+use store::zset::ZsetRef;
 
 /// Texts behind their lengths, which are short.
 fn texts(texts: &[&str]) -> Vec<u8> {
@@ -59,17 +59,17 @@ fn listpack(texts: &[&str]) -> Vec<u8> {
 fn told(value: &Loaded) -> String {
     let mut keyspace = Keyspace::new(1, false, [4; 16]);
     let hash = keyspace.hash(b"k");
-    let new = value.as_new().unwrap_or(New::raw(b"empty"));
-    keyspace.edit(Place::default(), hash, b"k").put(new, None);
-    let entry = keyspace.get(Place::default(), hash, b"k").expect("just put");
+    let new = value.as_new().unwrap_or(NewEntryValue::raw(b"empty"));
+    keyspace.edit(DbSlot::default(), hash, b"k").put(new, None);
+    let entry = keyspace.get(DbSlot::default(), hash, b"k").expect("just put");
     let mut words = vec![];
     match entry.view() {
         View::Packed(store::value::Packing::Integers, bytes) => {
             words.extend(store::intset::Intset::new(bytes).iter().map(|n| n.to_string()));
         }
         View::Packed(_, bytes) => words.extend(Pack::new(bytes).iter().map(shown)),
-        view => match Sorted::of(view) {
-            Some(Sorted::Large(zset)) => zset.range(0..zset.len(), false, |member, score| {
+        view => match ZsetRef::of(view) {
+            Some(ZsetRef::Large(zset)) => zset.range(0..zset.len(), false, |member, score| {
                 words.push(shown(Element::Bytes(member)));
                 words.push(score.to_string());
             }),
@@ -167,24 +167,24 @@ fn many_elements_of_an_old_encoding_become_a_large_value() {
 
 #[test]
 fn what_is_wrong_with_a_collection_is_said() {
-    let cases: [(u8, Vec<u8>, Fault); 17] = [
-        (2, [vec![2], texts(&["a", "a"])].concat(), Fault::Twice),
-        (2, [vec![2], texts(&["1", "1"])].concat(), Fault::Twice),
-        (3, [vec![2], texts(&["a", "1", "a", "2"])].concat(), Fault::Twice),
-        (3, vec![1, 1, b'a', 253], Fault::Score),
-        (3, [vec![1], texts(&["a", "x"])].concat(), Fault::Score),
-        (3, [vec![1], texts(&["a", ""])].concat(), Fault::Score),
-        (4, [vec![2], texts(&["a", "1", "a", "2"])].concat(), Fault::Twice),
-        (5, [&[1, 1, b'a'][..], &f64::NAN.to_le_bytes()].concat(), Fault::Score),
-        (9, string(&zipmap(&["a", "1", "a", "2"])), Fault::Twice),
-        (11, string(&[2, 0, 0, 0, 2, 0, 0, 0, 1, 0, 1, 0]), Fault::Form),
-        (12, string(&ziplist(&["a", "nan"])), Fault::Score),
-        (13, string(&ziplist(&["a", "1", "b"])), Fault::Odd),
-        (16, string(&listpack(&["a", "1", "a", "2"])), Fault::Twice),
-        (17, string(&listpack(&["a", "1", "a", "2"])), Fault::Twice),
-        (18, vec![1, 1, 0], Fault::Form),
-        (18, [vec![1, 3], string(&listpack(&["a"]))].concat(), Fault::Node),
-        (20, string(&listpack(&["a", "b", "a"])), Fault::Twice),
+    let cases: [(u8, Vec<u8>, CollectionError); 17] = [
+        (2, [vec![2], texts(&["a", "a"])].concat(), CollectionError::Duplicate),
+        (2, [vec![2], texts(&["1", "1"])].concat(), CollectionError::Duplicate),
+        (3, [vec![2], texts(&["a", "1", "a", "2"])].concat(), CollectionError::Duplicate),
+        (3, vec![1, 1, b'a', 253], CollectionError::Score),
+        (3, [vec![1], texts(&["a", "x"])].concat(), CollectionError::Score),
+        (3, [vec![1], texts(&["a", ""])].concat(), CollectionError::Score),
+        (4, [vec![2], texts(&["a", "1", "a", "2"])].concat(), CollectionError::Duplicate),
+        (5, [&[1, 1, b'a'][..], &f64::NAN.to_le_bytes()].concat(), CollectionError::Score),
+        (9, string(&zipmap(&["a", "1", "a", "2"])), CollectionError::Duplicate),
+        (11, string(&[2, 0, 0, 0, 2, 0, 0, 0, 1, 0, 1, 0]), CollectionError::Encoding),
+        (12, string(&ziplist(&["a", "nan"])), CollectionError::Score),
+        (13, string(&ziplist(&["a", "1", "b"])), CollectionError::Odd),
+        (16, string(&listpack(&["a", "1", "a", "2"])), CollectionError::Duplicate),
+        (17, string(&listpack(&["a", "1", "a", "2"])), CollectionError::Duplicate),
+        (18, vec![1, 1, 0], CollectionError::Encoding),
+        (18, [vec![1, 3], string(&listpack(&["a"]))].concat(), CollectionError::Node),
+        (20, string(&listpack(&["a", "b", "a"])), CollectionError::Duplicate),
     ];
     for (number, body, want) in cases {
         let error = fault(number, &body);
@@ -197,7 +197,10 @@ fn what_is_wrong_with_a_collection_is_said() {
     let many: Vec<String> = (0..700).map(|n| format!("m{}", n % 699)).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     let body = [&[0x42, 0xBC][..], &texts(&many)].concat();
-    assert!(matches!(fault(2, &body), ErrorKind::BadCollection { fault: Fault::Twice, .. }));
+    assert!(matches!(
+        fault(2, &body),
+        ErrorKind::BadCollection { fault: CollectionError::Duplicate, .. }
+    ));
     let file = file(10, &[&[4, 1, b'k'][..], &[2], &texts(&["a", "1", "a", "2"])].concat());
     let error = crate::support::rdb::items(&file, &[1]).expect_err("it is damaged");
     assert_eq!(error.to_string(), "cannot load hash at key \"k\": duplicate element (at byte 21)");

@@ -1,7 +1,7 @@
 //! Types that no keyspace holds: passed over by a check, refused by a load.
 
 use crate::support::rdb::settings;
-use store::rdb::{Doing, ErrorKind, Item, Reader};
+use store::rdb::{ErrorKind, Item, ReadPhase, Reader};
 
 /// A module's value with every kind of field, between what a module keeps beside the keys and a
 /// string.
@@ -25,7 +25,7 @@ fn read(mut reader: Reader, file: &[u8], cut: usize) -> (String, Reader) {
             match reader.next(&mut piece) {
                 Ok(None) => break,
                 Ok(Some(Item::ModuleAux { module })) => found += &format!("beside {module}, "),
-                Ok(Some(Item::Passed { expires })) => found += &format!("passed {expires:?}, "),
+                Ok(Some(Item::Skipped { expires })) => found += &format!("passed {expires:?}, "),
                 Ok(Some(Item::Key(key))) => found += &format!("key {:?}, ", key.expires),
                 Ok(Some(Item::End { .. })) => found += "end",
                 Ok(Some(_)) => {}
@@ -56,20 +56,20 @@ fn a_reader_knows_what_it_was_about() {
     let file = file();
     let key = file.windows(3).position(|part| part == [7, 1, b'm']).expect("it is there");
     for (length, doing, code, name, offset) in [
-        (8, Doing::Start, None, None, 0),
-        (9, Doing::Type, None, None, 9),
-        (14, Doing::ModuleAux, None, None, 11),
-        (key - 3, Doing::Expiry, None, None, key - 8),
-        (key, Doing::Type, None, None, key),
-        (key + 2, Doing::Key, Some(7), None, key + 2),
-        (key + 3, Doing::Value, Some(7), Some(&b"m"[..]), key + 3),
-        (file.len() - 1, Doing::Checksum, None, None, file.len() - 8),
+        (8, ReadPhase::Start, None, None, 0),
+        (9, ReadPhase::Type, None, None, 9),
+        (14, ReadPhase::ModuleAux, None, None, 11),
+        (key - 3, ReadPhase::Expiry, None, None, key - 8),
+        (key, ReadPhase::Type, None, None, key),
+        (key + 2, ReadPhase::Key, Some(7), None, key + 2),
+        (key + 3, ReadPhase::Value, Some(7), Some(&b"m"[..]), key + 3),
+        (file.len() - 1, ReadPhase::Checksum, None, None, file.len() - 8),
     ] {
         for cut in [1, file.len()] {
             let (_, reader) = read(Reader::checking(settings()), &file[..length], cut);
             assert_eq!(reader.finish().unwrap_err().kind, ErrorKind::Truncated);
-            let stopped = reader.stopped();
-            assert_eq!((stopped.doing, stopped.code, stopped.key), (doing, code, name), "{length}");
+            let stopped = reader.location();
+            assert_eq!((stopped.phase, stopped.code, stopped.key), (doing, code, name), "{length}");
             assert_eq!(stopped.offset, offset as u64, "{length}");
         }
     }

@@ -5,7 +5,7 @@ use crate::support::harness::Store;
 use crate::support::rdb::{ALL, read, save};
 use crate::support::streams::{dump, used, value};
 use store::pack::{Element, Listpack};
-use store::rdb::{ErrorKind, Fault, LoadOptions, Loader};
+use store::rdb::{CollectionError, ErrorKind, LoadOptions, Loader};
 use store::stream::Id;
 use testkit::client::show;
 
@@ -101,7 +101,7 @@ fn a_wrong_length_is_recomputed() {
 
 #[test]
 fn a_malformed_stream_is_refused() {
-    let node = |node| (Said { node, ..SOUND }, Fault::Form);
+    let node = |node| (Said { node, ..SOUND }, CollectionError::Encoding);
     for (case, (said, fault)) in (0..).zip([
         node(""),
         node("2 0 1 f 0  2 1 0 v 4"),
@@ -111,12 +111,12 @@ fn a_malformed_stream_is_refused() {
         node("2 0 1 f 0  2 1 0 v 4  2 2 0 v 4  more"),
         node("2 0 1 f 0  2 1 0 v 4  0 2 0 4611686018427387904 f v 6"),
         node("2 0 -1 f 0"),
-        (Said { last: 6, ..SOUND }, Fault::Summary),
-        (Said { groups: 2, ..SOUND }, Fault::Twice),
-        (Said { pending: &[6, 6], ..SOUND }, Fault::Twice),
-        (Said { consumers: &[(b'c', &[6]), (b'c', &[])], ..SOUND }, Fault::Twice),
-        (Said { consumers: &[(b'c', &[6]), (b'd', &[6])], ..SOUND }, Fault::Pending),
-        (Said { pending: &[6, 7], ..SOUND }, Fault::Pending),
+        (Said { last: 6, ..SOUND }, CollectionError::Summary),
+        (Said { groups: 2, ..SOUND }, CollectionError::Duplicate),
+        (Said { pending: &[6, 6], ..SOUND }, CollectionError::Duplicate),
+        (Said { consumers: &[(b'c', &[6]), (b'c', &[])], ..SOUND }, CollectionError::Duplicate),
+        (Said { consumers: &[(b'c', &[6]), (b'd', &[6])], ..SOUND }, CollectionError::Pending),
+        (Said { pending: &[6, 7], ..SOUND }, CollectionError::Pending),
     ]) {
         let (type_name, key) = ("stream (of Redis 7.0)", b"s".to_vec());
         let refusal = ErrorKind::BadCollection { type_name, fault, key };

@@ -1,9 +1,9 @@
 //! Random commands on the stream `s`, about IDs near those that it has.
 
-use machine::Chance;
+use machine::Rng;
 
 pub(crate) struct Lines {
-    pub(crate) chance: Chance,
+    pub(crate) chance: Rng,
     /// Of the newest entry, or 0 before the first command.
     pub(crate) ms: u64,
     /// Whether replies may depend on the time.
@@ -14,7 +14,7 @@ impl Lines {
     pub(crate) fn new(seed: u64) -> Self {
         // Long runs name other seeds for all property tests.
         let run = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|run| run.parse::<u64>().ok());
-        Lines { chance: Chance::new(seed ^ run.unwrap_or(1) << 16), ms: 0, timed: true }
+        Lines { chance: Rng::new(seed ^ run.unwrap_or(1) << 16), ms: 0, timed: true }
     }
 
     pub(crate) fn without_time(seed: u64) -> Self {

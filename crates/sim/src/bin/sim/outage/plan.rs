@@ -64,7 +64,7 @@ impl Plan {
     /// Whether replies wait for the disk, also during a save.
     pub(crate) fn is_strict(&self) -> bool {
         let aof = &self.shape.settings.aof;
-        aof.fsync == "always" && !aof.rests_on_rewrite
+        aof.fsync == "always" && !aof.no_fsync_on_rewrite
     }
 }
 
@@ -77,11 +77,11 @@ fn deployment(chance: &mut Chance) -> Shape {
     let aof = Aof {
         on: true,
         fsync: pick(chance, &["always", "always", "everysec", "no"]).into(),
-        rests_on_rewrite: chance.one_in(6),
+        no_fsync_on_rewrite: chance.one_in(6),
         timestamps: chance.one_in(4),
         // So small that it is rewritten all the time, or when it is asked for.
         growth: pick(chance, &[0, 20, 100]),
-        least_size: pick(chance, &[1, 4 << 10, 64 << 10]),
+        min_size: pick(chance, &[1, 4 << 10, 64 << 10]),
         preamble: !chance.one_in(4),
         ..Aof::default()
     };
@@ -144,9 +144,9 @@ impl fmt::Display for Plan {
             shape.primaries,
             shape.replicas,
             aof.fsync,
-            if aof.rests_on_rewrite { " but during saves" } else { "" },
+            if aof.no_fsync_on_rewrite { " but during saves" } else { "" },
             aof.growth,
-            aof.least_size,
+            aof.min_size,
             shape.settings.save,
             shape.clients
         )?;

@@ -5,7 +5,7 @@ use crate::server::{PORT, ip};
 use machine::{Address, ListenOn, Machine};
 use node::config::{self, Config};
 use node::{Node, Stages};
-use sentinel::{Place, Sentinel, Settings, Setup, Words};
+use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The port of every Sentinel.
@@ -65,12 +65,12 @@ pub(super) fn sentinel(text: &[u8], seed: u64) -> Box<dyn Machine> {
     let lines: Vec<Words> = lines.into_iter().map(|line| line.words).collect();
     let settings = Settings::read(&lines, &|_| true);
     let settings = settings.unwrap_or_else(|(line, why)| panic!("line {line}: {why}"));
-    Box::new(Sentinel::new(Setup { settings, place: place(&config, seed), seed }))
+    Box::new(Sentinel::new(Setup { settings, server: place(&config, seed), seed }))
 }
 
-fn place(config: &Config, seed: u64) -> Place {
+fn place(config: &Config, seed: u64) -> ServerConfig {
     let everywhere: IpAddr = Ipv4Addr::UNSPECIFIED.into();
-    Place {
+    ServerConfig {
         listen: vec![(ListenOn::Tcp(SocketAddr::new(everywhere, config.port)), true)],
         backlog: config.process.tcp_backlog,
         port: config.port,

@@ -1,0 +1,68 @@
+//! Atomic file replacement: an interrupted backup keeps the previous one and leaves no partial
+//! file.
+
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat};
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+/// A file that replaces its destination only when it is complete.
+pub(super) struct AtomicFile {
+    file: File,
+    /// The destination; `None` if the file is written in place.
+    path: Option<PathBuf>,
+}
+
+impl AtomicFile {
+    /// Starts a file, keeping the owner and permissions of an existing one. Writes in place if
+    /// `path` is a special file, such as a pipe, or its directory is not writable.
+    pub(super) fn create(path: &Path) -> io::Result<Self> {
+        let path = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
+        let before = fs::metadata(&path).ok();
+        if before.as_ref().is_none_or(fs::Metadata::is_file)
+            && let Ok(file) = nameless(&path)
+        {
+            if let Some(before) = before {
+                // Only root can change the owner.
+                let _ = fchown(&file, Some(before.uid()), Some(before.gid()));
+                file.set_permissions(Permissions::from_mode(before.mode() & 0o777))?;
+            }
+            return Ok(AtomicFile { file, path: Some(path) });
+        }
+        let file = OpenOptions::new().write(true).create(true).truncate(true).open(&path)?;
+        Ok(AtomicFile { file, path: None })
+    }
+
+    /// Moves the complete file to its destination.
+    pub(super) fn commit(self) -> io::Result<()> {
+        let Some(path) = self.path else { return Ok(()) };
+        self.file.sync_all()?;
+        let mut beside = path.clone().into_os_string();
+        beside.push(format!(".{}.part", std::process::id()));
+        let own = format!("/proc/self/fd/{}", self.file.as_raw_fd());
+        linkat(CWD, own, CWD, &beside, AtFlags::SYMLINK_FOLLOW)?;
+        fs::rename(&beside, &path).inspect_err(|_| {
+            let _ = fs::remove_file(&beside);
+        })
+    }
+}
+
+/// Creates an unnamed file in the directory of `path`; it disappears if the process exits.
+fn nameless(path: &Path) -> io::Result<File> {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+    let mode = Mode::from_raw_mode(0o644);
+    Ok(File::from(openat(CWD, folder.unwrap_or(Path::new(".")), flags, mode)?))
+}
+
+impl Write for AtomicFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}

@@ -1,0 +1,164 @@
+//! Connects to a server, resolving its host name first if needed.
+
+use alloc::string::String;
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use machine::{Action, NetError, Out, Token};
+
+/// The address of a server.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Target {
+    /// Host name or address; or the path of a Unix socket, which begins with a slash.
+    pub host: String,
+    /// Port.
+    pub port: u16,
+}
+
+/// One attempt to connect to a server.
+///
+/// All its events carry its token. `Resolved` goes to [`ConnectAttempt::resolved`]; `Connected` and
+/// `ConnectFailed` end the attempt, as dropping it does. The caller must close a connection that is
+/// established after that.
+#[derive(Debug)]
+pub struct ConnectAttempt {
+    token: Token,
+    port: u16,
+    source: Option<IpAddr>,
+    resolving: bool,
+}
+
+impl ConnectAttempt {
+    /// Starts an attempt. `token` must be unused; `source` is an optional local address to bind.
+    pub fn begin(target: &Target, source: Option<IpAddr>, token: Token, out: &mut Out) -> Self {
+        let mut reach = ConnectAttempt { token, port: target.port, source, resolving: false };
+        if target.host.starts_with('/') {
+            out.act(Action::ConnectLocal { token, path: target.host.clone() });
+        } else if let Some(ip) = address(&target.host) {
+            reach.connect(ip, out);
+        } else {
+            reach.resolving = true;
+            out.act(Action::Resolve { token, host: target.host.clone() });
+        }
+        reach
+    }
+
+    /// Starts an attempt with addresses that the caller has resolved.
+    ///
+    /// # Errors
+    /// `addresses` is empty.
+    pub fn to_addresses(
+        (addresses, port): (&[IpAddr], u16),
+        source: Option<IpAddr>,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<Self, NetError> {
+        let mut reach = ConnectAttempt { token, port, source, resolving: true };
+        reach.resolved(addresses, out).map(|()| reach)
+    }
+
+    /// Returns the token that identifies its events.
+    pub fn token(&self) -> Token {
+        self.token
+    }
+
+    /// Whether the host's name is still being looked up.
+    pub fn is_resolving(&self) -> bool {
+        self.resolving
+    }
+
+    /// Handles the DNS result by connecting to the first address that accepts. Fails if there is
+    /// none.
+    pub fn resolved(&mut self, addresses: &[IpAddr], out: &mut Out) -> Result<(), NetError> {
+        match addresses {
+            [] => return Err(NetError::NotFound),
+            [ip] => self.connect(*ip, out),
+            _ => {
+                self.resolving = false;
+                let to = addresses.iter().map(|ip| SocketAddr::new(*ip, self.port)).collect();
+                out.act(Action::ConnectAny { token: self.token, to, from: self.source });
+            }
+        }
+        Ok(())
+    }
+
+    fn connect(&mut self, ip: IpAddr, out: &mut Out) {
+        self.resolving = false;
+        let to = SocketAddr::new(ip, self.port);
+        out.act(Action::Connect { token: self.token, to, from: self.source });
+    }
+}
+
+/// Parses `host` as an IP address; `None` means a host name. An IPv6 address may be in brackets,
+/// which no name contains.
+fn address(host: &str) -> Option<IpAddr> {
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    match bare {
+        Some(bare) => bare.parse().ok().map(|ip: Ipv6Addr| ip.into()),
+        None => host.parse().ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::vec::Vec;
+    use core::net::Ipv4Addr;
+    use machine::Stopwatch;
+
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const TOKEN: Token = Token(5);
+
+    fn begin(host: &str, out: &mut Out) -> ConnectAttempt {
+        ConnectAttempt::begin(&Target { host: host.into(), port: 6379 }, Some(HERE), TOKEN, out)
+    }
+
+    /// The one thing that was asked for.
+    fn asked(out: &mut Out) -> Action {
+        let mut actions = Vec::new();
+        out.take_actions(&mut actions);
+        assert_eq!(actions.len(), 1);
+        actions.remove(0)
+    }
+
+    fn connects(action: &Action, address: &str) -> bool {
+        let address = address.parse().expect("an address");
+        matches!(action, Action::Connect { token: TOKEN, to, from: Some(HERE) } if *to == address)
+    }
+
+    #[test]
+    fn an_address_is_connected_to_at_once() {
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        for (host, address) in [
+            ("10.0.0.1", "10.0.0.1:6379"),
+            ("fe80::1", "[fe80::1]:6379"),
+            ("[fe80::1]", "[fe80::1]:6379"),
+        ] {
+            assert!(!begin(host, &mut out).is_resolving());
+            assert!(connects(&asked(&mut out), address));
+        }
+    }
+
+    #[test]
+    fn a_name_is_looked_up_before() {
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        let mut reach = begin("db.example", &mut out);
+        assert!(reach.is_resolving());
+        let looked_up = asked(&mut out);
+        assert!(
+            matches!(looked_up, Action::Resolve { token: TOKEN, host } if host == "db.example")
+        );
+        let addresses = [IpAddr::from([10, 0, 0, 1]), HERE];
+        assert_eq!(reach.resolved(&addresses, &mut out), Ok(()));
+        assert!(!reach.is_resolving());
+        let all = addresses.map(|ip| SocketAddr::new(ip, 6379));
+        assert!(matches!(asked(&mut out), Action::ConnectAny { to, .. } if to == all));
+    }
+
+    #[test]
+    fn a_name_without_an_address_is_a_failure() {
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        let mut reach = begin("db.example", &mut out);
+        asked(&mut out);
+        assert_eq!(reach.resolved(&[], &mut out), Err(NetError::NotFound));
+        assert!(!out.has_actions());
+    }
+}

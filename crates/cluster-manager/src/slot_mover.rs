@@ -1,0 +1,90 @@
+//! Migrates slots to one primary, in batches unless they have many keys.
+
+use super::console::Console;
+use super::executor::{Executor, Progress};
+use crate::error::Result;
+use admin::reshard::Move;
+use admin::{KeyConflict, MAX_BATCH_SLOTS, Node, Slots, Step, merge_plans, move_slot};
+use std::collections::BTreeMap;
+use std::slice;
+
+/// The maximum number of keys in a batch of slots. Requests for an open slot may be redirected, so
+/// it should not stay open for long.
+const MAX_BATCH_KEYS: u64 = 1000;
+
+/// The target of a slot migration, and its progress callbacks.
+pub(super) struct Mover<'m> {
+    pub(super) to: &'m Node,
+    /// All nodes of the cluster.
+    pub(super) nodes: &'m [Node],
+    /// Called before a slot's keys are migrated.
+    pub(super) begin: &'m dyn Fn(&Console, &Move<'_>),
+    /// Called after they are migrated.
+    pub(super) end: &'m dyn Fn(&Console),
+}
+
+impl Mover<'_> {
+    /// Migrates the slots, stopping at the first failure.
+    pub(super) fn run(
+        &self,
+        carrier: &mut Executor<'_>,
+        progress: &mut Progress,
+        moves: &[Move<'_>],
+    ) -> Result<()> {
+        let counts = counts(carrier, moves)?;
+        let mut rest = moves;
+        while !rest.is_empty() {
+            progress.check_interrupted()?;
+            let (some, later) = rest.split_at(batch_size(rest, &counts));
+            rest = later;
+            self.move_batch(carrier, some).map_err(|error| {
+                let slots: Slots = some.iter().map(|(slot, _)| *slot).collect();
+                progress.stopped(error, &slots)
+            })?;
+            some.iter().for_each(|_| progress.step(carrier.talk, carrier.keys));
+        }
+        Ok(())
+    }
+
+    fn move_batch(&self, carrier: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<()> {
+        let plan = |(slot, from): &Move<'_>| {
+            move_slot(*slot, from, self.to, KeyConflict::Compare, self.nodes.iter())
+        };
+        let steps = merge_plans(&moves.iter().map(plan).collect::<Vec<_>>());
+        let opened = steps.iter().take_while(|step| !matches!(step, Step::MoveKeys { .. })).count();
+        let (open, rest) = steps.split_at(opened);
+        let (keys, close) = rest.split_at(moves.len());
+        carrier.run(open)?;
+        // From here on no new keys are created on the source.
+        let counts = counts(carrier, moves)?;
+        for (one, step) in moves.iter().zip(keys) {
+            (self.begin)(carrier.talk, one);
+            if counts[&one.0] > 0 {
+                carrier.run(slice::from_ref(step)).inspect_err(|_| carrier.talk.part("\n"))?;
+            }
+            (self.end)(carrier.talk);
+        }
+        carrier.run(close)
+    }
+}
+
+/// The size of the next batch: leading moves with one source and few keys in total.
+fn batch_size(moves: &[Move<'_>], counts: &BTreeMap<u16, u64>) -> usize {
+    let mut keys = 0;
+    let few = moves.iter().take(MAX_BATCH_SLOTS).take_while(|(slot, from)| {
+        keys += counts[slot];
+        from.id == moves[0].1.id && keys <= MAX_BATCH_KEYS
+    });
+    few.count().max(1)
+}
+
+/// How many keys each of the slots has now.
+fn counts(carrier: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<BTreeMap<u16, u64>> {
+    let mut counts = BTreeMap::new();
+    for some in moves.chunk_by(|one, next| one.1.id == next.1.id) {
+        let slots: Vec<u16> = some.iter().map(|(slot, _)| *slot).collect();
+        let found = carrier.session.counts(&some[0].1.address(), &slots)?;
+        counts.extend(slots.into_iter().zip(found));
+    }
+    Ok(counts)
+}

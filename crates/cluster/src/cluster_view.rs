@@ -1,0 +1,137 @@
+//! Builds the [`Topology`] and publishes it to the data plane.
+
+use crate::NodeId;
+use crate::cluster::Cluster;
+use crate::members::{Member, MemberKey, NodeAddress};
+use crate::message::ToNode;
+use crate::topology::{Endpoint, NodeView, Progress, Topology, UNASSIGNED};
+use crate::version::Version;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use machine::{Now, Out, UnixMicros};
+use wire::bus::flag;
+use wire::slot::SLOTS;
+
+/// Which topology was sent to the data plane, and which one it has applied.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterView {
+    generation: u64,
+    pub(crate) applied: u64,
+    /// The configuration version of the last topology.
+    as_of: Version,
+    /// The version of its open slots.
+    moves: u64,
+    /// Forces a new topology even if those versions are unchanged.
+    pub(crate) dirty: bool,
+    /// The cached owner table, with the versions of slots and members that it was built from.
+    owners: Option<([u64; 2], Arc<[u16]>)>,
+    /// The primary that the data plane was last told to replicate from.
+    pub(crate) followed: Option<(NodeId, NodeAddress)>,
+}
+
+impl ClusterView {
+    /// The generation last sent to the data plane.
+    pub(crate) fn sent(&self) -> u64 {
+        self.generation
+    }
+}
+
+impl Cluster {
+    /// Whether a new topology has to be published.
+    pub(crate) fn view_is_stale(&self) -> bool {
+        let ClusterView { dirty, as_of, moves, .. } = self.cluster_view;
+        dirty || as_of != self.version() || moves != self.slots.open.version()
+    }
+
+    /// The generation that will show the present state.
+    pub(crate) fn next_generation(&self) -> u64 {
+        self.cluster_view.generation + u64::from(self.view_is_stale())
+    }
+
+    /// Builds the current topology and sends it to the data plane.
+    pub(crate) fn publish_topology(&mut self, _now: Now, out: &mut Out) {
+        self.cluster_view.dirty = false;
+        self.cluster_view.as_of = self.version();
+        self.cluster_view.moves = self.slots.open.version();
+        self.cluster_view.generation += 1;
+        self.links.traffic.connections = self.links.iter().count() as u64;
+        let topology = Arc::new(self.topology());
+        self.tell(ToNode::Topology(topology), out);
+    }
+
+    /// The members in topology order: this node, then the others by ID.
+    fn order(&self) -> Vec<(MemberKey, &Member)> {
+        let mut order: Vec<(MemberKey, &Member)> = self.members.others().collect();
+        order.sort_by_key(|(_, member)| member.id());
+        order.insert(0, (self.members.my_key(), self.members.me()));
+        order
+    }
+
+    /// The owner table. It is cached, because a topology is built ten times a second.
+    fn owners(&mut self) -> Arc<[u16]> {
+        let changes = [self.slots.version(), self.members.membership_version()];
+        if let Some((shown, owners)) = &self.cluster_view.owners
+            && *shown == changes
+        {
+            return Arc::clone(owners);
+        }
+        let mut owners = [UNASSIGNED; SLOTS];
+        for ((key, _), place) in self.order().into_iter().zip(0..) {
+            for (first, last) in self.slots.runs_of(key) {
+                owners[usize::from(first)..=usize::from(last)].fill(place);
+            }
+        }
+        let owners: Arc<[u16]> = Arc::from(owners.as_slice());
+        self.cluster_view.owners = Some((changes, Arc::clone(&owners)));
+        owners
+    }
+
+    fn topology(&mut self) -> Topology {
+        let owners = self.owners();
+        let order = self.order();
+        Topology {
+            generation: self.cluster_view.generation,
+            current_epoch: self.config_store.epochs.current,
+            nodes: order.into_iter().map(|(_, member)| self.view(member)).collect(),
+            owners,
+            moving: self.slots.open.view(&self.members),
+            ok: self.health.ok,
+            recovering: self.is_recovering(),
+            size: self.health.size,
+            last_vote_epoch: self.config_store.epochs.last_vote,
+            traffic: self.links.traffic,
+        }
+    }
+
+    fn view(&self, member: &Member) -> NodeView {
+        let loading = self.data.loading && member.is_replica();
+        let mine = Progress { offset: self.data.offset, loading };
+        let primary = member.primary().and_then(|id| self.members.by_id(id));
+        NodeView {
+            id: member.id(),
+            at: Endpoint {
+                ip: member.address().ip.clone(),
+                hostname: member.label().hostname.clone(),
+                port: member.address().port,
+                bus_port: member.address().bus_port,
+            },
+            myself: member.is(flag::MYSELF),
+            primary: member.primary(),
+            pfail: member.is(flag::PFAIL),
+            fail: member.is(flag::FAIL),
+            handshake: member.is(flag::HANDSHAKE),
+            no_address: member.is(flag::NO_ADDRESS),
+            no_failover: member.is(flag::NO_FAILOVER),
+            linked: member.is(flag::MYSELF) || member.conn().is_some(),
+            ping_sent: match member.times.ping_sent {
+                Some(_) => member.times.ping_wall,
+                None => UnixMicros(0),
+            },
+            pong_received: member.times.pong_wall,
+            config_epoch: primary.map_or(member.config_epoch(), |primary| primary.config_epoch()),
+            data: if member.is(flag::MYSELF) { mine } else { member.data },
+            // Without an announced shard ID, use the primary's node ID.
+            shard: member.label().shard.unwrap_or(member.primary().unwrap_or(member.id())),
+        }
+    }
+}

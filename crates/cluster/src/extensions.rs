@@ -1,0 +1,99 @@
+//! The extensions of PING, PONG and MEET: hostname, human-readable name, shard ID and forgotten
+//! nodes.
+//!
+//! Redis 7.0 knows only the hostname and logs every other extension in every packet, so the others
+//! are sent only to nodes that have shown support for them.
+
+use crate::NodeId;
+use crate::cluster::Cluster;
+use crate::members::{Member, MemberKey, NodeLabels};
+use alloc::vec::Vec;
+use machine::{Now, Out, Span};
+use wire::bus::{Extension, Header, packet_flag};
+
+impl Cluster {
+    /// Builds the extensions of a packet to `to`, which is `None` for an unknown receiver.
+    pub(crate) fn extensions(&self, now: Now, to: Option<MemberKey>) -> Vec<Extension> {
+        let label = self.members.me().label();
+        let mut all = Vec::new();
+        if !label.hostname.is_empty() {
+            all.push(Extension::Hostname(label.hostname.clone()));
+        }
+        let understands = |member: &Member| member.label().extends || member.boot.is_some();
+        if !to.and_then(|key| self.members.get(key)).is_some_and(understands) {
+            return all;
+        }
+        if !label.human_name.is_empty() {
+            all.push(Extension::HumanName(label.human_name.clone()));
+        }
+        let left = |until: &machine::Instant| until.since(now.mono).0.div_ceil(Span::secs(1).0);
+        let forgotten = self.clock.forgotten.iter().filter(|(_, until)| **until > now.mono);
+        all.extend(
+            forgotten.map(|(id, until)| Extension::Forgotten { name: id.0, seconds: left(until) }),
+        );
+        all.extend(label.shard.map(|shard| Extension::Shard(shard.0)));
+        all
+    }
+
+    /// Processes the extensions of a known sender.
+    pub(crate) fn process_extensions(
+        &mut self,
+        now: Now,
+        from: MemberKey,
+        header: &Header,
+        extensions: &[Extension],
+        out: &mut Out,
+    ) {
+        if header.packet_flags[0] & packet_flag::EXTENSIONS == 0 {
+            return;
+        }
+        let Some(member) = self.members.get_mut(from) else { return };
+        let old = |extension: &Extension| matches!(extension, Extension::Hostname(_));
+        let extends = extensions.is_empty() || !extensions.iter().all(old);
+        let mut label = NodeLabels {
+            shard: member.label().shard,
+            extends: member.label().extends || extends,
+            ..NodeLabels::default()
+        };
+        let mut forgotten = Vec::new();
+        for extension in extensions {
+            match extension {
+                Extension::Hostname(name) => label.hostname.clone_from(name),
+                Extension::HumanName(name) => label.human_name.clone_from(name),
+                Extension::Shard(shard) => label.shard = Some(NodeId(*shard)),
+                Extension::Forgotten { name, seconds } => {
+                    forgotten.push((NodeId(*name), *seconds));
+                }
+                Extension::Other(..) => {}
+            }
+        }
+        if *member.label() != label {
+            member.set_label(label);
+        }
+        self.adopt_shard_id();
+        for (id, seconds) in forgotten {
+            self.forget_from_gossip(now, id, seconds, out);
+        }
+    }
+
+    /// Makes this replica adopt its primary's shard ID.
+    pub(crate) fn adopt_shard_id(&mut self) {
+        let Some((_, primary)) = self.members.my_primary() else { return };
+        let shard = primary.label().shard;
+        if self.members.me().label().shard != shard {
+            self.members.me_mut().set_shard(shard);
+        }
+    }
+
+    fn forget_from_gossip(&mut self, now: Now, id: NodeId, seconds: u64, out: &mut Out) {
+        let Some(key) = self.members.key(id) else { return };
+        let ours = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
+        if key == self.members.my_key() || ours {
+            return;
+        }
+        // Cap the time at that of CLUSTER FORGET.
+        let span = Span::secs(seconds.min(crate::command::FORGET_SECONDS));
+        self.clock.forgotten.insert(id, now.mono + span);
+        self.drop_member(key, out);
+    }
+}

@@ -1,0 +1,93 @@
+//! Deferred replies, and disconnection of clients by the server.
+
+use crate::session::{Awaited, Replies, Sessions};
+use machine::{Action, ConnId, Out, OutputBarrier};
+
+impl Sessions {
+    /// Sends a deferred reply, if the client is still connected and wants replies, and ends its
+    /// wait.
+    pub fn reply_deferred(&mut self, conn: ConnId, awaited: Awaited, reply: &[u8], out: &mut Out) {
+        if self.wants_reply(conn) {
+            // The reply may reflect writes that are not durable yet.
+            let written = self.get(conn).map(|session| session.written).unwrap_or_default();
+            if written.batch > 0 {
+                out.gate(conn, OutputBarrier::Offset(written.batch));
+            }
+            if written.commit > out.opened().replicated {
+                out.gate(conn, OutputBarrier::Replicated(written.commit));
+            }
+            out.queue(conn, reply);
+        }
+        self.end_wait(conn, awaited, out);
+    }
+
+    /// Whether a waiting client is connected and wants this reply. Consumes a CLIENT REPLY SKIP.
+    pub fn wants_reply(&mut self, conn: ConnId) -> bool {
+        let Some(session) = self.get_mut(conn) else { return false };
+        match session.modes.replies {
+            Replies::All => true,
+            Replies::None => false,
+            Replies::Skip | Replies::SkipNext => {
+                session.modes.replies = Replies::All;
+                session.set_gates();
+                false
+            }
+        }
+    }
+
+    /// Ends one wait, and resumes the client if it has no other.
+    pub fn end_wait(&mut self, conn: ConnId, awaited: Awaited, out: &mut Out) {
+        if let Some(session) = self.get_mut(conn)
+            && session.waiting.end(awaited)
+        {
+            out.act(Action::ResumeReads { conn });
+        }
+    }
+
+    /// Closes a client's connection immediately. None of its remaining requests run.
+    pub fn disconnect(&mut self, conn: ConnId, out: &mut Out) {
+        if let Some(session) = self.get_mut(conn) {
+            session.closing = true;
+        }
+        out.close(conn);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use machine::{Instant, Peer, Stopwatch};
+
+    fn resumed(out: &mut Out) -> usize {
+        let mut actions = Vec::new();
+        out.take_actions(&mut actions);
+        actions.iter().filter(|action| matches!(action, Action::ResumeReads { .. })).count()
+    }
+
+    #[test]
+    fn who_waits_for_something_else_too_does_not_go_on() {
+        let (conn, mut out) = (ConnId(3), Out::new(Stopwatch::Virtual(0)));
+        let mut sessions = Sessions::default();
+        sessions.open(conn, Peer::Unix { path: String::from("socket") }, Instant(0), true);
+        for awaited in [Awaited::Memory, Awaited::Listeners] {
+            sessions.get_mut(conn).unwrap().waiting.begin(awaited);
+        }
+        sessions.end_wait(conn, Awaited::Memory, &mut out);
+        assert!(sessions.get(conn).unwrap().waiting.is_for(Awaited::Listeners));
+        assert_eq!(resumed(&mut out), 0);
+        sessions.reply_deferred(conn, Awaited::Listeners, b"+OK\r\n", &mut out);
+        assert_eq!((resumed(&mut out), out.queued(conn)), (1, 5));
+    }
+
+    #[test]
+    fn a_reply_that_is_to_be_skipped_is_the_late_one() {
+        let (conn, mut out) = (ConnId(0), Out::new(Stopwatch::Virtual(0)));
+        let mut sessions = Sessions::default();
+        sessions.open(conn, Peer::Unix { path: String::from("socket") }, Instant(0), true);
+        sessions.get_mut(conn).unwrap().modes.replies = Replies::Skip;
+        for queued in [0, 5] {
+            sessions.reply_deferred(conn, Awaited::Save, b"+OK\r\n", &mut out);
+            assert_eq!(out.queued(conn), queued);
+        }
+    }
+}

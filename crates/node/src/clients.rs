@@ -1,0 +1,40 @@
+//! Client management: limits, CLIENT LIST and MONITOR.
+//!
+//! Unused features cost a request at most one flag check in `execute`.
+
+mod client_list;
+mod limits;
+mod monitors;
+mod output;
+mod redact;
+
+pub(crate) use client_list::{ClientList, ClientLists};
+pub(crate) use limits::{ClientLimits, LimitContext};
+pub(crate) use monitors::Monitors;
+pub(crate) use redact::redacted_args;
+
+use crate::primary::ReplicaLinks;
+use front::{Awaited, ClientStats, ClientType, Session};
+use machine::Out;
+
+/// Returns the client type of a session.
+pub(crate) fn kind(session: &Session, serving: &ReplicaLinks) -> ClientType {
+    match serving.kind(session.conn) {
+        ClientType::Normal if session.push.subscribed.is_some() => ClientType::Pubsub,
+        kind => kind,
+    }
+}
+
+/// Returns the CLIENT LIST values that the session itself does not store.
+pub(crate) fn client_stats(session: &Session, kind: ClientType, out: &Out) -> ClientStats {
+    ClientStats {
+        kind,
+        blocked: session.waiting.is_for(Awaited::Replicas)
+            || session.waiting.is_for(Awaited::Elements)
+            || session.waiting.is_for(Awaited::Pause),
+        dirty: false,
+        request: (0, 0),
+        output: output::listed(out.queued(session.conn)),
+        held: out.footprint(session.conn),
+    }
+}

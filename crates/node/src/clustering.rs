@@ -1,0 +1,247 @@
+//! Cluster mode in the data plane: serves requests according to the topology and write lease that
+//! the control plane publishes.
+//!
+//! - [`route`] decides between executing a request and MOVED, ASK or CLUSTERDOWN.
+//! - [`asking`] forwards CLUSTER commands to the control plane.
+//! - [`notes`] replicates slot migration state.
+//! - [`commits`] waits for replicas during a slot migration.
+//! - [`nodes`] formats CLUSTER NODES, SLOTS and SHARDS.
+
+mod args;
+mod commits;
+mod pending_commands;
+mod proxy;
+mod pubsub;
+mod redirect;
+mod slot_notes;
+pub(crate) mod topology_replies;
+
+pub(crate) use args::{assigned_slot, continues_setslot_run, is_change, slot_number};
+pub(crate) use redirect::{RouteContext, RouteError, common_slot};
+pub(crate) use slot_notes::ReplicationContext;
+
+use crate::config::Config;
+use cluster::Topology;
+use cluster::message::ToCluster;
+use cluster::topology::{Lease, SlotMigrations};
+use commits::Commits;
+use machine::{Address, ConnId, Instant, Level, Out, Span};
+use pending_commands::PendingCommand;
+use proxy::ProxyFeed;
+use pubsub::BusMessages;
+use std::sync::Arc;
+use wire::bus::SlotSet;
+
+/// After an event-loop iteration longer than this, the lease is checked again before replies are
+/// sent.
+const LONG_TURN: Span = Span::millis(100);
+
+/// The data plane's cluster state.
+pub(crate) struct ClusterState {
+    /// The control plane.
+    address: Address,
+    /// The current topology; `None` until the control plane has sent one.
+    topology: Option<Arc<Topology>>,
+    lease: Lease,
+    /// Slots whose requests need no further routing checks; see [`ClusterState::is_plain`].
+    fast_slots: SlotSet,
+    /// Whether this node serves any slots.
+    serves: bool,
+    /// CLUSTER commands that the control plane is processing, in order for each client.
+    pending_commands: Vec<PendingCommand>,
+    numbers: u64,
+    /// Slot state changes to replicate.
+    notes: Vec<slot_notes::SlotNote>,
+    commits: Commits,
+    /// A replication status report to the control plane is due.
+    report_due: bool,
+    /// Nothing more of the primary's stream may be applied.
+    frozen: bool,
+    /// The election for which the stream is being read to its end.
+    draining: Option<u64>,
+    /// Clients that have written in this event-loop iteration.
+    writers: Vec<ConnId>,
+    messages: BusMessages,
+    proxy: Option<ProxyFeed>,
+}
+
+impl ClusterState {
+    /// Creates the state, without a topology, for the control plane at `address`.
+    pub(crate) fn new(address: Address, proxy: Option<Address>) -> Self {
+        ClusterState {
+            address,
+            topology: None,
+            lease: Lease::default(),
+            fast_slots: SlotSet::default(),
+            serves: false,
+            pending_commands: Vec::new(),
+            numbers: 0,
+            notes: Vec::new(),
+            commits: Commits::default(),
+            report_due: false,
+            frozen: false,
+            draining: None,
+            writers: Vec::new(),
+            messages: BusMessages::default(),
+            proxy: proxy.map(ProxyFeed::new),
+        }
+    }
+
+    /// Sends changed settings to this node's proxy.
+    pub(crate) fn send_proxy_settings(&self, config: &Config, out: &mut Out) {
+        self.proxy.iter().for_each(|proxy| proxy.send_settings(config, out));
+    }
+
+    /// Sends a changed slot map to this node's proxy.
+    pub(crate) fn send_proxy_slots(&mut self, config: &Config, out: &mut Out) {
+        if let (Some(proxy), Some(topology)) = (&mut self.proxy, &self.topology) {
+            proxy.send_slots(topology, config, out);
+        }
+    }
+
+    /// Sends a message to the control plane.
+    pub(crate) fn send_to_control_plane(&self, message: ToCluster, out: &mut Out) {
+        out.send_message(self.address, Box::new(message));
+    }
+
+    /// Schedules a replication status report for the end of this event-loop iteration.
+    pub(crate) fn request_report(&mut self) {
+        self.report_due = true;
+    }
+
+    /// Returns whether a report is due, and clears the flag.
+    pub(crate) fn take_report_due(&mut self) -> bool {
+        std::mem::take(&mut self.report_due)
+    }
+}
+
+/// Topology and write lease.
+impl ClusterState {
+    /// Returns the current topology; `None` until the control plane has sent one.
+    pub(crate) fn topology(&self) -> Option<&Arc<Topology>> {
+        self.topology.as_ref()
+    }
+
+    /// Returns the migrating and importing slots.
+    #[inline]
+    fn moving(&self) -> Option<&SlotMigrations> {
+        self.topology.as_ref()?.moving.as_deref()
+    }
+
+    /// Whether this node's data may be stale after a restart, so that no replica may sync from it.
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.topology.as_ref().is_none_or(|topology| topology.recovering)
+    }
+
+    /// Installs a new topology. Returns whether this node served slots before, and whether it does
+    /// now.
+    pub(crate) fn set_topology(&mut self, topology: Arc<Topology>) -> (bool, bool) {
+        let before = self.serves;
+        let same = |old: &Arc<Topology>| {
+            Arc::ptr_eq(&old.owners, &topology.owners)
+                && (old.ok, &old.moving) == (topology.ok, &topology.moving)
+        };
+        if !self.topology.as_ref().is_some_and(same) {
+            self.fast_slots = topology.stable_slots();
+            self.serves = topology.serves();
+        }
+        self.topology = Some(topology);
+        (before, self.serves)
+    }
+
+    /// Whether this node holds a valid write lease.
+    #[inline]
+    pub(crate) fn is_leased(&self, now: Instant) -> bool {
+        self.lease.allows(now)
+    }
+
+    /// Whether this node serves slots and has no lease to write to them.
+    pub(crate) fn lacks_lease(&self, now: Instant) -> bool {
+        self.serves && !self.is_leased(now)
+    }
+
+    /// Installs a new lease. Returns whether this node was serving slots under a valid one.
+    pub(crate) fn set_lease(&mut self, lease: Lease, now: Instant) -> bool {
+        let served = self.lease.allows(now) && self.serves;
+        self.lease = lease;
+        served
+    }
+
+    /// Records that a client has written in this event-loop iteration.
+    #[inline]
+    pub(crate) fn note_writer(&mut self, conn: ConnId) {
+        if self.writers.last() != Some(&conn) {
+            self.writers.push(conn);
+        }
+    }
+
+    /// Checks the lease before replies are sent. If it expired during a long event-loop iteration,
+    /// another node may have taken over before the writes ran, so their clients are disconnected
+    /// without a reply.
+    pub(crate) fn check_lease(&mut self, began: Instant, now: Instant, out: &mut Out) {
+        let late = now.since(began) > LONG_TURN;
+        if self.writers.is_empty() || !late || self.lease.allows(now) {
+            return self.writers.clear();
+        }
+        let writers = std::mem::take(&mut self.writers);
+        out.log(
+            Level::Warning,
+            format_args!(
+                "Write lease expired during a slow event-loop iteration: disconnecting {} clients \
+                 without acknowledging their writes",
+                writers.len()
+            ),
+        );
+        writers.into_iter().for_each(|conn| out.close(conn));
+    }
+}
+
+/// The commits that replies wait for during a slot migration.
+impl ClusterState {
+    /// The commit for what has been written so far.
+    pub(crate) fn request_commit(&mut self) -> u64 {
+        self.commits.request()
+    }
+
+    /// MIGRATE has deleted keys; returns the commit for that.
+    pub(crate) fn keys_migrated(&mut self) -> u64 {
+        self.commits.last_migrated = self.commits.request();
+        self.commits.last_migrated
+    }
+
+    /// Returns the commit that must end before an ASK redirect is sent. Otherwise a promoted
+    /// replica that still had the key could overwrite what the client writes on the target.
+    pub(crate) fn commit_for_ask(&self) -> u64 {
+        self.commits.last_migrated
+    }
+}
+
+/// Freezing the replication offset for an election.
+impl ClusterState {
+    /// Whether nothing more of the primary's stream may be applied.
+    pub(crate) fn is_frozen(&self) -> bool {
+        self.frozen
+    }
+
+    /// Starts reading the replication stream to its end for the election in `epoch`.
+    pub(crate) fn drain(&mut self, epoch: u64) {
+        self.draining = Some(epoch);
+    }
+
+    /// Returns the epoch of the election for which the stream is being drained.
+    pub(crate) fn draining(&self) -> Option<u64> {
+        self.draining
+    }
+
+    /// Stops applying the replication stream.
+    pub(crate) fn freeze(&mut self) {
+        self.frozen = true;
+        self.draining = None;
+    }
+
+    /// Resumes applying the replication stream. Returns whether it was frozen.
+    pub(crate) fn unfreeze(&mut self) -> bool {
+        self.draining = None;
+        std::mem::take(&mut self.frozen)
+    }
+}

@@ -1,0 +1,187 @@
+//! Server commands: administration, replication, cluster, pub/sub and functions.
+
+mod client;
+mod cluster;
+mod config;
+mod debug;
+mod function;
+mod info;
+mod latency;
+mod lolwut;
+mod memory;
+mod migrate;
+mod persistence;
+mod pubsub;
+mod replication;
+mod wait;
+
+pub(crate) use pubsub::is_subscription;
+
+use crate::config::Extent;
+use crate::node::Node;
+use crate::request::RequestContext;
+use front::Session;
+use machine::Action;
+use store::events::Event;
+use wire::command::{self, CommandId};
+use wire::number;
+use wire::reply::Reply;
+
+impl Node {
+    /// Runs a server command.
+    pub(crate) fn run_server_command(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        visit: &mut RequestContext<'_>,
+    ) {
+        if self.run_session_command(id, session, args, visit) {
+            return;
+        }
+        let now = visit.now;
+        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let reply = &mut reply;
+        match id {
+            CommandId::Lolwut => lolwut::draw(&args[1..], reply),
+            CommandId::Dbsize => reply.integer(self.data.keyspace.count(session.db) as i64),
+            CommandId::Time => {
+                reply.array(2);
+                reply.bulk(now.wall.secs().to_string().as_bytes());
+                reply.bulk((now.wall.0 % 1_000_000).to_string().as_bytes());
+            }
+            CommandId::Info => {
+                let text = self.info(&args[1..], session, now, visit.out);
+                reply.verbatim(*b"txt", text.as_bytes());
+            }
+            CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
+            CommandId::ConfigResetstat => {
+                self.statistics.reset();
+                self.data.counters.reset();
+                self.memory.reset();
+                self.replica_links.reset_counts();
+                self.vitals.max_turn_us = 0;
+                visit.out.act(Action::ResetMaxTurn);
+                reply.ok();
+            }
+            CommandId::Role => self.role(reply),
+            CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),
+            CommandId::Bgsave => self.bgsave(&args[1..], session, now, visit.out, reply),
+            CommandId::Save => self.save(session, now, visit.out, reply),
+            CommandId::Lastsave => reply.integer(self.files.last_save() as i64),
+            CommandId::SlowlogGet => self.slowlog_get(&args[2..], reply),
+            CommandId::SlowlogLen => reply.integer(self.slowlog.len() as i64),
+            CommandId::SlowlogReset => {
+                self.slowlog.clear();
+                reply.ok();
+            }
+            // A replica may still take over, or supply its data, and the keys would be back.
+            CommandId::Flushall | CommandId::Flushdb if self.recovery.is_undecided() => {
+                reply.error("CLUSTERDOWN The cluster is down");
+            }
+            CommandId::Flushall => {
+                let all = 0..self.data.keyspace.databases();
+                if self.flush(all, &args[1..], reply)
+                    && !self.await_empty_dump(session, now, visit.out)
+                {
+                    reply.ok();
+                }
+            }
+            CommandId::Flushdb => {
+                if self.flush(session.db..session.db + 1, &args[1..], reply) {
+                    reply.ok();
+                }
+            }
+            // A command marked as implemented with no handler is a bug in the server.
+            _ => reply.error("ERR this command is not implemented"),
+        }
+    }
+
+    /// Runs a server command that needs the whole request context. Returns false for any other.
+    fn run_session_command(
+        &mut self,
+        id: CommandId,
+        session: &mut Session,
+        args: &[&[u8]],
+        visit: &mut RequestContext<'_>,
+    ) -> bool {
+        match id {
+            CommandId::Shutdown => self.shutdown(&args[1..], session, visit),
+            CommandId::ConfigSet => {
+                self.config_set(&args[2..], session, visit);
+                visit.stamp = self.config.stamp(visit.now);
+            }
+            CommandId::ConfigRewrite => self.config_rewrite(Extent::Set, session, visit),
+            CommandId::Replconf => self.replconf(args, session, visit),
+            CommandId::Psync => self.psync(args, session, visit),
+            CommandId::Sync => self.sync(session, visit),
+            CommandId::Failover => self.failover(&args[1..], session, visit),
+            CommandId::Replicaof | CommandId::Slaveof => self.replicaof(args, session, visit),
+            CommandId::Debug => self.debug(session, args, visit),
+            CommandId::Monitor => self.monitor(session, visit),
+            CommandId::Wait => self.wait(args, session, visit),
+            CommandId::Waitaof => self.waitaof(args, session, visit),
+            CommandId::Migrate => self.migrate(args, session, visit),
+            CommandId::Eval | CommandId::EvalRo | CommandId::Evalsha | CommandId::EvalshaRo => {
+                self.eval(id, session, args, visit);
+            }
+            CommandId::Fcall | CommandId::FcallRo => self.fcall(id, session, args, visit),
+            CommandId::Multi
+            | CommandId::Exec
+            | CommandId::Discard
+            | CommandId::Watch
+            | CommandId::Unwatch => self.transact(id, session, args, visit),
+            id if self.subscription_command(id, args, session, visit) => {}
+            id => match command::get(id).parent {
+                Some(CommandId::Cluster) => self.cluster_command(id, args, session, visit),
+                Some(CommandId::Client) => self.client_command(id, session, args, visit),
+                Some(CommandId::Script) => self.script_command(id, session, args, visit),
+                Some(CommandId::Function) => self.function_command(id, session, args, visit),
+                Some(CommandId::Memory) => self.memory_command(id, session, visit),
+                Some(CommandId::Pubsub) => {
+                    let mut reply = Reply::new(visit.buffer, session.protocol);
+                    self.pubsub(id, &args[2..], &mut reply);
+                }
+                Some(CommandId::Latency) => self.latency_command(id, session, args, visit),
+                _ => return false,
+            },
+        }
+        true
+    }
+
+    /// Empties the databases. Returns false, after an error reply, if the arguments are invalid.
+    fn flush(
+        &mut self,
+        databases: std::ops::Range<u32>,
+        words: &[&[u8]],
+        reply: &mut Reply<'_>,
+    ) -> bool {
+        let known = match words {
+            [] => true,
+            [word] => word.eq_ignore_ascii_case(b"async") || word.eq_ignore_ascii_case(b"sync"),
+            _ => false,
+        };
+        if !known {
+            reply.error("ERR syntax error");
+            return false;
+        }
+        let mut keys = 0;
+        for db in databases {
+            keys += self.data.keyspace.len(db) as u64;
+            self.data.keyspace.clear(db);
+            self.data.effects.notify(Event::FLUSHED, db, b"");
+        }
+        // Propagate even if there were no keys: replicas may have some.
+        self.data.effects.verbatim(keys.max(1));
+        true
+    }
+
+    fn slowlog_get(&self, words: &[&[u8]], reply: &mut Reply<'_>) {
+        match words.first().map(|word| number::parse_i64(word)) {
+            None => self.slowlog.get(10, reply),
+            Some(Some(-1)) => self.slowlog.get(usize::MAX, reply),
+            Some(Some(count)) if count >= 0 => self.slowlog.get(count as usize, reply),
+            Some(_) => reply.error("ERR count should be greater than or equal to -1"),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! SAVE, BGSAVE, BGREWRITEAOF and SHUTDOWN.
+
+use crate::flows::ExitTiming;
+use crate::node::Node;
+use crate::persistence::aof::RewriteStatus;
+use crate::request::RequestContext;
+use crate::shutdown::ShutdownOptions;
+use front::{Awaited, Session};
+use machine::{Now, Out};
+use wire::reply::Reply;
+
+impl Node {
+    /// BGSAVE. Inside a transaction it starts at the end of the event-loop iteration.
+    pub(super) fn bgsave(
+        &mut self,
+        words: &[&[u8]],
+        session: &Session,
+        now: Now,
+        out: &mut Out,
+        reply: &mut Reply<'_>,
+    ) {
+        let schedule = match words {
+            [] => false,
+            [word] if word.eq_ignore_ascii_case(b"schedule") => true,
+            _ => return reply.error("ERR syntax error"),
+        };
+        let inside = session.transaction.running.is_some();
+        if !self.snapshot.is_running() && !inside {
+            self.start_save(now, out);
+            return reply.simple("Background saving started");
+        }
+        if self.snapshot.is_base() && !schedule && !inside {
+            return reply.error(
+                "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE \
+                 SCHEDULE in order to schedule a BGSAVE whenever possible.",
+            );
+        }
+        if self.snapshot.is_running() && !schedule && !inside {
+            return reply.error("ERR Background save already in progress");
+        }
+        self.files.schedule();
+        reply.simple("Background saving scheduled");
+    }
+
+    /// BGREWRITEAOF. It starts at the end of the event-loop iteration, or after a running snapshot.
+    pub(super) fn bgrewriteaof(&mut self, session: &Session, now: Now, reply: &mut Reply<'_>) {
+        if self.rewrite_progress(now) == RewriteStatus::Running {
+            let text = "ERR Background append only file rewriting already in progress";
+            return reply.error(text);
+        }
+        self.files.aof_mut().schedule_rewrite();
+        let waits = self.snapshot.is_running() || session.transaction.running.is_some();
+        reply.simple(match waits {
+            true => "Background append only file rewriting scheduled",
+            false => "Background append only file rewriting started",
+        });
+    }
+
+    /// SAVE. It blocks only the calling client.
+    pub(super) fn save(
+        &mut self,
+        session: &mut Session,
+        now: Now,
+        out: &mut Out,
+        reply: &mut Reply<'_>,
+    ) {
+        if self.snapshot.is_running() {
+            return reply.error("ERR Background save already in progress");
+        }
+        self.start_save(now, out);
+        session.waiting.begin(Awaited::Save);
+        self.files.wait(session.conn);
+    }
+
+    /// SHUTDOWN. On success there is no reply.
+    pub(super) fn shutdown(
+        &mut self,
+        words: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        if let [word] = words
+            && word.eq_ignore_ascii_case(b"abort")
+        {
+            let aborted = self.abort_shutdown(visit.out);
+            let mut reply = Reply::new(visit.buffer, session.protocol);
+            return match aborted {
+                true => reply.ok(),
+                false => reply.error("ERR No shutdown in progress."),
+            };
+        }
+        let Some(exit) = ShutdownOptions::parse(words) else {
+            return Reply::new(visit.buffer, session.protocol).error("ERR syntax error");
+        };
+        if self.scripting.is_slow() && exit.save != Some(false) {
+            let busy = self.busy_error();
+            return Reply::new(visit.buffer, session.protocol).error(busy);
+        }
+        match self.shut_down(exit, visit.now, visit.out) {
+            ExitTiming::Now => session.closing = true,
+            ExitTiming::Later => {
+                session.waiting.begin(Awaited::Save);
+                self.shutdown.wait(session.conn);
+            }
+        }
+    }
+}

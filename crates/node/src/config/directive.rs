@@ -1,0 +1,144 @@
+//! The definition of one directive.
+
+use super::Config;
+use super::kind::Kind;
+
+/// The maximum of Redis's `int`.
+pub(super) const INT: i64 = i32::MAX as i64;
+/// The largest memory size.
+pub(super) const MEMORY: u64 = i64::MAX as u64;
+
+/// Whether CONFIG SET may change a directive.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Access {
+    /// CONFIG SET may change it.
+    Mutable,
+    /// It is read only at startup.
+    Fixed,
+    /// It decides where files are written, so it needs `enable-protected-configs`.
+    Protected,
+}
+
+/// The accessors of a supported directive's field in [`Config`].
+#[derive(Clone, Copy)]
+pub struct FieldAccess {
+    /// Returns the normalised value.
+    pub get: fn(&Config) -> Vec<u8>,
+    /// Stores a normalised value.
+    pub set: fn(&mut Config, &[u8]),
+}
+
+/// How far a directive is supported.
+#[derive(Clone, Copy)]
+pub enum Support {
+    /// It works as documented.
+    Supported(FieldAccess),
+    /// It has no effect; a non-default value is logged at startup.
+    Ignored,
+    /// It does not apply to Holdfast, for this reason.
+    NotApplicable(&'static str),
+    /// Only its default is accepted, for this reason.
+    Rejected(&'static str),
+}
+
+/// One directive.
+#[derive(Clone, Copy)]
+pub struct Directive {
+    /// Its name.
+    pub name: &'static str,
+    /// Its alias.
+    pub alias: Option<&'static str>,
+    /// What values it takes.
+    pub kind: Kind,
+    /// Its default value.
+    pub default: &'static str,
+    /// Whether CONFIG SET may change it.
+    pub access: Access,
+    /// How far it is supported.
+    pub support: Support,
+    /// CONFIG GET shows it only by its full name.
+    pub hidden: bool,
+}
+
+impl Directive {
+    /// The reason for rejecting this normalised value, if it is unsupported.
+    pub(super) fn rejection(&self, value: &[u8]) -> Option<&'static str> {
+        match self.support {
+            Support::Rejected(why) if value != self.default.as_bytes() => Some(why),
+            _ => None,
+        }
+    }
+
+    /// Adds an alias.
+    pub(super) const fn or(self, alias: &'static str) -> Self {
+        Directive { alias: Some(alias), ..self }
+    }
+
+    /// Shown only by its full name.
+    pub(super) const fn hidden(self) -> Self {
+        Directive { hidden: true, ..self }
+    }
+}
+
+type Name = &'static str;
+
+pub(super) const fn supported(
+    name: Name,
+    kind: Kind,
+    default: Name,
+    access: Access,
+    slot: FieldAccess,
+) -> Directive {
+    let state = Support::Supported(slot);
+    Directive { name, alias: None, kind, default, access, support: state, hidden: false }
+}
+
+pub(super) const fn ignored(name: Name, kind: Kind, default: Name, access: Access) -> Directive {
+    Directive { name, alias: None, kind, default, access, support: Support::Ignored, hidden: false }
+}
+
+pub(super) const fn not_applicable(
+    name: Name,
+    kind: Kind,
+    default: Name,
+    access: Access,
+    why: Name,
+) -> Directive {
+    Directive {
+        name,
+        alias: None,
+        kind,
+        default,
+        access,
+        support: Support::NotApplicable(why),
+        hidden: false,
+    }
+}
+
+pub(super) const fn rejected(
+    name: Name,
+    kind: Kind,
+    default: Name,
+    access: Access,
+    why: Name,
+) -> Directive {
+    Directive {
+        name,
+        alias: None,
+        kind,
+        default,
+        access,
+        support: Support::Rejected(why),
+        hidden: false,
+    }
+}
+
+/// The accessors of a field of [`Config`].
+macro_rules! slot {
+    ($($field:ident).+) => {
+        crate::config::directive::FieldAccess {
+            get: |config| crate::config::field::Field::show(&config.$($field).+),
+            set: |config, value| crate::config::field::Field::take(&mut config.$($field).+, value),
+        }
+    };
+}

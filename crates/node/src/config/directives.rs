@@ -1,0 +1,26 @@
+//! The directive table, one module per topic.
+
+mod cluster;
+mod general;
+mod memory;
+mod network;
+mod persistence;
+mod process;
+mod replication;
+mod security;
+mod valkey;
+
+use super::directive::Directive;
+
+/// All directives, grouped under the headings of the reference page.
+pub const GROUPS: &[(&str, &[Directive])] = &[
+    ("Network and clients", network::ROWS),
+    ("Process and logging", process::ROWS),
+    ("Databases, statistics and commands", general::ROWS),
+    ("Security", security::ROWS),
+    ("Memory and encodings", memory::ROWS),
+    ("Persistence", persistence::ROWS),
+    ("Replication", replication::ROWS),
+    ("Cluster mode", cluster::ROWS),
+    ("Valkey", valkey::ROWS),
+];

@@ -1,0 +1,123 @@
+//! Memory and encodings.
+
+use super::super::directive::{Access, Directive, INT, MEMORY, ignored, supported};
+use super::super::field::Policy;
+use super::super::kind::Kind;
+
+/// Memory and encodings.
+pub(super) const ROWS: &[Directive] = &[
+    ignored("active-defrag-cycle-max", Kind::Int(1, 99), "25", Access::Mutable),
+    ignored("active-defrag-cycle-min", Kind::Int(1, 99), "1", Access::Mutable),
+    ignored("active-defrag-ignore-bytes", Kind::Memory(1, MEMORY), "104857600", Access::Mutable),
+    ignored("active-defrag-max-scan-fields", Kind::Int(1, i64::MAX), "1000", Access::Mutable),
+    ignored("active-defrag-threshold-lower", Kind::Int(0, 1000), "10", Access::Mutable),
+    ignored("active-defrag-threshold-upper", Kind::Int(0, 1000), "100", Access::Mutable),
+    ignored("activedefrag", Kind::Bool, "no", Access::Mutable),
+    supported(
+        "hash-max-listpack-entries",
+        Kind::Int(0, i64::MAX),
+        "512",
+        Access::Mutable,
+        slot!(memory.thresholds.hash_entries),
+    )
+    .or("hash-max-ziplist-entries"),
+    supported(
+        "hash-max-listpack-value",
+        Kind::Memory(0, MEMORY),
+        "64",
+        Access::Mutable,
+        slot!(memory.thresholds.hash_value),
+    )
+    .or("hash-max-ziplist-value"),
+    ignored("hll-sparse-max-bytes", Kind::Memory(0, MEMORY), "3000", Access::Mutable),
+    ignored("jemalloc-bg-thread", Kind::Bool, "yes", Access::Mutable),
+    supported(
+        "lazyfree-lazy-eviction",
+        Kind::Bool,
+        "no",
+        Access::Mutable,
+        slot!(memory.lazy_eviction),
+    ),
+    ignored("lazyfree-lazy-expire", Kind::Bool, "no", Access::Mutable),
+    ignored("lazyfree-lazy-server-del", Kind::Bool, "no", Access::Mutable),
+    ignored("lazyfree-lazy-user-del", Kind::Bool, "no", Access::Mutable),
+    ignored("lazyfree-lazy-user-flush", Kind::Bool, "no", Access::Mutable),
+    supported("lfu-decay-time", Kind::Int(0, INT), "1", Access::Mutable, slot!(memory.lfu_decay)),
+    supported("lfu-log-factor", Kind::Int(0, INT), "10", Access::Mutable, slot!(memory.lfu_factor)),
+    ignored("list-compress-depth", Kind::Int(0, INT), "0", Access::Mutable),
+    supported(
+        "list-max-listpack-size",
+        Kind::Int(i32::MIN as i64, INT),
+        "-2",
+        Access::Mutable,
+        slot!(memory.thresholds.list_size),
+    )
+    .or("list-max-ziplist-size"),
+    supported("maxmemory", Kind::Memory(0, u64::MAX), "0", Access::Mutable, slot!(memory.limit)),
+    supported(
+        "maxmemory-eviction-tenacity",
+        Kind::Int(0, 100),
+        "10",
+        Access::Mutable,
+        slot!(memory.tenacity),
+    ),
+    supported(
+        "maxmemory-policy",
+        Kind::Enum(&Policy::NAMES),
+        "noeviction",
+        Access::Mutable,
+        slot!(memory.policy),
+    ),
+    supported("maxmemory-samples", Kind::Int(1, INT), "5", Access::Mutable, slot!(memory.samples)),
+    supported(
+        "set-max-intset-entries",
+        Kind::Int(0, i64::MAX),
+        "512",
+        Access::Mutable,
+        slot!(memory.thresholds.intset_entries),
+    ),
+    supported(
+        "set-max-listpack-entries",
+        Kind::Int(0, i64::MAX),
+        "128",
+        Access::Mutable,
+        slot!(memory.thresholds.set_entries),
+    ),
+    supported(
+        "set-max-listpack-value",
+        Kind::Memory(0, MEMORY),
+        "64",
+        Access::Mutable,
+        slot!(memory.thresholds.set_value),
+    ),
+    supported(
+        "stream-node-max-bytes",
+        Kind::Memory(0, MEMORY),
+        "4096",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_bytes),
+    ),
+    supported(
+        "stream-node-max-entries",
+        Kind::Int(0, i64::MAX),
+        "100",
+        Access::Mutable,
+        slot!(memory.thresholds.stream_entries),
+    ),
+    supported(
+        "zset-max-listpack-entries",
+        Kind::Int(0, i64::MAX),
+        "128",
+        Access::Mutable,
+        slot!(memory.thresholds.zset_entries),
+    )
+    .or("zset-max-ziplist-entries"),
+    supported(
+        "zset-max-listpack-value",
+        Kind::Memory(0, MEMORY),
+        "64",
+        Access::Mutable,
+        slot!(memory.thresholds.zset_value),
+    )
+    .or("zset-max-ziplist-value"),
+];

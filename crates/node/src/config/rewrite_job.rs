@@ -1,0 +1,147 @@
+//! The file operations of CONFIG REWRITE: read the file, then replace it atomically.
+
+use super::{Config, Extent, rewrite};
+use crate::file_owner::FileOwner;
+use machine::{
+    ConnId, FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket,
+};
+
+/// The rewrite in progress, and the one that is queued after it.
+#[derive(Default)]
+pub(crate) struct ConfigRewriter {
+    step: Option<Step>,
+    next: Option<RewriteRequest>,
+}
+
+/// A requested rewrite.
+struct RewriteRequest {
+    /// The clients that wait for the result. A transaction has been answered already.
+    conns: Vec<ConnId>,
+    path: String,
+    extent: Extent,
+}
+
+struct Step {
+    conns: Vec<ConnId>,
+    file: FileId,
+    extent: Extent,
+    ticket: Ticket,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Open,
+    Read,
+    Replace,
+}
+
+impl ConfigRewriter {
+    /// Starts a rewrite. If one is in progress it may miss recent changes, so all new requests
+    /// share one more rewrite after it.
+    pub(crate) fn begin(
+        &mut self,
+        conn: Option<ConnId>,
+        file: FileId,
+        (path, extent): (String, Extent),
+        out: &mut Out,
+    ) {
+        let mut wish =
+            self.next.take().unwrap_or(RewriteRequest { conns: Vec::new(), path, extent });
+        wish.conns.extend(conn);
+        if extent == Extent::All {
+            wish.extent = extent;
+        }
+        match self.step {
+            Some(_) => self.next = Some(wish),
+            None => self.open(wish, file, out),
+        }
+    }
+
+    fn open(&mut self, wish: RewriteRequest, file: FileId, out: &mut Out) {
+        let RewriteRequest { conns, path, extent } = wish;
+        let ticket =
+            FileOwner::ConfigRewrite.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
+        self.step = Some(Step { conns, file, extent, ticket, stage: Stage::Open });
+    }
+
+    /// Handles the completion of a file operation. When the rewrite ends, returns the waiting
+    /// clients and their reply.
+    pub(crate) fn step(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        settings: impl FnOnce() -> Config,
+        out: &mut Out,
+    ) -> Option<(Vec<ConnId>, String)> {
+        let mut step = self.step.take_if(|step| step.ticket == ticket)?;
+        let file = step.file;
+        let text = match (step.stage, result) {
+            (Stage::Open, Ok(FileOutput::Opened { len })) => {
+                // Read beyond the known size, in case the file has grown.
+                let len = *len as usize + (64 << 10);
+                step.stage = Stage::Read;
+                step.ticket = FileOwner::ConfigRewrite.submit(FileOp::Read { file, len }, out);
+                self.step = Some(step);
+                return None;
+            }
+            // The file was deleted: create a new one.
+            (Stage::Open, Err(error)) if error.kind == FileErrorKind::NotFound => Vec::new(),
+            (Stage::Read, Ok(FileOutput::Bytes(bytes))) => {
+                FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
+                bytes.clone()
+            }
+            (Stage::Replace, Ok(_)) => return Some(self.end(step, Ok(()), out)),
+            (stage, Err(error)) => {
+                if stage == Stage::Read {
+                    FileOwner::ConfigRewrite.submit(FileOp::Close { file }, out);
+                }
+                return Some(self.end(step, Err(&error.text), out));
+            }
+            (_, Ok(_)) => return Some(self.end(step, Err("unreadable"), out)),
+        };
+        let settings = settings();
+        let data = rewrite(&settings, &text, step.extent);
+        step.stage = Stage::Replace;
+        step.ticket = FileOwner::ConfigRewrite
+            .submit(FileOp::Replace { path: settings.process.source.path, data }, out);
+        self.step = Some(step);
+        None
+    }
+
+    /// Finishes a rewrite, and starts the queued one.
+    fn end(
+        &mut self,
+        step: Step,
+        result: Result<(), &str>,
+        out: &mut Out,
+    ) -> (Vec<ConnId>, String) {
+        if let Some(wish) = self.next.take() {
+            self.open(wish, step.file, out);
+        }
+        (step.conns, report(result, out))
+    }
+
+    /// Forgets a closed connection, whose ID may be reused.
+    pub(crate) fn forget(&mut self, conn: ConnId) {
+        let step = self.step.as_mut().map(|step| &mut step.conns);
+        let next = self.next.as_mut().map(|wish| &mut wish.conns);
+        for conns in step.into_iter().chain(next) {
+            conns.retain(|other| *other != conn);
+        }
+    }
+}
+
+/// Logs the result, and returns the reply.
+fn report(result: Result<(), &str>, out: &mut Out) -> String {
+    match result {
+        Ok(()) => {
+            out.log(Level::Notice, format_args!("CONFIG REWRITE executed with success."));
+            String::from("+OK\r\n")
+        }
+        Err(why) => {
+            out.log(Level::Warning, format_args!("CONFIG REWRITE failed: {why}"));
+            format!("-ERR Rewriting config file: {why}\r\n")
+        }
+    }
+}

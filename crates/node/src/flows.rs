@@ -1,0 +1,27 @@
+//! Flows that involve several components of the node, one per file.
+//!
+//! Every change of the dataset passes through `commit`. The other files cover replication (role
+//! changes, the link to the primary, full syncs), persistence (saving, loading, the AOF, restart
+//! recovery), eviction, reconfiguration, control plane messages, push messages and shutdown.
+
+mod aof;
+mod aof_reload;
+mod apply;
+mod busy_script;
+mod commit;
+mod control_plane;
+mod eviction;
+mod flushall;
+mod full_sync;
+mod hooks;
+mod loading;
+mod notifications;
+pub(crate) mod primary_link;
+mod reconfigure;
+mod recovery;
+mod replicated_scripts;
+mod role;
+mod saving;
+mod shutdown;
+
+pub(crate) use shutdown::ExitTiming;

@@ -1,0 +1,29 @@
+//! Background work while a long script has yielded: anything that neither modifies the dataset nor
+//! needs it to be consistent.
+//!
+//! The script's effects are buffered until it ends, so replication PINGs precede them and never
+//! interleave. A running snapshot predates the script.
+
+use crate::node::Node;
+use machine::{Now, Out, Span};
+
+impl Node {
+    /// Ends an event-loop iteration in which a script has yielded again.
+    pub(crate) fn busy_turn_end(&mut self, units: u32, now: Now, out: &mut Out) {
+        if self.next_cron <= now.mono {
+            // Shows replicas and the control plane that this node is busy, not stuck.
+            self.next_cron = now.mono + Span::millis(100);
+            self.replica_links.check(&self.config, &self.sessions, now.mono, out);
+            self.heartbeat(now);
+            self.report_replication_state(now, out);
+        }
+        self.advance_files(now, out);
+        if self.snapshot.is_running() {
+            self.advance_snapshot(units, now, out);
+        }
+        self.write_aof(now, out);
+        self.emit_stream(now, out);
+        // A shutdown that saves was requested before the script began, so the script only reads.
+        self.check_shutdown(now, out);
+    }
+}

@@ -1,0 +1,168 @@
+//! Propagates every change of the dataset to the replication stream and to key event consumers.
+//!
+//! Code that modifies keys records the commands to replicate and the key events in
+//! [`Effects`](store::effects::Effects), then calls `commit`. That covers client and replicated
+//! commands, expiry, eviction and MIGRATE.
+
+use super::notifications::INVALIDATING_EVENTS;
+use crate::node::Node;
+use crate::replication_stream::Change;
+use machine::{Now, Out, Span};
+use store::effects::EffectsSummary;
+use store::events::{Event, EventClasses};
+
+impl Node {
+    /// Propagates the recorded effects. `args` is the request, and `raw` its bytes if it arrived in
+    /// one piece.
+    #[inline]
+    pub(crate) fn commit(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) {
+        self.commit_taking(db, args, raw);
+    }
+
+    /// Like `commit`, and returns a summary. The effects stay in `data.encoded`.
+    #[inline]
+    pub(crate) fn commit_taking(&mut self, db: u32, args: &[&[u8]], raw: &[u8]) -> EffectsSummary {
+        let taken = self.data.effects.take(&mut self.data.encoded);
+        self.data.changes += taken.changes;
+        let primary = !self.primary_link.is_replica();
+        if self.stream.has_backlog() && primary && (taken.verbatim || taken.commands > 0) {
+            let effects = &self.data.encoded;
+            let change = Change { db, taken, effects, args, raw };
+            match self.config.admission.renames.new_name(args).filter(|_| taken.verbatim) {
+                None => self.stream.write(&change),
+                Some(name) => self.stream.write_renamed(&change, &name),
+            }
+        }
+        if !self.data.effects.key_events().is_empty() {
+            self.dispatch_key_events();
+        }
+        taken
+    }
+
+    /// Dispatches key events to blocked clients, tracking and keyspace notifications.
+    #[cold]
+    pub(crate) fn dispatch_key_events(&mut self) {
+        let mut happenings = std::mem::take(&mut self.data.key_events);
+        self.data.effects.take_key_events(&mut happenings);
+        for (event, db, key) in happenings.iter() {
+            self.blocking.on_key_event(event, db, key);
+            if self.tracking.is_on() {
+                self.queue_invalidations(event, key);
+            }
+            if self.config.clients.keyspace_events.classes().overlap(event.class) {
+                self.notify(event, db, key);
+            }
+        }
+        self.data.key_events = happenings;
+    }
+
+    /// Records only the key events needed by blocked clients, tracking and keyspace notifications.
+    pub(crate) fn update_key_event_filter(&mut self) {
+        let cached = if self.tracking.is_on() { INVALIDATING_EVENTS } else { EventClasses::NONE };
+        let wanted =
+            self.blocking.wanted().and(cached).and(self.config.clients.keyspace_events.classes());
+        self.data.effects.set_event_classes(wanted);
+    }
+
+    /// Runs an active expiry cycle on a primary.
+    pub(crate) fn expire(&mut self, units: u32, now: Now, out: &mut Out) {
+        if self.primary_link.is_replica()
+            || self.files.is_loading()
+            || self.pause.is_on()
+            || self.switches.lazy_expiry_only
+        {
+            return;
+        }
+        let mut gone = Vec::new();
+        let ticks = out.ticks();
+        let cycle = self.data.keyspace.expire_cycle(now.wall.millis(), units, |place, key| {
+            gone.push((place.db(), key.to_vec()));
+        });
+        for (db, key) in gone {
+            self.data.counters.expired += 1;
+            self.data.effects.notify(Event::EXPIRED, db, &key);
+            self.data.effects.command(1, &[b"DEL", &key]);
+            self.commit(db, &[], &[]);
+        }
+        let spent = out.ticks().wrapping_sub(ticks);
+        self.statistics.expiry.record_cycle(spent, cycle);
+        self.statistics.record_latency(
+            "expire-cycle",
+            spent,
+            &self.config.latency,
+            now.wall.secs(),
+        );
+        if cycle.more {
+            out.more_work(25);
+        }
+    }
+
+    /// Expires the keys that clients wrote to this writable replica.
+    pub(crate) fn expire_local_keys(&mut self, now: Now) {
+        if !self.primary_link.is_replica() {
+            return self.data.local_keys.forget();
+        }
+        let gone = self.data.local_keys.expire(&mut self.data.keyspace, now.wall.millis());
+        for (db, key) in gone {
+            self.data.counters.expired += 1;
+            self.data.effects.notify(Event::EXPIRED, db, &key);
+            self.log_local_removal(db, &key);
+            self.commit(db, &[], &[]);
+        }
+    }
+}
+
+/// The replication stream.
+impl Node {
+    /// Creates the backlog, if there is none, and starts recording effects.
+    pub(crate) fn ensure_backlog(&mut self) {
+        if self.stream.create_backlog(self.config.repl_backlog_size) {
+            self.data.effects.record(true);
+        }
+    }
+
+    /// Acknowledges the offset to the primary and feeds the replicas, after each event-loop
+    /// iteration.
+    pub(crate) fn emit_stream(&mut self, now: Now, out: &mut Out) {
+        self.primary_link.acknowledge(self.ack_offsets(), now.mono, out);
+        self.answer_waits(now, out);
+        if self.stream.has_messages() && self.scripting.paused().is_none() {
+            // Messages follow the writes of the iteration or script, so a subscriber on a replica
+            // can read the data that a message refers to.
+            self.stream.emit_messages();
+        }
+        self.statistics.traffic.repl_output += self.replica_links.feed(&mut self.stream, out);
+    }
+
+    /// On a primary, appends a PING to the replication stream when one is due.
+    pub(crate) fn heartbeat(&mut self, now: Now) {
+        if !self.pause.stops_stream() && !self.primary_link.is_replica() {
+            let period = Span::secs(self.config.repl_ping_period);
+            self.replica_links.heartbeat(period, &mut self.stream, now.mono);
+        }
+    }
+
+    /// Sends REPLCONF GETACK to all replicas.
+    pub(crate) fn request_acks(&mut self) {
+        if !self.pause.is_on() && !self.primary_link.is_replica() {
+            self.stream.append_raw(replication::GETACK);
+        }
+    }
+
+    /// Frees the backlog when it has been unused for `repl-backlog-ttl`.
+    pub(crate) fn check_backlog(&mut self, now: Now, out: &mut Out) {
+        let read = !self.replica_links.replicas().is_empty() || self.files.aof().is_enabled();
+        let wanted = self.primary_link.is_replica() || read;
+        let ttl = self.config.repl.backlog_ttl;
+        if self.stream.is_backlog_expired(wanted || self.files.is_loading(), ttl, now.mono) {
+            self.stream.free_backlog(crate::replication_stream::new_id(&mut self.random));
+            self.data.effects.record(false);
+            out.log(
+                machine::Level::Notice,
+                format_args!(
+                    "Replication backlog freed after {ttl} seconds without connected replicas."
+                ),
+            );
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! Messages between the node and the cluster's control plane.
+
+use crate::blocked::hold;
+use crate::clustering::{ClusterState, ReplicationContext, common_slot};
+use crate::config;
+use crate::node::Node;
+use cluster::Topology;
+use cluster::message::{PacketFilter, ToCluster, ToNode};
+use cluster::topology::Lease;
+use front::Topic;
+use machine::{AnyMessage, Now, Out, Span};
+use replication::{Link, Target};
+use std::sync::Arc;
+use store::events::Event;
+use wire::slot::slot;
+
+/// How long writes wait for the lease after a promotion or startup. Otherwise clients would get
+/// CLUSTERDOWN in every failover, and at startup while CLUSTER INFO already reports `ok`.
+const LEASE_WAIT_TIMEOUT: Span = Span::millis(3000);
+
+impl Node {
+    /// Handles a message from the control plane.
+    pub(crate) fn on_control_message(&mut self, letter: AnyMessage, now: Now, out: &mut Out) {
+        let Ok(message) = letter.downcast::<ToNode>() else { return };
+        let urgent = matches!(*message, ToNode::Lease(_) | ToNode::ReportState);
+        if !urgent && self.scripting.paused().is_some() {
+            // The message needs a consistent dataset, so it waits until the script has ended.
+            return self.scripting.defer_message(*message);
+        }
+        let Some(clustering) = &mut self.clustering else { return };
+        match *message {
+            ToNode::Topology(topology) => self.apply_topology(topology, now, out),
+            ToNode::Lease(lease) => self.take_lease(lease, now),
+            ToNode::Freeze { epoch, to_the_end } => {
+                // A peer that is still in the handshake has restarted, or has sent no data yet.
+                let streams = |link: &Link| link.is_streaming() || link.is_syncing();
+                let open = self.primary_link.link().is_some_and(streams);
+                if to_the_end && open && !clustering.is_frozen() {
+                    clustering.drain(epoch);
+                } else {
+                    self.freeze(epoch, now, out);
+                }
+            }
+            ToNode::Thaw => self.thaw(out),
+            ToNode::PauseWrites => {
+                self.pause.hold(hold::MANUAL, true);
+                let offset = self.stream.end();
+                clustering.send_to_control_plane(ToCluster::PausedAt { offset }, out);
+            }
+            ToNode::ResumeWrites => {
+                // A primary that was not replaced has to acquire its lease again.
+                if !self.primary_link.is_replica() {
+                    self.await_lease(now);
+                }
+                self.pause.hold(hold::MANUAL, false);
+            }
+            ToNode::ReportState => self.report_replication_state(now, out),
+            ToNode::ReplicateFrom { ip, port, .. } => {
+                self.set_primary(Target { host: ip, port }, now, out)
+            }
+            ToNode::CopyFromReplica => self.copy_from_replica(now, out),
+            ToNode::RetryCopies => self.recovery.retry_copies(),
+            ToNode::Promote => {
+                self.await_lease(now);
+                self.become_primary(now, out);
+                self.report_replication_state(now, out);
+            }
+            ToNode::Leave => self.leave_cluster(now, out),
+            ToNode::Message(it) => {
+                let topic = if it.sharded { Topic::Shard } else { Topic::Channel };
+                self.subscriptions.publish(topic, &it.channel, &it.message, false);
+                clustering.delivered(&it, out);
+            }
+            ToNode::Forwarded { bytes, queued } => clustering.forwarded(bytes, queued),
+            ToNode::Note { number, text } => clustering.queue_note(number, text),
+            ToNode::Reply { number, reply } => {
+                self.migrations.open_slot(number);
+                clustering.on_reply(number, &reply, &mut self.sessions, out);
+            }
+        }
+    }
+
+    /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
+    fn leave_cluster(&mut self, now: Now, out: &mut Out) {
+        self.become_primary(now, out);
+        self.data.clear();
+        self.data.effects.notify(Event::FLUSHED, 0, b"");
+        self.data.effects.command(1, &[b"FLUSHALL"]);
+        self.commit(0, &[], b"");
+        self.report_replication_state(now, out);
+    }
+
+    fn set_primary(&mut self, target: Target, now: Now, out: &mut Out) {
+        self.pause.lease_settled();
+        self.thaw(out);
+        if self.primary_link.target() != Some(&target) {
+            self.replicate_from(target, now, out);
+        } else if self.recovery.is_copying() {
+            // The source of the copy has been elected meanwhile.
+            self.defer_to_primary(now, out);
+        }
+    }
+
+    fn become_primary(&mut self, now: Now, out: &mut Out) {
+        self.thaw(out);
+        self.promote("user request", now, out);
+    }
+
+    /// Applies a new topology.
+    fn apply_topology(&mut self, topology: Arc<Topology>, now: Now, out: &mut Out) {
+        let Some(clustering) = &mut self.clustering else { return };
+        let generation = topology.generation;
+        let first = clustering.topology().is_none();
+        if first && topology.me().primary.is_some() {
+            self.recovery.start_as_replica();
+        }
+        let before = clustering.topology().cloned();
+        let (served, serves) = clustering.set_topology(topology);
+        clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
+        clustering.send_proxy_slots(&self.config, out);
+        if serves && !served {
+            self.await_lease(now);
+        } else if served && !serves {
+            self.pause.lease_settled();
+        }
+        if first {
+            self.listeners.listen(&self.config, out);
+        }
+        self.advance_recovery(now, out);
+        self.redirect_blocked(out);
+        self.unsubscribe_moved_channels(before.as_deref(), out);
+    }
+
+    /// Unsubscribes clients from shard channels whose slot has a new owner.
+    fn unsubscribe_moved_channels(&mut self, before: Option<&Topology>, out: &mut Out) {
+        let Some(after) = self.clustering.as_ref().and_then(ClusterState::topology) else { return };
+        let Some(before) = before.filter(|before| !Arc::ptr_eq(&before.owners, &after.owners))
+        else {
+            return;
+        };
+        let owner = |topology: &Topology, slot| topology.owner(slot).map(|owner| owner.id);
+        let is_lost = |name: &[u8]| {
+            let slot = slot(name);
+            owner(before, slot) != owner(after, slot)
+        };
+        self.subscriptions.drop_shard_channels(is_lost, &mut self.sessions, out);
+    }
+
+    /// Redirects clients blocked on keys that this node no longer serves. They stay blocked until
+    /// the slot has its new owner: the command that pushes elements checks the write lease and the
+    /// migration state.
+    fn redirect_blocked(&mut self, out: &mut Out) {
+        let Some(clustering) = &self.clustering else { return };
+        let mut moved = Vec::new();
+        for (conn, requests) in self.blocking.waiters() {
+            let (row, args, _) = requests.get(0);
+            let Some(session) = self.sessions.get(conn) else { continue };
+            let Ok(Some(slot)) = common_slot(row, &args) else { continue };
+            if let Err(why) = clustering.may_stay_blocked(row, slot, session, &self.config.cluster)
+            {
+                moved.push((conn, format!("-{why}\r\n").into_bytes()));
+            }
+        }
+        for (conn, answer) in moved {
+            let answering = (&mut self.sessions, &mut self.statistics);
+            self.blocking.unblock(conn, Some(&answer), answering, out);
+        }
+    }
+}
+
+/// The lease.
+impl Node {
+    /// Makes writes wait for the lease, if this node has none.
+    fn await_lease(&mut self, now: Now) {
+        if self.clustering.as_ref().is_some_and(|clustering| !clustering.is_leased(now.mono)) {
+            self.pause.await_lease(now.mono + LEASE_WAIT_TIMEOUT);
+        }
+    }
+
+    /// Applies a lease update and resumes waiting writes. If the lease was withdrawn (nodes that
+    /// have just met reconnect, which resets it), writes wait for the next one.
+    fn take_lease(&mut self, lease: Lease, now: Now) {
+        let Some(clustering) = &mut self.clustering else { return };
+        let served = clustering.set_lease(lease, now.mono);
+        if clustering.is_leased(now.mono) {
+            self.pause.lease_settled();
+        } else if served {
+            self.await_lease(now);
+        }
+    }
+}
+
+/// Freezing the replication offset for an election.
+impl Node {
+    /// Stops applying the primary's stream and reports the offset reached.
+    fn freeze(&mut self, epoch: u64, now: Now, out: &mut Out) {
+        let (offset, data_age_ms) = (self.stream.confirmed(), self.data_age(now));
+        self.primary_link.stop_reading(out);
+        if let Some(clustering) = &mut self.clustering {
+            clustering.freeze();
+            clustering.send_to_control_plane(ToCluster::Frozen { epoch, offset, data_age_ms }, out);
+        }
+    }
+
+    /// Completes a pending freeze once the link has closed and its stream is drained.
+    pub(super) fn stream_drained(&mut self, now: Now, out: &mut Out) {
+        if let Some(epoch) = self.clustering.as_ref().and_then(ClusterState::draining) {
+            self.freeze(epoch, now, out);
+        }
+    }
+
+    fn thaw(&mut self, out: &mut Out) {
+        if self.clustering.as_mut().is_some_and(ClusterState::unfreeze) {
+            self.primary_link.resume_reading(out);
+        }
+    }
+
+    /// Returns the age of the replicated data in ms, or `None` if there is none.
+    fn data_age(&self, now: Now) -> Option<u64> {
+        let copy = self.primary_link.is_replica() && self.stream.is_synced();
+        let since = self.primary_link.last_primary_contact().filter(|_| copy)?;
+        Some(now.mono.since(since).as_millis())
+    }
+}
+
+/// Messages to the control plane.
+impl Node {
+    /// Reports the replication state to the control plane.
+    pub(crate) fn report_replication_state(&mut self, now: Now, out: &mut Out) {
+        let Some(clustering) = &self.clustering else { return };
+        if self.files.is_loading() || self.recovery.is_copying() {
+            return clustering.send_to_control_plane(ToCluster::Loading, out);
+        }
+        let data_age_ms = self.data_age(now);
+        // A replica with data only from a file is no candidate, so others must not wait for it.
+        let replica = self.primary_link.is_replica();
+        let offset = if replica && data_age_ms.is_none() { 0 } else { self.stream.confirmed() };
+        let aside = self.primary_link.diskless_load_state() == Some(false);
+        let state = ToCluster::State {
+            offset,
+            linked: self.primary_link.is_up(),
+            data_age_ms,
+            loading: replica && (!self.stream.can_partial_resync() || aside),
+        };
+        clustering.send_to_control_plane(state, out);
+        if clustering.is_recovering()
+            && let Some(report) = self.recovery.report(self.config.is_persistent())
+        {
+            clustering.send_to_control_plane(ToCluster::Recovery(report), out);
+        }
+    }
+
+    /// Sends the changed configuration to the control plane and the proxy.
+    pub(super) fn send_settings(&self, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            let config = config::cluster::control(&self.config);
+            clustering.send_to_control_plane(ToCluster::Settings(Box::new(config)), out);
+            clustering.send_proxy_settings(&self.config, out);
+        }
+    }
+
+    /// Tells the control plane which bus packets to drop, for DEBUG.
+    pub(crate) fn send_packet_filter(&self, filter: PacketFilter, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            clustering.send_to_control_plane(ToCluster::Filter(filter), out);
+        }
+    }
+
+    /// Replicates notes for the replicas' control planes, and releases replies that waited for
+    /// them.
+    pub(crate) fn advance_notes(&mut self, now: Now, out: &mut Out) {
+        let Some(clustering) = &mut self.clustering else { return };
+        let to = ReplicationContext {
+            stream: &mut self.stream,
+            serving: &mut self.replica_links,
+            replica: self.primary_link.is_replica(),
+            paused: self.pause.is_on(),
+            node_timeout: Span::millis(self.config.cluster.node_timeout),
+        };
+        clustering.advance_notes(to, &self.sessions, now.mono, out);
+    }
+}

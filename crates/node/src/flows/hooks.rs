@@ -1,0 +1,91 @@
+//! Hooks into every component of the node: client disconnection and the next deadline.
+//!
+//! Both functions destructure [`Node`] without `..`, so a new field does not compile until it is
+//! listed in each. `_` states that the field has nothing to do there; a named one must be used.
+#![deny(unused_variables)]
+
+use crate::node::Node;
+use machine::{ConnId, Instant, Now, Out};
+
+impl Node {
+    /// A client has disconnected. The next one gets its ID, and must not get its replies.
+    pub(crate) fn client_closed(&mut self, conn: ConnId, now: Now, out: &mut Out) {
+        let mut session = self.sessions.close(conn);
+        if let Some(session) = &mut session {
+            self.replica_links.log_loss(session, out);
+            self.end_transaction(session);
+        }
+        #[rustfmt::skip]
+        let Node {
+            subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
+            listings, monitors, files, shutdown: ending, rewriting, listeners, oom, snapshot, clustering,
+            // Handled above, and by `replica_closed`.
+            sessions: _, data: _, replica_links: _,
+            // These store no client's connection.
+            config: _, run_id: _, random: _, started: _, vitals: _, turn_began: _, next_cron: _,
+            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _, slowlog: _, current_client: _,
+            switches: _, memory: _, file_ids: _, stream: _, primary_link: _, failover: _,
+            recovery: _, rescue: _,
+        } = self;
+        if let Some(session) = &mut session {
+            subscriptions.leave(session);
+            tracking.end(session);
+        }
+        if scripting.is_of(conn)
+            && let Some(run) = scripting.paused_mut()
+        {
+            // The script runs to its end all the same.
+            run.orphan = session;
+        }
+        pause.forget(conn);
+        waits.forget(conn);
+        blocking.forget(conn);
+        migrations.forget(conn);
+        limits.forget(conn);
+        listings.forget(conn);
+        monitors.forget(conn);
+        files.forget(conn);
+        ending.forget(conn);
+        rewriting.forget(conn);
+        listeners.forget(conn);
+        oom.forget(conn);
+        snapshot.forget_slowed(conn);
+        if let Some(clustering) = clustering {
+            clustering.forget(conn);
+        }
+        self.replica_closed(conn, now, out);
+    }
+
+    /// The earliest time at which a part has work to do.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        #[rustfmt::skip]
+        let Node {
+            config, primary_link: following, waits, snapshot, files, recovery, pause, scripting, migrations,
+            blocking, failover: handover, shutdown: ending, switches, next_cron,
+            // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
+            replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _, statistics: _,
+            // These have no timeout.
+            run_id: _, random: _, started: _, vitals: _, turn_began: _, stages: _, specs: _,
+            sessions: _, active_gates: _, average_reply_len: _, slowlog: _, listeners: _, listings: _,
+            monitors: _, subscriptions: _, tracking: _, current_client: _, rewriting: _, oom: _,
+            file_ids: _, rescue: _,
+        } = self;
+        let runs_cron = !switches.no_cron && scripting.paused().is_none();
+        let deadlines = [
+            following.deadline(config).filter(|_| !self.holds_link()),
+            following.snapshot_deadline(&config.rdb),
+            waits.deadline(),
+            snapshot.deadline(),
+            files.deadline(config),
+            recovery.deadline().filter(|_| !files.is_loading() && !recovery.is_closing()),
+            pause.deadline(),
+            scripting.deadline(config.clients.busy_after),
+            migrations.deadline(),
+            blocking.deadline(),
+            handover.deadline(),
+            ending.deadline(),
+            runs_cron.then_some(*next_cron),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+}

@@ -1,0 +1,83 @@
+//! Push messages: pub/sub delivery, keyspace notifications and CLIENT TRACKING invalidations.
+
+use crate::node::Node;
+use front::{Session, Topic};
+use machine::Out;
+use store::events::{Event, EventClasses};
+use wire::command::{self, Command};
+
+/// The key events that invalidate client-side caches.
+pub(super) const INVALIDATING_EVENTS: EventClasses =
+    EventClasses::CHANGES.and(EventClasses::DATABASE);
+
+/// The percentage of time that incremental cleanup may use.
+const SHARE: u8 = 25;
+
+impl Node {
+    /// Sends pending pub/sub messages and invalidations at the end of an event-loop iteration.
+    #[inline]
+    pub(crate) fn send_push_messages(&mut self, out: &mut Out) {
+        if let Some(clustering) = &mut self.clustering {
+            clustering.send_messages(&mut self.sessions, out);
+        }
+        if self.subscriptions.has_pending() {
+            self.send_messages(None, out);
+        }
+        if self.subscriptions.needs_sweep() && self.subscriptions.sweep() {
+            out.more_work(SHARE);
+        }
+        if let Some(garbage) = self.tracking.take_garbage() {
+            self.memory.dispose(garbage, out);
+        }
+        if self.tracking.is_on() {
+            if self.tracking.limit(self.config.clients.tracked_keys) {
+                out.more_work(SHARE);
+            }
+            if self.tracking.has_pending() {
+                self.tracking.send(&mut self.sessions, out);
+            }
+        }
+    }
+
+    /// Publishes a notification on the `__keyspace@` and `__keyevent@` channels.
+    pub(super) fn notify(&mut self, event: Event, db: u32, key: &[u8]) {
+        let mut say = |kind: &str, name: &[u8], message: &[u8]| {
+            let channel = [format!("__{kind}@{db}__:").as_bytes(), name].concat();
+            self.subscriptions.publish(Topic::Channel, &channel, message, true);
+        };
+        if self.config.clients.keyspace_events.by_key {
+            say("keyspace", key, event.name.as_bytes());
+        }
+        if self.config.clients.keyspace_events.by_event {
+            say("keyevent", event.name.as_bytes(), key);
+        }
+    }
+
+    /// Queues invalidations for a changed key or a flushed database.
+    pub(super) fn queue_invalidations(&mut self, event: Event, key: &[u8]) {
+        if event.class == EventClasses::DATABASE {
+            self.tracking.all_changed(self.current_client);
+        } else if event.class.overlap(EventClasses::CHANGES) {
+            self.tracking.changed(key, self.current_client);
+        }
+    }
+
+    /// After the dataset is replaced, invalidates all client caches and rechecks all blocked
+    /// clients.
+    pub(super) fn notify_dataset_replaced(&mut self) {
+        self.blocking.mark_all();
+        if self.tracking.is_on() {
+            self.tracking.all_changed(0);
+        }
+    }
+
+    /// Records the keys that a tracking client has read.
+    #[cold]
+    pub(crate) fn remember_read(&mut self, row: &Command, session: &Session, args: &[&[u8]]) {
+        for key in command::key_positions(row, args) {
+            if let Some(key) = args.get(key.index) {
+                self.tracking.remember(session, key);
+            }
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
+
+use crate::blocked::hold;
+use crate::node::Node;
+use crate::recovery::DataFile;
+use crate::shutdown::ShutdownOptions;
+use cluster::message::ToCluster;
+use front::Topic;
+use machine::{Action, Level, Now, Out, Signal, Span};
+use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
+
+/// Whether the process exits now or later.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ExitTiming {
+    Now,
+    Later,
+}
+
+impl Node {
+    /// Handles SIGINT or SIGTERM.
+    pub(crate) fn signal(&mut self, signal: Signal, now: Now, out: &mut Out) {
+        let paused = self.scripting.paused().is_some();
+        let under_way = match paused {
+            true => self.shutdown.take_signal().is_some(),
+            false => signal == Signal::Interrupt && self.shutdown.take_saving().is_some(),
+        };
+        if signal == Signal::Interrupt && under_way {
+            out.log(Level::Warning, format_args!("You insist... exiting now."));
+            self.abort_save(out);
+            return out.act(Action::Exit { status: 1 });
+        }
+        let name = match signal {
+            Signal::Interrupt => "SIGINT",
+            Signal::Terminate => "SIGTERM",
+        };
+        out.log(Level::Notice, format_args!("Received {name} scheduling shutdown..."));
+        if paused || self.switches.no_cron {
+            // A script's partial writes must not be saved. Also, Redis handles signals in its cron:
+            // until that resumes, SHUTDOWN ABORT can cancel the shutdown.
+            return self.shutdown.postpone(signal);
+        }
+        self.shut_down_on_signal(signal, now, out);
+    }
+
+    /// Shuts down with the options configured for the signal.
+    pub(crate) fn shut_down_on_signal(&mut self, signal: Signal, now: Now, out: &mut Out) {
+        let process = &self.config.process;
+        let words = match signal {
+            Signal::Interrupt => &process.on_sigint,
+            Signal::Terminate => &process.on_sigterm,
+        };
+        self.shut_down(ShutdownOptions::from_words(words), now, out);
+    }
+
+    /// Starts a graceful shutdown: waits up to `shutdown-timeout` for replicas, then saves if
+    /// `exit` or the save points require it. A second request skips the wait.
+    pub(crate) fn shut_down(
+        &mut self,
+        exit: ShutdownOptions,
+        now: Now,
+        out: &mut Out,
+    ) -> ExitTiming {
+        let patience = Span::secs(self.config.process.shutdown_timeout);
+        let again = self.shutdown.is_in_progress();
+        self.shutdown.abort();
+        if again || exit.now || patience.0 == 0 || self.lagging_replicas().0 == 0 {
+            return self.save_and_exit(exit, now, out);
+        }
+        out.log(Level::Notice, format_args!("Waiting for replicas before shutting down."));
+        self.request_acks();
+        self.pause.hold(hold::SHUTDOWN, true);
+        self.shutdown.await_replicas(exit, now.mono + patience);
+        ExitTiming::Later
+    }
+
+    /// Returns the number of lagging replicas and the total number of replicas.
+    fn lagging_replicas(&self) -> (usize, usize) {
+        if self.primary_link.is_replica() || self.files.is_loading() {
+            return (0, self.replica_links.replicas().iter().count());
+        }
+        self.replica_links.lagging(self.stream.end())
+    }
+
+    /// Continues the shutdown once the replicas have caught up or the timeout has expired.
+    pub(crate) fn check_shutdown(&mut self, now: Now, out: &mut Out) {
+        let Some(until) = self.shutdown.deadline() else { return };
+        let (lagging, all) = self.lagging_replicas();
+        if lagging > 0 && now.mono < until {
+            return;
+        }
+        let Some(exit) = self.shutdown.take_waiting() else { return };
+        if all > 0 {
+            let synced = all - lagging.min(all);
+            out.log(
+                Level::Notice,
+                format_args!("{synced} of {all} replicas are in sync when shutting down."),
+            );
+        }
+        self.save_and_exit(exit, now, out);
+    }
+
+    /// Ends the process, after a save if `exit` says so or save points are set.
+    fn save_and_exit(&mut self, exit: ShutdownOptions, now: Now, out: &mut Out) -> ExitTiming {
+        // Before a recovery has ended there is nothing worth saving.
+        let whole = !self.files.is_loading() && !self.recovery.is_undecided();
+        let saves = exit.save.unwrap_or(!self.config.save_points().is_empty());
+        if !whole || !saves || self.recovery.is_closing() {
+            return self.record_shutdown(false, now, out);
+        }
+        out.log(Level::Notice, format_args!("Saving the final RDB snapshot before exiting."));
+        self.shutdown.await_save(exit);
+        // A running save misses the latest writes, so start a new one.
+        self.abandon_snapshot(out);
+        self.start_save(now, out);
+        // Later writes would be acknowledged but missing from the file.
+        self.pause.hold(hold::SHUTDOWN, true);
+        ExitTiming::Later
+    }
+
+    /// Ends the process once its restart record shows a clean shutdown. `saved`: the dump has just
+    /// been written.
+    pub(super) fn record_shutdown(&mut self, saved: bool, now: Now, out: &mut Out) -> ExitTiming {
+        if !self.recovery.needs_closing() {
+            self.exit(out);
+            return ExitTiming::Now;
+        }
+        self.pause.hold(hold::SHUTDOWN, true);
+        // A dump that appeared after the record would look like the operator's.
+        self.abandon_snapshot(out);
+        // A replica goes on applying writes, and a paused script has more to come.
+        let last = !self.primary_link.is_replica()
+            && !self.recovery.is_undecided()
+            && self.scripting.paused().is_none();
+        let aof_sync = last.then(|| self.files.aof_mut().sync_all(&self.stream, out)).flatten();
+        let complete = [(last && saved).then_some(DataFile::Rdb), aof_sync.map(|_| DataFile::Aof)];
+        self.recovery.close(complete.into_iter().flatten().collect(), aof_sync);
+        self.update_record(now, out);
+        self.announce_shutdown(out);
+        ExitTiming::Later
+    }
+
+    /// Tells Sentinels and cluster nodes, while the record is being written, that the coming exit
+    /// is no crash.
+    fn announce_shutdown(&mut self, out: &mut Out) {
+        if let Some(clustering) = &self.clustering {
+            return clustering.send_to_control_plane(ToCluster::Leaving, out);
+        }
+        let (channel, notice) = (HELLO_CHANNEL.as_bytes(), SHUTDOWN_NOTICE.as_bytes());
+        self.subscriptions.publish(Topic::Channel, channel, notice, false);
+        self.send_push_messages(out);
+    }
+
+    /// Handles a failed save, which cancels a shutdown that waits for it unless FORCE was given.
+    pub(super) fn last_save_failed(&mut self, out: &mut Out) {
+        let Some(exit) = self.shutdown.take_saving() else { return };
+        if exit.force {
+            self.exit(out);
+        } else {
+            self.pause.hold(hold::SHUTDOWN, false);
+            out.log(Level::Warning, format_args!("Error trying to save the DB, can't exit."));
+            self.shutdown.fail_waiters(&mut self.sessions, out);
+        }
+    }
+
+    /// SHUTDOWN ABORT: fails the pending shutdown. Returns whether there was one.
+    pub(crate) fn abort_shutdown(&mut self, out: &mut Out) -> bool {
+        if !self.shutdown.abort() {
+            return false;
+        }
+        self.pause.hold(hold::SHUTDOWN, false);
+        out.log(Level::Notice, format_args!("Shutdown manually aborted."));
+        self.shutdown.fail_waiters(&mut self.sessions, out);
+        true
+    }
+
+    /// Ends the process.
+    pub(crate) fn exit(&mut self, out: &mut Out) {
+        self.files.aof_mut().finish(&self.stream, out);
+        out.log(Level::Warning, format_args!("Holdfast is now ready to exit, bye bye..."));
+        out.act(Action::Exit { status: 0 });
+    }
+}

@@ -1,0 +1,228 @@
+//! Finds the files that make up the AOF at startup.
+
+use super::op_sequence::{OpSequence, Step};
+use crate::config;
+use crate::file_owner::FileOwner;
+use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, Level, OpenMode, Out, Ticket};
+use store::aof::{AofFile, Manifest, ManifestError};
+
+/// The size limit of a manifest.
+const MAX_MANIFEST_LEN: usize = 16 << 20;
+
+/// How many characters of an invalid manifest line an error quotes.
+const MAX_QUOTED_CHARS: usize = 80;
+
+/// A search for existing AOF files.
+pub(super) struct Discovery {
+    file: FileId,
+    stage: Stage,
+    /// Only read the manifest; do not move any file.
+    names_only: bool,
+}
+
+enum Stage {
+    /// Opening and reading the manifest.
+    Manifest(Ticket),
+    /// The manifest lists only the pre-7.0 single file: checking that it is in the AOF directory.
+    Inside(Ticket, Manifest),
+    /// There is no manifest: looking for a pre-7.0 single-file AOF.
+    Single(Ticket),
+    /// There is no single file either: looking for an incremental file that no manifest lists.
+    Orphan(Ticket),
+    /// Renaming such orphaned files.
+    Moving(OpSequence, Manifest),
+}
+
+impl Stage {
+    /// The path of the file that is looked for.
+    fn path(&self, config: &config::Aof) -> String {
+        match self {
+            Stage::Single(_) => config.filename.clone(),
+            Stage::Inside(..) => config.path(&config.filename),
+            Stage::Manifest(_) | Stage::Orphan(_) | Stage::Moving(..) => config.manifest(),
+        }
+    }
+}
+
+/// The result of a search step.
+pub(super) enum Discovered {
+    /// The file operation does not belong to the search.
+    Foreign,
+    Pending,
+    /// No append-only file.
+    Nothing,
+    /// The files of this manifest.
+    Parts(Manifest),
+    /// A pre-7.0 single-file AOF outside the AOF directory, and the manifest that will list it.
+    Single(Manifest),
+    Failed(String),
+}
+
+impl Discovery {
+    pub(super) fn new(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
+        let path = config.manifest();
+        let ticket = FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
+        Discovery { file, stage: Stage::Manifest(ticket), names_only: false }
+    }
+
+    /// Starts a search that only finds the file names in use, when the dataset is already in
+    /// memory.
+    pub(super) fn names(file: FileId, config: &config::Aof, out: &mut Out) -> Self {
+        Discovery { names_only: true, ..Discovery::new(file, config, out) }
+    }
+
+    /// Handles a completed file operation.
+    pub(super) fn step(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        config: &config::Aof,
+        out: &mut Out,
+    ) -> Discovered {
+        let file = self.file;
+        match (&mut self.stage, result) {
+            (Stage::Moving(chain, manifest), _) => match chain.step(ticket, result, out) {
+                Step::Foreign => Discovered::Foreign,
+                Step::Pending => Discovered::Pending,
+                Step::Done(_) => Discovered::Parts(std::mem::take(manifest)),
+                Step::Failed(why) => Discovered::Failed(why),
+            },
+            (
+                Stage::Manifest(awaited)
+                | Stage::Single(awaited)
+                | Stage::Orphan(awaited)
+                | Stage::Inside(awaited, _),
+                _,
+            ) if *awaited != ticket => Discovered::Foreign,
+            (Stage::Manifest(awaited), Ok(FileOutput::Opened { .. })) => {
+                *awaited = FileOwner::Aof.submit(FileOp::Read { file, len: MAX_MANIFEST_LEN }, out);
+                Discovered::Pending
+            }
+            (Stage::Manifest(_), Ok(FileOutput::Bytes(bytes))) => {
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
+                match Manifest::parse(bytes) {
+                    Ok(manifest) => self.found(manifest, config, out),
+                    Err(flaw) => Discovered::Failed(manifest_error(flaw, config)),
+                }
+            }
+            (Stage::Manifest(_), Err(_)) if self.names_only => Discovered::Nothing,
+            (Stage::Manifest(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
+                let (path, mode) = (config.filename.clone(), OpenMode::Read);
+                self.stage =
+                    Stage::Single(FileOwner::Aof.submit(FileOp::Open { file, path, mode }, out));
+                Discovered::Pending
+            }
+            (Stage::Inside(_, manifest), Ok(_)) => {
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
+                Discovered::Parts(std::mem::take(manifest))
+            }
+            (Stage::Inside(_, manifest), Err(error)) if error.kind == FileErrorKind::NotFound => {
+                // The manifest is written before the file is moved.
+                Discovered::Single(std::mem::take(manifest))
+            }
+            (Stage::Single(_), Ok(_)) => {
+                FileOwner::Aof.submit(FileOp::Close { file }, out);
+                let base = Some(AofFile { name: config.filename.clone(), seq: 1 });
+                Discovered::Single(Manifest { base, ..Manifest::default() })
+            }
+            (Stage::Single(_), Err(error)) if error.kind == FileErrorKind::NotFound => {
+                self.look_for_orphan(config, out)
+            }
+            (Stage::Orphan(_), result) => self.handle_orphan(result.as_ref().ok(), config, out),
+            (stage, Err(error)) => {
+                Discovered::Failed(format!("cannot read {}: {error}", stage.path(config)))
+            }
+            (Stage::Manifest(_), Ok(FileOutput::Done | FileOutput::Metadata { .. })) => {
+                Discovered::Pending
+            }
+        }
+    }
+
+    /// Handles a parsed manifest. One that lists only the single file may have been written before
+    /// that file was moved.
+    fn found(&mut self, manifest: Manifest, config: &config::Aof, out: &mut Out) -> Discovered {
+        let single = manifest.base.as_ref().is_some_and(|base| base.name == config.filename);
+        let to_move = single && manifest.increments.is_empty() && !self.names_only;
+        match (manifest.is_empty(), to_move) {
+            (true, _) if self.names_only => Discovered::Nothing,
+            // It has only comments or history entries.
+            (true, _) => self.look_for_orphan(config, out),
+            (false, true) => {
+                let (path, mode) = (config.path(&config.filename), OpenMode::Read);
+                let ticket =
+                    FileOwner::Aof.submit(FileOp::Open { file: self.file, path, mode }, out);
+                self.stage = Stage::Inside(ticket, manifest);
+                Discovered::Pending
+            }
+            (false, false) => Discovered::Parts(manifest),
+        }
+    }
+
+    /// Checks for an incremental file when no manifest lists any data.
+    fn look_for_orphan(&mut self, config: &config::Aof, out: &mut Out) -> Discovered {
+        let (file, path) = (self.file, first_parts(config)[0].clone());
+        self.stage = Stage::Orphan(
+            FileOwner::Aof.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out),
+        );
+        Discovered::Pending
+    }
+
+    /// A non-empty orphaned incremental file means that the manifest was lost, or that the process
+    /// died just after the AOF was enabled. The two cannot be told apart, so the files are renamed
+    /// to `*.lost` and kept.
+    fn handle_orphan(
+        &mut self,
+        increment: Option<&FileOutput>,
+        config: &config::Aof,
+        out: &mut Out,
+    ) -> Discovered {
+        if increment.is_some() {
+            FileOwner::Aof.submit(FileOp::Close { file: self.file }, out);
+        }
+        if !matches!(increment, Some(FileOutput::Opened { len: 1.. })) {
+            return Discovered::Nothing;
+        }
+        let parts = first_parts(config);
+        out.log(
+            Level::Warning,
+            format_args!(
+                "AOF file {} has data but is not listed in {}; renaming it to {}.lost",
+                parts[0],
+                config.manifest(),
+                parts[0]
+            ),
+        );
+        let ops = parts.map(|from| FileOp::Rename { to: format!("{from}.lost"), from });
+        self.stage = Stage::Moving(
+            OpSequence::new(FileOwner::Aof, ops, out).ignore_missing(),
+            Manifest::default(),
+        );
+        Discovered::Pending
+    }
+}
+
+/// Returns the paths that a new AOF would use.
+fn first_parts(config: &config::Aof) -> [String; 3] {
+    [
+        config.path(Manifest::default().add_increment(&config.filename)),
+        config.path(Manifest::default().add_base(&config.filename, true)),
+        config.path(Manifest::default().add_base(&config.filename, false)),
+    ]
+}
+
+/// Describes a manifest error and how to rebuild the manifest from the file names. Starting without
+/// a manifest would reuse those names for new files.
+fn manifest_error(flaw: ManifestError, config: &config::Aof) -> String {
+    let (path, folder, name) = (config.manifest(), &config.dirname, &config.filename);
+    let place = flaw.line.map_or_else(String::new, |(number, line)| {
+        let shown: String = line.chars().take(MAX_QUOTED_CHARS).collect();
+        format!(", line {number}, '{}'", shown.escape_debug())
+    });
+    format!(
+        "{path}{place}: {}. The data is in the other files of {folder}: leave them there. Restore \
+         the manifest from a backup, or recreate it with one line for the base file and one for \
+         each incremental file, in order, for example: 'file {name}.1.base.rdb seq 1 type b', \
+         'file {name}.1.incr.aof seq 1 type i'",
+        flaw.why
+    )
+}

@@ -1,0 +1,44 @@
+//! The AOF annotation that records the replication ID and offset of the commands that follow.
+//!
+//! The format is `#HISTORY:<replication id, or ?> <offset> <database>`. Redis ignores lines that
+//! begin with `#`. Up to the next such line, every following byte of the file is a byte of the
+//! replication stream.
+
+use super::super::SavedReplInfo;
+use crate::replication_stream::ReplicationStream;
+use replication::ReplicationId;
+use wire::number;
+use wire::request::encode;
+
+const PREFIX: &[u8] = b"#HISTORY:";
+
+/// Formats the annotation for replication offset `at`.
+pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
+    let id = match stream.can_partial_resync() {
+        true => stream.identity().id.to_string(),
+        false => String::from("?"),
+    };
+    format!("#HISTORY:{id} {at} {db}\r\n")
+}
+
+/// Returns the trailer of a base file in command format. It carries the replication ID and offset
+/// that an RDB file has in its AUX fields.
+pub(crate) fn base_trailer(stream: &ReplicationStream, replica: bool) -> String {
+    let db = if replica { stream.applied_db() } else { stream.db() };
+    let place = match stream.can_partial_resync() && stream.has_backlog() {
+        true => line(stream, stream.end(), db),
+        false if stream.confirmed() == 0 => return String::new(),
+        false => format!("#HISTORY:? {} {db}\r\n", stream.confirmed()),
+    };
+    let mut select = Vec::new();
+    encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut select);
+    String::from_utf8_lossy(&select).into_owned() + &place
+}
+
+/// Parses the words of an annotation. Returns `None` for any other line.
+pub(crate) fn parse(words: &[&[u8]]) -> Option<SavedReplInfo> {
+    let [name, position, db] = words else { return None };
+    let id = ReplicationId::parse(name.strip_prefix(PREFIX)?);
+    let db = number::parse_u64(db).and_then(|db| u32::try_from(db).ok());
+    Some(SavedReplInfo::new(id, number::parse_u64(position)?, db?))
+}

@@ -1,0 +1,72 @@
+//! Saves and restores the replication ID and offset in the AUX fields of an RDB file.
+//!
+//! A restarted replica continues at the saved ID and offset. A restarted primary starts a new
+//! replication ID and keeps the saved one only up to the saved offset: writes that it replicated
+//! after that may be lost, and their offsets will be reused.
+
+use crate::replication_stream::ReplicationStream;
+use replication::ReplicationId;
+use store::rdb::Item;
+use wire::number;
+
+/// The replication ID, offset and selected database stored in a file.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SavedReplInfo {
+    pub(crate) id: Option<ReplicationId>,
+    pub(crate) offset: Option<u64>,
+    db: u32,
+}
+
+impl SavedReplInfo {
+    /// Creates the record. `db` is the database that the replication stream has selected.
+    pub(crate) fn new(id: Option<ReplicationId>, position: u64, db: u32) -> Self {
+        SavedReplInfo { id, offset: Some(position), db }
+    }
+
+    /// Advances the offset by `bytes`.
+    pub(crate) fn after(mut self, bytes: u64) -> Self {
+        self.offset = self.offset.map(|position| position + bytes);
+        self
+    }
+
+    /// Replaces the selected database, if one is given.
+    pub(crate) fn selecting(mut self, db: Option<u32>) -> Self {
+        self.db = db.unwrap_or(self.db);
+        self
+    }
+
+    /// Reads an AUX field, if it is one of the `repl-*` fields.
+    pub(crate) fn note(&mut self, item: &Item) {
+        let Item::Aux { key, value } = item else { return };
+        match key.as_slice() {
+            b"repl-id" => self.id = ReplicationId::parse(value),
+            b"repl-offset" => self.offset = number::parse_u64(value),
+            b"repl-stream-db" => {
+                let db = number::parse_u64(value).and_then(|db| u32::try_from(db).ok());
+                self.db = db.unwrap_or(0);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the database that the replication stream has selected.
+    pub(crate) fn db(&self) -> u32 {
+        self.db
+    }
+
+    /// Returns the AUX fields for a snapshot taken now. Data without a valid replication ID has at
+    /// most an offset up to which no write was lost.
+    pub(crate) fn fields(stream: &ReplicationStream, replica: bool) -> Vec<(&'static str, String)> {
+        if !stream.can_partial_resync() || !stream.has_backlog() {
+            let position = stream.confirmed();
+            let came_far = position > 0;
+            return came_far.then(|| ("repl-offset", position.to_string())).into_iter().collect();
+        }
+        let db = if replica { stream.applied_db() } else { stream.db() };
+        vec![
+            ("repl-stream-db", db.to_string()),
+            ("repl-id", stream.identity().id.to_string()),
+            ("repl-offset", stream.end().to_string()),
+        ]
+    }
+}

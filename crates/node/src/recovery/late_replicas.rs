@@ -1,0 +1,50 @@
+//! Replicas that arrive after the recovery: whether they hold writes that this primary has lost.
+
+use super::Recovery;
+use machine::{Instant, Out};
+use replication::{Handshake, ReplicationId, ReplicationIds, Target};
+use restart::{LateReplicaAction, Loss, Mode, Retained};
+
+impl Recovery {
+    /// How much this primary has of the writes under `id`, if it may have lost any.
+    fn retained(&self, id: ReplicationId, own: ReplicationIds) -> Option<Retained> {
+        if let Some((_, retained)) = self.disk.record.gaps.iter().find(|(gap, _)| *gap == id) {
+            return Some(*retained);
+        }
+        let unrecorded = self.unrecorded == Some(own.id) && id != own.id;
+        self.attempt.as_ref().filter(|_| unrecorded).map(|attempt| attempt.retained)
+    }
+
+    /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.
+    pub(crate) fn may_have_lost(&self, says: &Handshake, own: ReplicationIds) -> bool {
+        let lost = |(id, offset)| self.retained(id, own).is_some_and(|it| it.is_behind(offset));
+        says.claim.is_none() && says.data_offset.is_some_and(lost)
+    }
+
+    /// Why a replica's PSYNC is rejected, if it is. `has_keys`: whether this primary has any.
+    pub(crate) fn check_replica(
+        &mut self,
+        (replica, says): (Target, &Handshake),
+        (own, has_keys): (ReplicationIds, bool),
+        now: Instant,
+        out: &mut Out,
+    ) -> Option<Loss> {
+        let claim = says.claim?;
+        let retained = self.retained(claim.id, own)?;
+        let loss = restart::loss(retained, has_keys, claim.holding)?;
+        if restart::late_replica(self.mode, claim.holding.relation, loss)
+            == LateReplicaAction::Resync
+        {
+            return None;
+        }
+        if self.mode == Mode::Standalone {
+            self.roster.refuse(replica, loss, now, out);
+        }
+        // The refusal has to outlive this process: a restart is no decision against the replica.
+        if !self.disk.record.gaps.iter().any(|(id, _)| *id == claim.id) {
+            self.disk.record.add_gap(claim.id, retained);
+        }
+        self.disk.wanted = true;
+        Some(loss)
+    }
+}

@@ -1,0 +1,153 @@
+//! Copies of data that a recovery or a resync is about to replace.
+//!
+//! | file | content |
+//! |---|---|
+//! | `dump-discarded-1.rdb` to `-3.rdb` | writes that lost against other data, newest first |
+//! | `dump-kept-<time>.rdb` | what the operator had put in place; never removed |
+
+use crate::config::Config;
+use crate::file_owner::FileOwner;
+use machine::{FileError, FileOp, FileOutput, Level, Now, Out, Ticket};
+
+/// How many files of discarded writes are kept.
+const DISCARDED_FILES: u32 = 3;
+
+/// Why the dataset is saved.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Purpose {
+    /// A primary accepted writes before it learned that it had lost its data.
+    AcceptedWrites,
+    /// A cluster replica has writes that its primary lost.
+    LateReplica,
+    /// The dataset came from an AOF that the operator put in place.
+    OperatorAof,
+}
+
+/// Saves the dataset or an RDB file under another name before it is replaced.
+#[derive(Default)]
+pub(crate) struct SafetyCopy {
+    wanted: Option<Purpose>,
+    /// The running snapshot is this one, and gets this name.
+    running: Option<String>,
+    /// The operation that gives a copy its final name, and what the copy is.
+    naming: Vec<(Ticket, String, &'static str)>,
+}
+
+fn name(config: &Config, suffix: std::fmt::Arguments<'_>) -> String {
+    let stem = config.dbfilename.strip_suffix(".rdb").unwrap_or(&config.dbfilename);
+    format!("{stem}-{suffix}.rdb")
+}
+
+fn kept(config: &Config, now: Now) -> String {
+    name(config, format_args!("kept-{}", now.wall.millis()))
+}
+
+fn discarded(config: &Config, number: u32) -> String {
+    name(config, format_args!("discarded-{number}"))
+}
+
+impl SafetyCopy {
+    /// Hard-links the RDB file, so that replacing it does not destroy its contents.
+    pub(crate) fn keep_dump(&mut self, config: &Config, now: Now, out: &mut Out) {
+        let to = kept(config, now);
+        let ticket = FileOwner::Rescue
+            .submit(FileOp::Link { from: config.dbfilename.clone(), to: to.clone() }, out);
+        self.naming.push((ticket, to, "the RDB file found at startup"));
+    }
+
+    /// Asks for a save of the dataset.
+    pub(crate) fn request(&mut self, purpose: Purpose) {
+        self.wanted.get_or_insert(purpose);
+    }
+
+    /// Whether the dataset must not be replaced yet.
+    #[inline]
+    pub(crate) fn is_pending(&self) -> bool {
+        self.wanted.is_some()
+    }
+
+    /// The path for the snapshot that the caller now starts.
+    pub(crate) fn start(&mut self, config: &Config, now: Now) -> Option<String> {
+        let path = match self.wanted? {
+            Purpose::OperatorAof => name(config, format_args!("kept-aof-{}", now.wall.millis())),
+            // The older files move up only when this one is complete.
+            Purpose::AcceptedWrites | Purpose::LateReplica => discarded(config, 0),
+        };
+        self.running = Some(path.clone());
+        Some(path)
+    }
+
+    /// Whether the running snapshot is this one.
+    pub(crate) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// The snapshot was abandoned for another. It starts again afterwards.
+    pub(crate) fn interrupt(&mut self) {
+        self.running = None;
+    }
+
+    /// The snapshot is on disk.
+    pub(crate) fn saved(&mut self, config: &Config, out: &mut Out) -> Option<Purpose> {
+        let (path, purpose) = (self.running.take()?, self.wanted.take()?);
+        let what = match purpose {
+            Purpose::OperatorAof => {
+                log_kept("the data of the AOF found at startup", &path, out);
+                return Some(purpose);
+            }
+            Purpose::AcceptedWrites => "the writes accepted since startup",
+            Purpose::LateReplica => "this replica's data",
+        };
+        for number in (1..DISCARDED_FILES).rev() {
+            let (from, to) = (discarded(config, number), discarded(config, number + 1));
+            FileOwner::Rescue.submit(FileOp::Rename { from, to }, out);
+        }
+        let to = discarded(config, 1);
+        self.naming.push((
+            FileOwner::Rescue.submit(FileOp::Rename { from: path, to: to.clone() }, out),
+            to,
+            what,
+        ));
+        Some(purpose)
+    }
+
+    /// The snapshot has failed.
+    pub(crate) fn failed(&mut self, why: &str, out: &mut Out) {
+        let Some((path, purpose)) = self.running.take().zip(self.wanted.take()) else { return };
+        let next = match purpose {
+            Purpose::LateReplica => {
+                "Retrying; CONFIG SET replica-accept-empty-primary yes resyncs without a copy"
+            }
+            // A primary that stayed down for want of disk space would cost more.
+            Purpose::AcceptedWrites | Purpose::OperatorAof => "Continuing without this copy",
+        };
+        out.log(
+            Level::Warning,
+            format_args!("Cannot save the dataset to '{path}': {why}. {next}."),
+        );
+    }
+
+    /// Handles a completed file operation, if it belongs to a copy.
+    pub(crate) fn step(
+        &mut self,
+        ticket: Ticket,
+        result: &Result<FileOutput, FileError>,
+        out: &mut Out,
+    ) {
+        let Some(at) = self.naming.iter().position(|(it, ..)| *it == ticket) else { return };
+        let (_, path, what) = self.naming.remove(at);
+        match result {
+            Ok(_) => log_kept(what, &path, out),
+            Err(error) => {
+                out.log(Level::Warning, format_args!("Cannot keep {what} as '{path}': {error}"));
+            }
+        }
+    }
+}
+
+fn log_kept(what: &str, path: &str, out: &mut Out) {
+    out.log(
+        Level::Warning,
+        format_args!("Kept {what} as '{path}'. Delete it if it is not needed."),
+    );
+}

@@ -1,0 +1,18 @@
+//! The hot path of client requests, from input bytes to effects.
+//!
+//! Requests are decoded, prefetched for, admitted, executed and measured. Transactions, scripts,
+//! and postponed or blocked requests have their own files.
+
+mod accept;
+mod admit;
+mod blocking;
+mod decode;
+mod execute;
+mod postponed;
+mod prefetch;
+mod script;
+mod script_host;
+mod transaction;
+
+pub(crate) use admit::LOADING;
+pub(crate) use execute::{Call, CommandDispatch, RequestContext, specs};

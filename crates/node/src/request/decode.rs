@@ -1,0 +1,260 @@
+//! Decodes client input into batches of requests, runs them and queues the replies.
+
+use super::prefetch::Lookahead;
+use super::{Call, RequestContext};
+use crate::clustering::continues_setslot_run;
+use crate::node::Node;
+use front::{Awaited, LastWrite, Replies, Session};
+use machine::{Action, ConnId, Now, Out, OutputBarrier};
+use std::sync::Arc;
+use store::command::Request;
+use wire::ProtocolError;
+use wire::command::Command;
+use wire::reply::Reply;
+use wire::request::{Assembled, BATCH, Batch, Progress};
+
+/// A blocked client is still read, so that a disconnect is noticed, until this many bytes are
+/// buffered. TCP flow control then takes over.
+const MAX_BUFFERED_WHILE_BLOCKED: usize = 64 << 10;
+
+impl Node {
+    /// Runs every complete request in a client's input.
+    pub(crate) fn received(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
+        let Some(mut session) = self.sessions.take(conn) else {
+            if self.migrations.owns(conn) {
+                return self.migrations.received(conn, bytes, &self.data.keyspace, now, out);
+            }
+            // The connection is being rejected, so its input is discarded.
+            return out.consumed(bytes.len());
+        };
+        if session.waiting.is_on() {
+            session.decoder.set_unread(bytes.len());
+            if bytes.len() >= MAX_BUFFERED_WHILE_BLOCKED {
+                out.act(Action::PauseReads { conn });
+            }
+            return self.sessions.put_back(session);
+        }
+        self.statistics.traffic.reads += 1;
+        let mut buffer = out.take_reply(conn);
+        let before = buffer.len();
+        session.times.active = now.mono;
+        self.current_client = session.id;
+        let ticks = if self.stages.clock { out.ticks() } else { 0 };
+        let stamp = self.config.stamp(now);
+        let mut visit =
+            RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
+        let consumed = self.requests(&mut session, bytes, &mut visit);
+        out.consumed(consumed);
+        session.decoder.set_unread(bytes.len() - consumed);
+        self.finish_requests(session, buffer, before, out);
+    }
+
+    /// Queues the replies and returns the session to the table. `before` is the length of the
+    /// buffer when it was borrowed.
+    #[inline(always)]
+    pub(crate) fn finish_requests(
+        &mut self,
+        session: Box<Session>,
+        mut buffer: Vec<u8>,
+        mut before: usize,
+        out: &mut Out,
+    ) {
+        let conn = session.conn;
+        self.statistics.traffic.writes += u64::from(buffer.len() > before);
+        let LastWrite { batch, commit, .. } = session.written;
+        let gates = [
+            (batch > self.files.aof().released_batch()).then_some(OutputBarrier::Offset(batch)),
+            (commit > out.opened().replicated).then_some(OutputBarrier::Replicated(commit)),
+        ];
+        if gates != [None; 2] && buffer.len() > before {
+            for gate in gates.into_iter().flatten() {
+                buffer = out.gate_reply(conn, buffer, before, gate);
+                self.data.splices.iter_mut().for_each(|splice| splice.at -= before);
+                before = 0;
+            }
+        }
+        if self.data.splices.is_empty() {
+            out.put_reply(conn, buffer, before);
+        } else {
+            out.put_spliced(conn, buffer, before, &mut self.data.splices);
+        }
+        if session.closing {
+            out.close_after_flush(conn);
+        }
+        self.sessions.put_back(session);
+        if self.config.clients.output.normal.hard != 0 {
+            self.check_output(conn, out);
+        }
+    }
+
+    /// Runs a renamed command under its usual name.
+    #[cold]
+    fn execute_renamed(
+        &mut self,
+        row: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let mut args = call.request.args.to_vec();
+        args[0] = row.name.as_bytes();
+        let request = Request { args: &args, ..call.request };
+        self.execute(session, &Call { row: Some(row), request, slot: call.slot, raw: &[] }, visit);
+    }
+
+    /// Runs a stored request. `row` is the command it resolved to then, since its name may have
+    /// been replaced.
+    pub(crate) fn execute_stored(
+        &mut self,
+        row: Option<&'static Command>,
+        session: &mut Session,
+        args: &[&[u8]],
+        bodies: &[Arc<[u8]>],
+        visit: &mut RequestContext<'_>,
+    ) {
+        let ahead = match row {
+            Some(row) => self.look_ahead_as(row, session.db, args),
+            None => self.look_ahead(session.db, args),
+        };
+        let request = Request { args, hash: ahead.hash, bodies };
+        let call = Call { row: ahead.row, request, slot: ahead.db_slot.slot(), raw: &[] };
+        match ahead.row {
+            Some(row) if self.config.admission.renames.is_new(args[0]) => {
+                self.execute_renamed(row, session, &call, visit);
+            }
+            _ => self.execute(session, &call, visit),
+        }
+    }
+
+    /// Delivers a large argument that was read into its own allocation.
+    pub(crate) fn body(&mut self, conn: ConnId, body: Arc<[u8]>) {
+        if self.primary_link.is_link(conn) {
+            self.statistics.traffic.repl_input += body.len() as u64;
+            return self.primary_link.body(body);
+        }
+        if let Some(session) = self.sessions.get_mut(conn) {
+            session.decoder.body(body);
+        }
+    }
+
+    /// Decodes and runs requests. Returns the number of bytes consumed.
+    fn requests(
+        &mut self,
+        session: &mut Session,
+        bytes: &[u8],
+        visit: &mut RequestContext<'_>,
+    ) -> usize {
+        let mut at = 0;
+        let mut batch = Batch::new();
+        while !session.closing && !session.waiting.is_on() {
+            let limits = self.config.admission.limits(session);
+            batch.clear();
+            match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
+                Ok(Progress::More { consumed }) => {
+                    match self.batch(session, &batch, visit) {
+                        None => at += consumed,
+                        // The rest is delivered again when the session resumes.
+                        Some(next) => {
+                            session.decoder.rewind();
+                            at = next.as_ptr() as usize - bytes.as_ptr() as usize;
+                            break;
+                        }
+                    }
+                    if batch.is_empty() || at == bytes.len() {
+                        break;
+                    }
+                }
+                Ok(Progress::Want { consumed, len }) => {
+                    at += consumed;
+                    visit.out.request_body(len);
+                    break;
+                }
+                Ok(Progress::Assembled { consumed, request }) => {
+                    at += consumed;
+                    self.assembled(session, &request, visit);
+                }
+                Err(error) => {
+                    self.protocol_error(session, &error, visit);
+                    return bytes.len();
+                }
+            }
+        }
+        if session.closing { bytes.len() } else { at }
+    }
+
+    /// Prefetches for a batch and runs it. Returns the first request that has to wait, if any.
+    #[inline]
+    fn batch<'a>(
+        &mut self,
+        session: &mut Session,
+        batch: &Batch<'a>,
+        visit: &mut RequestContext<'_>,
+    ) -> Option<&'a [u8]> {
+        let mut ahead = [Lookahead::default(); BATCH];
+        let before = visit.buffer.len();
+        let streaming = self.stream.has_backlog();
+        let prefetch = self.stages.prefetch && batch.len() > 1;
+        for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
+            *ahead = self.look_ahead(session.db, batch.args(i));
+        }
+        if prefetch {
+            self.prefetch_batch(batch, &ahead[..batch.len()]);
+        }
+        for (i, ahead) in ahead[..batch.len()].iter().enumerate() {
+            let request = Request { args: batch.args(i), hash: ahead.hash, bodies: &[] };
+            let raw = if streaming { batch.raw(i) } else { &[] };
+            let call = Call { row: ahead.row, request, slot: ahead.db_slot.slot(), raw };
+            match ahead.row {
+                Some(row) if self.config.admission.renames.is_new(request.args[0]) => {
+                    self.execute_renamed(row, session, &call, visit);
+                }
+                _ => self.execute(session, &call, visit),
+            }
+            if session.closing {
+                break;
+            }
+            if session.waiting.is_on() && i + 1 < batch.len() && !may_run_next(session, batch, i) {
+                return Some(batch.raw(i + 1));
+            }
+        }
+        let grown = visit.buffer.len() - before;
+        self.average_reply_len = (self.average_reply_len * 3 + grown / batch.len().max(1)) / 4;
+        None
+    }
+
+    #[cold]
+    fn assembled(
+        &mut self,
+        session: &mut Session,
+        request: &Assembled,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
+        self.execute_stored(None, session, &args, &request.args, visit);
+    }
+
+    #[cold]
+    fn protocol_error(
+        &mut self,
+        session: &mut Session,
+        error: &ProtocolError,
+        visit: &mut RequestContext<'_>,
+    ) {
+        self.statistics.protocol_errors += 1;
+        session.closing = true;
+        if !error.is_silent() {
+            let start = visit.buffer.len();
+            let mut reply = Reply::new(visit.buffer, session.protocol);
+            reply.error(&format!("ERR Protocol error: {error}"));
+            self.statistics.rejected(None, &visit.buffer[start..]);
+        }
+    }
+}
+
+/// Whether the next request may run although the session is waiting for the previous one.
+#[cold]
+fn may_run_next(session: &Session, batch: &Batch<'_>, at: usize) -> bool {
+    session.waiting.is_for(Awaited::Cluster)
+        && session.modes.replies == Replies::All
+        && continues_setslot_run(batch.args(at), batch.args(at + 1))
+}

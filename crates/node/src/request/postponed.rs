@@ -1,0 +1,122 @@
+//! Postponed requests: stored during a pause or a key migration, and run when it ends.
+
+use super::{Call, RequestContext};
+use crate::blocked::DelayedRequest;
+use crate::node::Node;
+use crate::shutdown::ShutdownOptions;
+use front::{Awaited, Requests, Session};
+use machine::{Now, Out};
+use wire::command::{Command, CommandId, flag};
+
+impl Node {
+    /// Postpones a request if its keys are being migrated or clients are paused. Returns whether it
+    /// did.
+    pub(super) fn hold_back(
+        &mut self,
+        row: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+    ) -> bool {
+        if self.migrations.delays(row, call.request.args, session) {
+            let held = self.keep(row, session, call, Awaited::Keys);
+            self.migrations.hold(held);
+            return true;
+        }
+        if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
+            return false;
+        }
+        if self.pause.is_for_script() && is_allowed_during_script(row, call.request.args, session) {
+            return false;
+        }
+        let queue = session.transaction.queue.as_ref().filter(|_| row.id == CommandId::Exec);
+        let writes = self.may_write(row, call.request.args)
+            || queue.is_some_and(|queue| {
+                let requests = (0..queue.requests.len()).map(|index| queue.requests.get(index));
+                requests.into_iter().any(|(row, args, _)| self.may_write(row, &args))
+            });
+        if !self.pause.delays(writes) {
+            return false;
+        }
+        let held = self.keep(row, session, call, Awaited::Pause);
+        self.pause.postpone(held);
+        true
+    }
+
+    /// Whether a command may write. A script can declare `no-writes`.
+    fn may_write(&self, row: &Command, args: &[&[u8]]) -> bool {
+        let may = row.flags.has(flag::WRITE) || row.flags.has(flag::MAY_REPLICATE);
+        may && !self.scripting.flags(row.id, args).is_some_and(|flags| flags.no_writes)
+    }
+
+    fn keep(
+        &self,
+        row: &'static Command,
+        session: &mut Session,
+        call: &Call<'_>,
+        awaited: Awaited,
+    ) -> DelayedRequest {
+        let mut requests = Requests::default();
+        requests.push(row, call.request.args, call.request.bodies);
+        session.waiting.begin_with(awaited, call.request.args);
+        DelayedRequest { conn: session.conn, requests, waited: self.blocking.waited() }
+    }
+
+    /// Runs the postponed requests once the pause has ended.
+    pub(crate) fn run_postponed(&mut self, now: Now, out: &mut Out) {
+        if self.pause.is_on() {
+            return;
+        }
+        let is_frozen = self.clustering.as_ref().is_some_and(|clustering| clustering.is_frozen());
+        if !is_frozen && !self.awaits_disk() {
+            self.primary_link.resume(out);
+        }
+        for held in self.pause.take_postponed() {
+            self.run_held(&held, Awaited::Pause, now, out);
+        }
+    }
+
+    /// Runs a postponed or blocked request, and resumes its client.
+    pub(crate) fn run_held(
+        &mut self,
+        held: &DelayedRequest,
+        awaited: Awaited,
+        now: Now,
+        out: &mut Out,
+    ) {
+        let DelayedRequest { conn, requests, waited } = held;
+        let Some(mut session) = self.sessions.take(*conn) else { return };
+        self.update_gates();
+        self.blocking.set_retry_deadline(*waited);
+        session.waiting.end(awaited);
+        let acting = std::mem::replace(&mut self.current_client, session.id);
+        let mut buffer = out.take_reply(*conn);
+        let before = buffer.len();
+        let ticks = out.ticks();
+        let stamp = self.config.stamp(now);
+        let mut visit =
+            RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
+        let (row, args, bodies) = requests.get(0);
+        self.execute_stored(Some(row), &mut session, &args, bodies, &mut visit);
+        if !session.waiting.is_on() {
+            out.act(machine::Action::ResumeReads { conn: *conn });
+        }
+        self.blocking.set_retry_deadline(None);
+        self.current_client = acting;
+        self.finish_requests(session, buffer, before, out);
+    }
+}
+
+/// Whether a request may run while a script has yielded.
+fn is_allowed_during_script(row: &Command, args: &[&[u8]], session: &Session) -> bool {
+    match row.id {
+        // A script's partial writes must not be saved.
+        CommandId::Shutdown => {
+            ShutdownOptions::parse(&args[1..]).is_none_or(|exit| exit.save == Some(false))
+        }
+        CommandId::Ping | CommandId::ClientSetname => true,
+        // A Sentinel's PING would queue behind these, and it would mark this node as down. Redis,
+        // Valkey and Holdfast Sentinels all use this name prefix.
+        CommandId::Info | CommandId::Publish => session.label.name.starts_with("sentinel-"),
+        _ => row.flags.has(flag::ALLOW_BUSY),
+    }
+}

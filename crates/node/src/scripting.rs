@@ -1,0 +1,236 @@
+//! Lua scripting state: the script cache, function libraries, and the script that has yielded to
+//! the event loop.
+
+mod libraries;
+mod run;
+mod script_cache;
+
+pub(crate) use libraries::{FunctionSizes, Libraries, RestorePolicy};
+pub(crate) use run::{Callee, PendingTransaction, ScriptRules, ScriptRun, ScriptSessionState};
+pub(crate) use script_cache::ScriptSha;
+
+use cluster::message::ToNode;
+use machine::{ConnId, Instant};
+use script::{Engine, Flags, header};
+use script_cache::ScriptCache;
+use std::collections::BTreeMap;
+use wire::command::CommandId;
+
+/// The memory of cached scripts in bytes, and their number.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct ScriptSizes {
+    pub(crate) vm: usize,
+    pub(crate) source: usize,
+    pub(crate) count: usize,
+}
+
+/// The node's scripts, functions and Lua VMs.
+#[derive(Default)]
+pub(crate) struct Scripting {
+    /// Created with the first script, and taken out while a script runs.
+    engine: Option<Box<Engine>>,
+    cache: ScriptCache,
+    libraries: Libraries,
+    /// The script that has paused.
+    run: Option<Box<ScriptRun>>,
+    /// It has exceeded `busy-reply-threshold`, so other clients get `-BUSY`.
+    slow: bool,
+    /// The error that a script ends with has been counted.
+    error_counted: bool,
+    /// Control plane messages deferred until the script ends.
+    deferred_messages: Vec<ToNode>,
+    /// The scripts that the replication stream or the AOF has named, and may call by EVALSHA.
+    replicated: BTreeMap<ScriptSha, Vec<u8>>,
+}
+
+impl Scripting {
+    /// Returns a script's flags, compiling and caching it if `text` is given, or the error reply.
+    pub(crate) fn find(
+        &mut self,
+        name: &ScriptSha,
+        text: Option<&[u8]>,
+        version: &str,
+    ) -> Result<Flags, String> {
+        if let Some(flags) = self.cache.touch(name) {
+            return Ok(flags);
+        }
+        let Some(text) = text else {
+            return Err(String::from("NOSCRIPT No matching script. Please use EVAL."));
+        };
+        let engine = engine(&mut self.engine, version)?;
+        let flags = self.cache.add(name, text, engine)?;
+        self.cache.trim(engine);
+        Ok(flags)
+    }
+
+    /// Returns the flags of the script or function that a request calls, if it is known.
+    pub(crate) fn flags(&self, id: CommandId, args: &[&[u8]]) -> Option<Flags> {
+        use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
+        let called = args.get(1)?;
+        match id {
+            Eval | EvalRo => header(called).map(|header| header.flags).ok(),
+            Evalsha | EvalshaRo => self.cache.flags(called),
+            Fcall | FcallRo => self.libraries.find(called).map(|function| function.flags),
+            _ => None,
+        }
+    }
+
+    /// Keeps a script cached until SCRIPT FLUSH.
+    pub(crate) fn keep(&mut self, name: &ScriptSha) {
+        self.cache.keep(name);
+    }
+
+    /// Keeps a script of the replication stream or the AOF. SCRIPT FLUSH does not remove it.
+    pub(crate) fn keep_replicated(&mut self, name: ScriptSha, text: &[u8]) {
+        self.replicated.entry(name).or_insert_with(|| text.to_vec());
+    }
+
+    /// The texts of those scripts.
+    pub(crate) fn replicated(&self) -> impl Iterator<Item = &[u8]> {
+        self.replicated.values().map(Vec::as_slice)
+    }
+
+    /// Prepares a call of one of those scripts.
+    pub(crate) fn replicated_callee(&mut self, name: &ScriptSha) -> Option<Callee> {
+        let text = self.replicated.get(name).filter(|_| !self.cache.has(name)).cloned();
+        self.find(name, text.as_deref(), crate::REDIS_VERSION).ok()?;
+        self.callee(name)
+    }
+
+    /// Whether a script is cached.
+    pub(crate) fn has_script(&self, name: &[u8]) -> bool {
+        self.cache.has(name)
+    }
+
+    /// Forgets all scripts.
+    pub(crate) fn flush(&mut self) {
+        self.cache = ScriptCache::default();
+        // Dropping the VM also frees whatever the scripts left in it.
+        self.engine = None;
+    }
+
+    /// Prepares a call of a cached script.
+    pub(crate) fn callee(&self, name: &ScriptSha) -> Option<Callee> {
+        let script = self.cache.script(name)?;
+        let name = String::from_utf8_lossy(name).into_owned();
+        Some(Callee { name, script, function: false })
+    }
+
+    /// The function libraries.
+    pub(crate) fn libraries(&mut self) -> &mut Libraries {
+        &mut self.libraries
+    }
+
+    /// Takes the Lua VM for scripts or for functions, to run one.
+    pub(crate) fn take_engine(&mut self, functions: bool) -> Option<Box<Engine>> {
+        self.engine_of(functions).take()
+    }
+
+    /// Puts the VM back.
+    pub(crate) fn put_back(&mut self, engine: Box<Engine>) {
+        let functions = engine.is_for_functions();
+        *self.engine_of(functions) = Some(engine);
+    }
+
+    fn engine_of(&mut self, functions: bool) -> &mut Option<Box<Engine>> {
+        if functions { self.libraries.engine() } else { &mut self.engine }
+    }
+
+    /// Keeps the script that has paused.
+    pub(crate) fn pause(&mut self, run: Box<ScriptRun>) {
+        self.run = Some(run);
+    }
+
+    /// Takes the script that has paused.
+    pub(crate) fn take_paused(&mut self) -> Option<Box<ScriptRun>> {
+        self.run.take()
+    }
+
+    /// The script that has paused.
+    pub(crate) fn paused(&self) -> Option<&ScriptRun> {
+        self.run.as_deref()
+    }
+
+    /// Stores the rest of the transaction that contains the paused script.
+    pub(crate) fn keep_rest(&mut self, rest: PendingTransaction) {
+        if let Some(run) = &mut self.run {
+            run.rest = Some(rest);
+        }
+    }
+
+    /// Records that the script returns a command's error that has already been counted.
+    pub(crate) fn set_error_counted(&mut self, told: bool) {
+        self.error_counted = told;
+    }
+
+    /// Returns and clears that flag.
+    pub(crate) fn take_error_counted(&mut self) -> bool {
+        std::mem::take(&mut self.error_counted)
+    }
+
+    /// Defers a control plane message until the script has ended.
+    pub(crate) fn defer_message(&mut self, letter: ToNode) {
+        self.deferred_messages.push(letter);
+    }
+
+    /// Takes the deferred messages.
+    pub(crate) fn take_deferred_messages(&mut self) -> Vec<ToNode> {
+        std::mem::take(&mut self.deferred_messages)
+    }
+
+    /// Returns the paused script mutably.
+    pub(crate) fn paused_mut(&mut self) -> Option<&mut ScriptRun> {
+        self.run.as_deref_mut()
+    }
+
+    /// Makes the paused script end with an error.
+    pub(crate) fn kill(&mut self) {
+        let functions = self.run.as_ref().is_some_and(|run| run.callee.function);
+        if let Some(engine) = self.engine_of(functions) {
+            engine.kill();
+        }
+    }
+
+    /// Sets whether a script has exceeded `busy-reply-threshold`.
+    pub(crate) fn set_slow(&mut self, slow: bool) {
+        self.slow = slow;
+    }
+
+    /// Whether a script has exceeded `busy-reply-threshold`.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.slow
+    }
+
+    /// Whether the paused script belongs to this client. A closed connection's ID may have been
+    /// reused.
+    pub(crate) fn is_of(&self, conn: ConnId) -> bool {
+        self.run.as_ref().is_some_and(|run| run.conn == conn && run.orphan.is_none())
+    }
+
+    /// Returns when the paused script exceeds the busy threshold, given in milliseconds (0: never).
+    pub(crate) fn deadline(&self, patience: u64) -> Option<Instant> {
+        let run = self.run.as_ref().filter(|_| !self.slow && patience > 0)?;
+        Some(run.began.mono + machine::Span::millis(patience))
+    }
+
+    /// Returns the memory used by function libraries.
+    pub(crate) fn function_sizes(&self) -> FunctionSizes {
+        self.libraries.sizes()
+    }
+
+    /// Returns the memory used by cached scripts.
+    pub(crate) fn sizes(&self) -> ScriptSizes {
+        let machine = self.engine.as_ref().map_or(0, |engine| engine.memory());
+        ScriptSizes { vm: machine, source: self.cache.bytes(), count: self.cache.len() }
+    }
+}
+
+fn engine<'e>(
+    engine: &'e mut Option<Box<Engine>>,
+    version: &str,
+) -> Result<&'e mut Engine, String> {
+    if engine.is_none() {
+        *engine = Some(Box::new(Engine::new(version).map_err(|why| format!("ERR {why}"))?));
+    }
+    engine.as_deref_mut().ok_or_else(|| String::from("ERR a script is already running"))
+}

@@ -1,0 +1,68 @@
+//! Snapshot formats: RDB, or commands for an AOF base file without an RDB preamble.
+
+use super::Aux;
+use store::aof;
+use store::functions::Functions;
+use store::rdb::{self, Encoded, Options, Sizes};
+use store::snapshot::Records;
+
+/// Encodes the portions of a snapshot.
+pub(super) enum Encoder {
+    Rdb(Box<rdb::Encoder>),
+    Commands(Box<aof::Encoder>),
+}
+
+/// A snapshot's encoded header and the encoder for the rest.
+pub(crate) struct SnapshotFormat {
+    pub(super) encoder: Encoder,
+    pub(super) header: Encoded,
+}
+
+impl SnapshotFormat {
+    /// RDB format with these AUX fields.
+    pub(crate) fn rdb(options: Options, aux: &Aux, functions: &Functions) -> Self {
+        let aux: Vec<_> = aux.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        let (mut encoder, mut header) = (rdb::Encoder::new(options), Encoded::default());
+        encoder.begin(&aux, functions, &mut header);
+        SnapshotFormat { encoder: Encoder::Rdb(Box::new(encoder)), header }
+    }
+
+    /// Command format, between the annotations `first` and `last`.
+    pub(crate) fn commands((first, last): (&str, String), functions: &Functions) -> Self {
+        let (mut encoder, mut header) = (aof::Encoder::new(last), Encoded::default());
+        encoder.begin(first, functions, &mut header);
+        SnapshotFormat { encoder: Encoder::Commands(Box::new(encoder)), header }
+    }
+}
+
+impl SnapshotFormat {
+    /// Encodes a complete snapshot that has no keys.
+    pub(crate) fn without_keys(mut self) -> Vec<u8> {
+        self.encoder.finish(&mut self.header);
+        self.header.to_vec()
+    }
+}
+
+impl Encoder {
+    /// Encodes the next piece of a portion. Returns whether the portion is finished.
+    pub(super) fn records(
+        &mut self,
+        portion: &Records,
+        sizes: &[Sizes],
+        out: &mut Encoded,
+        pause: &mut dyn FnMut(),
+    ) -> bool {
+        match self {
+            Encoder::Rdb(encoder) => encoder.records(portion, sizes, out, pause),
+            Encoder::Commands(encoder) => encoder.records(portion, out),
+        }
+    }
+
+    /// Writes the trailer.
+    pub(super) fn finish(&mut self, out: &mut Encoded) {
+        match self {
+            Encoder::Rdb(encoder) => encoder.finish(out),
+            Encoder::Commands(encoder) => encoder.finish(out),
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Connection commands (AUTH, HELLO, RESET and others), which determine a client's server login.
+
+use super::backend::Backend;
+use super::dispatch::OutgoingRequest;
+use super::link::{PendingRequest, Recipient};
+use super::login::{Login, LoginId, encode_auth};
+use super::merge::is_error;
+use super::reply_queue::RequestId;
+use super::{ClientContext, Relay};
+use client::Credentials;
+use front::{Handled, Mode, gate};
+use machine::{Instant, Now, Out, Span};
+use wire::command::CommandId;
+use wire::reply::Reply;
+
+/// Credentials that a server is verifying.
+pub(super) struct PendingAuth {
+    login: LoginId,
+    /// The HELLO request without its credentials, to be run once they are accepted.
+    hello: Option<Vec<Vec<u8>>>,
+}
+
+/// Delay after which unused server connections are closed.
+const IDLE_TIMEOUT: Span = Span::secs(10);
+
+impl Relay {
+    /// Runs a connection command in the proxy. Returns `None` for any other command, and
+    /// `Some(false)` if it must wait.
+    pub(super) fn connection_command(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        visit: &mut ClientContext<'_>,
+    ) -> Option<bool> {
+        let clustered =
+            matches!(self.backends[usize::from(visit.client.front)], Backend::Cluster(_));
+        // Later requests use other connections and must not overtake earlier ones.
+        let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
+        if changes_login && !visit.is_answered() {
+            return Some(false);
+        }
+        if clustered
+            && matches!(id, CommandId::Auth | CommandId::Hello)
+            && let Some((credentials, hello)) = credentials(id, args)
+        {
+            if self.admission(visit.client.front).password.is_empty() {
+                return Some(self.try_login(credentials, hello, args, visit));
+            }
+            self.log_in_locally(id, args, credentials, visit);
+            return Some(true);
+        }
+        if let Backend::Pool(members) = &self.backends[usize::from(visit.client.front)]
+            && id == CommandId::Auth
+            && members.pool.redis_auth.is_none()
+        {
+            // nutcracker's wording, which its clients recognize.
+            visit.reply_error("ERR Client sent AUTH, but no password is set");
+            return Some(true);
+        }
+        if matches!(id, CommandId::ClientReply) {
+            visit.reply_error("ERR CLIENT REPLY is not possible through a proxy");
+            return Some(true);
+        }
+        if id == CommandId::Reset {
+            visit.client.transaction = None;
+            visit.client.watched = None;
+            self.close_dedicated(visit);
+            for stream in std::mem::take(&mut visit.client.pubsub_links) {
+                self.links.remove(stream, visit.out);
+            }
+        }
+        let spoke = visit.session.protocol;
+        let mut said = Vec::new();
+        if self.run_connection_command(id, args, visit.session, visit.client.front, &mut said)
+            == Handled::No
+        {
+            return None;
+        }
+        if visit.session.protocol != spoke || id == CommandId::Reset && clustered {
+            let reset = id == CommandId::Reset && clustered;
+            visit.session.closed_gates |= if reset { gate::AUTH } else { 0 };
+            let old = if reset { Login::default() } else { self.logins.get(visit.client.login) };
+            let login = self.logins.acquire(&Login { protocol: visit.session.protocol, ..old });
+            self.release_login(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
+        }
+        visit.reply(&said);
+        Some(true)
+    }
+
+    fn run_connection_command(
+        &self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut super::Session,
+        front: u16,
+        said: &mut Vec<u8>,
+    ) -> Handled {
+        let login = front::ServerContext {
+            admission: self.admission(front),
+            databases: 1,
+            mode: Mode::Standalone,
+            role: "master",
+            version: self.setup.version,
+        };
+        let mut reply = Reply::new(said, session.protocol);
+        front::connection_command(id, args, session, login, &mut reply)
+    }
+
+    /// AUTH, or HELLO with credentials, at the port of a node that has a password.
+    fn log_in_locally(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        credentials: Credentials,
+        visit: &mut ClientContext<'_>,
+    ) {
+        let mut reply = Vec::new();
+        self.run_connection_command(id, args, visit.session, visit.client.front, &mut reply);
+        if !is_error(&reply) {
+            let login = self.logins.acquire(&Login::new(credentials, visit.session.protocol));
+            self.release_login(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
+        }
+        visit.reply(&reply);
+    }
+
+    /// Verifies credentials by sending AUTH to one of the servers.
+    fn try_login(
+        &mut self,
+        credentials: Credentials,
+        hello: Option<Vec<Vec<u8>>>,
+        args: &[&[u8]],
+        visit: &mut ClientContext<'_>,
+    ) -> bool {
+        let any = self.any_shard(visit);
+        let Some((server, _)) = self.backends[usize::from(visit.client.front)].owner(any) else {
+            return self.defer(visit);
+        };
+        visit.hold(args);
+        let mut request = Vec::new();
+        encode_auth(&credentials, self.renames_at(server), &mut request);
+        let login = self.logins.acquire(&Login::new(credentials, visit.session.protocol));
+        visit.client.pending_auth = Some(Box::new(PendingAuth { login, hello }));
+        visit.client.waits = true;
+        let (conn, birth) = (visit.session.conn, visit.client.replies.generation);
+        let number = visit.client.replies.expect();
+        let whom = Recipient::Auth(RequestId { conn, generation: birth, number, part: 0 });
+        let sending = OutgoingRequest { shard: any, writes: false, request: &request };
+        let expected = PendingRequest::new(whom, &sending, visit.now.mono);
+        self.send_to(server, login, expected, &request, visit.out);
+        true
+    }
+
+    /// Retries an AUTH or COMMAND INFO query whose node was lost.
+    #[cold]
+    pub(super) fn retry_query(&mut self, place: RequestId, now: Now, out: &mut Out) {
+        let Some(client) = self.client_of(place.conn, place.generation) else { return };
+        client.replies.take_back();
+        if let Some(trial) = client.pending_auth.take() {
+            self.release_login(trial.login, now.mono);
+        }
+        self.defer_held(place.conn, now, out);
+    }
+
+    /// Handles the server's reply to a client's credentials.
+    #[cold]
+    pub(super) fn auth_replied(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
+        let client = self
+            .client_mut(place.conn)
+            .filter(|client| client.replies.generation == place.generation);
+        let Some(client) = client else { return };
+        let Some(trial) = client.pending_auth.take() else { return };
+        client.held = None;
+        if is_error(reply) {
+            self.release_login(trial.login, now.mono);
+            return self.deliver(place, reply, now, out);
+        }
+        let Some(client) = self.client_mut(place.conn) else { return };
+        let front = client.front;
+        let old = std::mem::replace(&mut client.login, trial.login);
+        self.release_login(old, now.mono);
+        self.sessions.get_mut(place.conn).into_iter().for_each(|it| it.closed_gates &= !gate::AUTH);
+        let Some(hello) = trial.hello else { return self.deliver(place, reply, now, out) };
+        let Some(mut session) = self.sessions.take(place.conn) else { return };
+        let args: Vec<&[u8]> = hello.iter().map(Vec::as_slice).collect();
+        let mut said = Vec::new();
+        self.run_connection_command(CommandId::Hello, &args, &mut session, front, &mut said);
+        let login = Login { protocol: session.protocol, ..self.logins.get(trial.login) };
+        self.sessions.put_back(session);
+        let login = self.logins.acquire(&login);
+        if let Some(client) = self.client_mut(place.conn) {
+            client.login = login;
+        }
+        self.release_login(trial.login, now.mono);
+        self.deliver(place, &said, now, out);
+    }
+
+    /// Releases one reference to a login.
+    pub(super) fn release_login(&mut self, login: LoginId, now: Instant) {
+        if self.logins.release(login) {
+            self.sweep_after(now);
+        }
+    }
+
+    /// Schedules the closing of unused connections.
+    pub(super) fn sweep_after(&mut self, now: Instant) {
+        self.links.sweep.get_or_insert(now + IDLE_TIMEOUT);
+    }
+
+    /// Closes idle connections and those of unused logins.
+    pub(super) fn sweep(&mut self, out: &mut Out) {
+        self.links.close_idle(out);
+        for login in self.logins.unused() {
+            if self.links.close_of(login, out) {
+                self.logins.forget(login);
+            }
+        }
+    }
+}
+
+/// Extracts the credentials from AUTH or HELLO. For HELLO, also returns the remaining arguments.
+fn credentials(id: CommandId, args: &[&[u8]]) -> Option<(Credentials, Option<Vec<Vec<u8>>>)> {
+    let of = |user: Option<&[u8]>, password: &[u8]| Credentials {
+        user: user.map(<[u8]>::to_vec),
+        password: password.to_vec(),
+    };
+    if id == CommandId::Auth {
+        return match args {
+            [_, password] => Some((of(None, password), None)),
+            [_, user, password] => Some((of(Some(user), password), None)),
+            _ => None,
+        };
+    }
+    let at = args.iter().skip(2).position(|word| word.eq_ignore_ascii_case(b"auth"))? + 2;
+    let (user, password) = (args.get(at + 1)?, args.get(at + 2)?);
+    let rest = args[..at].iter().chain(&args[at + 3..]).map(|word| word.to_vec()).collect();
+    Some((of(Some(user), password), Some(rest)))
+}

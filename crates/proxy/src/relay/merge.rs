@@ -1,0 +1,293 @@
+//! Merges the replies of several servers into one.
+
+use wire::number;
+use wire::reply::Reply;
+use wire::reply_scanner::ReplyScanner;
+
+/// How partial replies are merged. Unless stated otherwise, the first error becomes the reply.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum MergePolicy {
+    /// All must succeed; any one reply is used.
+    AllSucceed,
+    /// The first successful reply, if there is one.
+    OneSucceeds,
+    /// The sum of integer replies.
+    Sum,
+    /// The minimum of integer replies.
+    Min,
+    /// The element-wise AND of arrays of 0 and 1.
+    And,
+    /// The concatenation of arrays.
+    Concat,
+    /// SLOWLOG GET: this many of the newest entries.
+    Newest(usize),
+    /// Interleaved arrays: for each element of the result, the part that supplies it.
+    Elements(Vec<u32>),
+    /// The first that is not null.
+    NotNull,
+    /// A single INFO reply, rewritten so that the proxy looks like a standalone server.
+    Info,
+    /// A single SCAN reply, whose cursor is rewritten.
+    Scan(ScanPosition),
+}
+
+/// The server that a SCAN is currently on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct ScanPosition {
+    /// The server's index.
+    pub(crate) server: u64,
+    /// The number of servers.
+    pub(crate) servers: u64,
+}
+
+/// Collects the partial replies to one request.
+#[derive(Debug)]
+pub(crate) struct ReplyMerger {
+    how: MergePolicy,
+    parts: Vec<Vec<u8>>,
+    missing: u32,
+}
+
+impl ScanPosition {
+    /// The client's cursor is the server's cursor times this, plus the server index. Some clients
+    /// store it in a double, where Holdfast's 48-bit cursors leave room for 32 servers.
+    fn radix(servers: u64) -> u64 {
+        servers.next_power_of_two().max(32)
+    }
+
+    /// Splits a client's cursor into the server index and that server's cursor.
+    pub(crate) fn split(cursor: u64, servers: u64) -> (u64, u64) {
+        (cursor % ScanPosition::radix(servers), cursor / ScanPosition::radix(servers))
+    }
+
+    /// Returns the next cursor for the client; 0 after the last server.
+    fn next(self, cursor: u64) -> Option<u64> {
+        let (server, cursor) =
+            if cursor == 0 { (self.server + 1, 0) } else { (self.server, cursor) };
+        if server == self.servers {
+            return Some(0);
+        }
+        Some(cursor.checked_mul(ScanPosition::radix(self.servers))? + server)
+    }
+}
+
+impl ReplyMerger {
+    /// Creates a collector for `parts` replies.
+    pub(crate) fn new(how: MergePolicy, parts: usize) -> Self {
+        ReplyMerger { how, parts: vec![Vec::new(); parts], missing: parts as u32 }
+    }
+
+    /// Stores a partial reply. Returns the merged reply if it was the last one.
+    pub(crate) fn take(&mut self, part: u32, reply: &[u8]) -> Option<Vec<u8>> {
+        let place = self.parts.get_mut(part as usize)?;
+        if place.is_empty() {
+            self.missing -= 1;
+        }
+        *place = reply.to_vec();
+        (self.missing == 0).then(|| self.merge())
+    }
+
+    fn merge(&mut self) -> Vec<u8> {
+        let error = self.parts.iter().find(|part| is_error(part));
+        let good = self.parts.iter().find(|part| !is_error(part));
+        let whole = match (&self.how, error) {
+            (MergePolicy::OneSucceeds, _) => good.or(error).cloned(),
+            (_, Some(error)) => Some(error.clone()),
+            (MergePolicy::AllSucceed, _) => good.cloned(),
+            (MergePolicy::Sum, _) => self
+                .numbers()
+                .and_then(|all| all.into_iter().try_fold(0, i64::checked_add))
+                .map(integer),
+            (MergePolicy::Min, _) => {
+                self.numbers().and_then(|all| all.into_iter().min()).map(integer)
+            }
+            (MergePolicy::And, _) => self.all_true(),
+            (MergePolicy::Concat, _) => self.lists(),
+            (MergePolicy::Newest(count), _) => self.newest(*count),
+            (MergePolicy::Elements(order), _) => self.elements(order),
+            (MergePolicy::NotNull, _) => {
+                let null = |part: &&Vec<u8>| matches!(&part[..], b"$-1\r\n" | b"_\r\n");
+                self.parts.iter().find(|part| !null(part)).or(self.parts.first()).cloned()
+            }
+            (MergePolicy::Info, _) => self.parts.first().and_then(|part| as_standalone_info(part)),
+            (MergePolicy::Scan(walk), _) => {
+                self.parts.first().and_then(|part| rewrite_scan_reply(part, *walk))
+            }
+        };
+        whole.unwrap_or_else(|| b"-ERR Cannot merge the replies of the servers\r\n".to_vec())
+    }
+
+    fn numbers(&self) -> Option<Vec<i64>> {
+        let number =
+            |part: &Vec<u8>| number::parse_i64(part.strip_prefix(b":")?.strip_suffix(b"\r\n")?);
+        self.parts.iter().map(number).collect()
+    }
+
+    fn all_true(&self) -> Option<Vec<u8>> {
+        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
+        let lists = lists?;
+        let mut whole = Vec::new();
+        let mut reply = Reply::new(&mut whole, wire::reply::Protocol::Resp2);
+        let len = lists.first()?.len();
+        reply.array(len);
+        for at in 0..len {
+            let all = lists.iter().all(|list| list.get(at) == Some(&&b":1\r\n"[..]));
+            reply.integer(i64::from(all));
+        }
+        Some(whole)
+    }
+
+    fn lists(&self) -> Option<Vec<u8>> {
+        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
+        let lists = lists?;
+        let count = lists.iter().map(Vec::len).sum();
+        Some(array(count, lists.into_iter().flatten()))
+    }
+
+    fn newest(&self, count: usize) -> Option<Vec<u8>> {
+        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
+        let time = |entry: &&[u8]| {
+            number::parse_i64(elements(entry)?.get(1)?.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+        };
+        let mut entries = lists?.concat();
+        entries.sort_by_cached_key(|entry| std::cmp::Reverse(time(entry)));
+        entries.truncate(count);
+        Some(array(entries.len(), entries.into_iter()))
+    }
+
+    fn elements(&self, order: &[u32]) -> Option<Vec<u8>> {
+        let lists: Option<Vec<Vec<&[u8]>>> = self.parts.iter().map(|part| elements(part)).collect();
+        let mut lists: Vec<_> = lists?.into_iter().map(Vec::into_iter).collect();
+        let all: Option<Vec<&[u8]>> =
+            order.iter().map(|part| lists.get_mut(*part as usize)?.next()).collect();
+        Some(array(order.len(), all?.into_iter()))
+    }
+}
+
+/// Whether a reply is an error.
+pub(crate) fn is_error(reply: &[u8]) -> bool {
+    matches!(reply.first(), Some(b'-' | b'!'))
+}
+
+fn integer(value: i64) -> Vec<u8> {
+    format!(":{value}\r\n").into_bytes()
+}
+
+fn array<'a>(count: usize, elements: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+    let head = format!("*{count}\r\n");
+    let mut all = vec![head.as_bytes()];
+    elements.for_each(|element| all.push(element));
+    all.concat()
+}
+
+/// Splits an array or set reply into its encoded elements.
+fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
+    let end = memchr::memchr(b'\n', list)?;
+    let count = match list.first()? {
+        b'*' | b'~' => number::parse_usize(list[1..end].strip_suffix(b"\r")?)?,
+        _ => return None,
+    };
+    let mut rest = &list[end + 1..];
+    let mut all = Vec::with_capacity(count.min(rest.len() / 3 + 1));
+    for _ in 0..count {
+        let len = ReplyScanner::default().find(rest).ok()??;
+        let (element, behind) = rest.split_at(len);
+        all.push(element);
+        rest = behind;
+    }
+    Some(all)
+}
+
+/// Rewrites a node's INFO reply to standalone mode. Returns `None` if it is not a string.
+fn as_standalone_info(reply: &[u8]) -> Option<Vec<u8>> {
+    let kind = reply.first().filter(|kind| b"$=".contains(kind))?;
+    let text = reply[memchr::memchr(b'\n', reply)? + 1..].strip_suffix(b"\r\n")?;
+    let text = String::from_utf8_lossy(text)
+        .replace("redis_mode:cluster\r\n", "redis_mode:standalone\r\n")
+        .replace("cluster_enabled:1\r\n", "cluster_enabled:0\r\n");
+    Some(format!("{}{}\r\n{text}\r\n", char::from(*kind), text.len()).into_bytes())
+}
+
+fn rewrite_scan_reply(reply: &[u8], walk: ScanPosition) -> Option<Vec<u8>> {
+    let parts = elements(reply)?;
+    let [cursor, keys] = parts[..] else { return None };
+    let cursor = cursor.strip_prefix(b"$")?;
+    let cursor = &cursor[memchr::memchr(b'\n', cursor)? + 1..];
+    let next = walk.next(number::parse_u64(cursor.strip_suffix(b"\r\n")?)?)?.to_string();
+    let mut whole = format!("*2\r\n${}\r\n{next}\r\n", next.len()).into_bytes();
+    whole.extend_from_slice(keys);
+    Some(whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn joins(how: MergePolicy, parts: &[&str], whole: &str) {
+        let mut join = ReplyMerger::new(how, parts.len());
+        let last = parts.len() - 1;
+        // The last one is not always the last to come.
+        for at in (1..=last).chain([0]) {
+            let said = join.take(at as u32, parts[at].as_bytes());
+            assert_eq!(said.is_some(), at == 0);
+            if let Some(said) = said {
+                assert_eq!(String::from_utf8_lossy(&said), whole);
+            }
+        }
+    }
+
+    #[test]
+    fn parts_make_a_whole() {
+        joins(MergePolicy::Sum, &[":1\r\n", ":2\r\n", ":40\r\n"], ":43\r\n");
+        joins(MergePolicy::Min, &[":3\r\n", ":2\r\n"], ":2\r\n");
+        joins(MergePolicy::AllSucceed, &["+OK\r\n", "+OK\r\n"], "+OK\r\n");
+        joins(MergePolicy::Sum, &[":1\r\n", "-OOM no\r\n"], "-OOM no\r\n");
+        joins(MergePolicy::OneSucceeds, &["-NOTBUSY no\r\n", "+OK\r\n"], "+OK\r\n");
+        joins(
+            MergePolicy::And,
+            &["*2\r\n:1\r\n:1\r\n", "*2\r\n:1\r\n:0\r\n"],
+            "*2\r\n:1\r\n:0\r\n",
+        );
+        joins(MergePolicy::Concat, &["*1\r\n$1\r\na\r\n", "*0\r\n"], "*1\r\n$1\r\na\r\n");
+        let logs = ["*1\r\n*2\r\n:9\r\n:100\r\n", "*1\r\n*2\r\n:1\r\n:200\r\n"];
+        joins(MergePolicy::Newest(1), &logs, logs[1]);
+        joins(MergePolicy::NotNull, &["$-1\r\n", "$1\r\na\r\n"], "$1\r\na\r\n");
+        let parts = ["*2\r\n$1\r\na\r\n$-1\r\n", "*1\r\n$1\r\nb\r\n"];
+        let order = MergePolicy::Elements(vec![0, 1, 0]);
+        joins(order, &parts, "*3\r\n$1\r\na\r\n$1\r\nb\r\n$-1\r\n");
+        joins(MergePolicy::Sum, &["+OK\r\n"], "-ERR Cannot merge the replies of the servers\r\n");
+    }
+
+    #[test]
+    fn a_walk_goes_from_server_to_server() {
+        let said = |server, cursor: &str| {
+            let reply = format!("*2\r\n${}\r\n{cursor}\r\n*0\r\n", cursor.len());
+            let whole = rewrite_scan_reply(reply.as_bytes(), ScanPosition { server, servers: 3 })
+                .expect("a portion");
+            let text = String::from_utf8(whole).expect("text");
+            text.lines().nth(2).expect("a cursor").parse::<u64>().expect("a number")
+        };
+        assert_eq!(ScanPosition::split(said(0, "17"), 3), (0, 17));
+        assert_eq!(ScanPosition::split(said(0, "0"), 3), (1, 0));
+        assert_eq!(ScanPosition::split(said(2, "5"), 3), (2, 5));
+        assert_eq!(said(2, "0"), 0);
+        assert!(said(2, "281474976710655") < 1 << f64::MANTISSA_DIGITS);
+    }
+
+    #[test]
+    fn info_tells_of_a_server_by_itself() {
+        let said = as_standalone_info(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
+        let text = "redis_mode:standalone\r\ncluster_enabled:0\r\n";
+        assert_eq!(said, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));
+    }
+
+    #[test]
+    fn replies_of_the_wrong_type_or_size_give_an_error() {
+        let error = "-ERR Cannot merge the replies of the servers\r\n";
+        for reply in ["+OK\r\n", "$-1\r\n", "*1\r\n:1\r\n"] {
+            joins(MergePolicy::Info, &[reply], error);
+        }
+        joins(MergePolicy::Sum, &[":9223372036854775807\r\n", ":1\r\n"], error);
+    }
+}

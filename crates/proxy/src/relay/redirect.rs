@@ -1,0 +1,380 @@
+//! Handles redirects and lost server connections: which requests are retried, and where.
+
+use super::Relay;
+use super::backend::{Backend, RETRY_TIMEOUT};
+use super::cluster::{self, Redirect};
+use super::dispatch::OutgoingRequest;
+use super::link::{LinkState, PendingRequest, Recipient};
+use super::links::LinkId;
+use super::merge::is_error;
+use super::reply_queue::RequestId;
+use super::retry::{Cause, Retry};
+use client::Target;
+use core::net::IpAddr;
+use machine::{Instant, NetError, Now, Out, Token};
+use wire::command::CommandId;
+use wire::reply::Protocol;
+use wire::request::encode;
+
+const OUTCOME_UNKNOWN: &[u8] =
+    b"-ERR The server was lost before it answered: this may have been done, \
+    or not\r\n";
+
+impl Relay {
+    /// Handles an error reply to a connection's oldest request. Returns true if it was a redirect
+    /// or a transient error, in which case the request has been taken over for retry.
+    #[cold]
+    pub(super) fn handle_redirect(
+        &mut self,
+        id: LinkId,
+        error: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) -> bool {
+        let Some(server) = self.links.server(id) else { return false };
+        let (asked, front) = &self.servers[server as usize];
+        let is_cluster = matches!(self.backends[usize::from(*front)], Backend::Cluster(_));
+        if !is_cluster || cluster::redirect(error, asked).is_none() {
+            return false;
+        }
+        let whom = self.links.get_mut(id).and_then(|link| Some(link.pending.front()?.recipient));
+        let Some(Recipient::Client(place)) = whom else {
+            // The error of a verification is read by `verified`.
+            if !matches!(whom, Some(Recipient::Verify(_))) {
+                self.apply_redirect(id, error, now.mono);
+            }
+            return false;
+        };
+        let Some((retry, was_asking)) = self.take_for_retry(id, place, now.mono) else {
+            return true;
+        };
+        let parsed = self.parse(retry.front, &retry.bytes);
+        if parsed.is_script {
+            self.verify((server, place), &retry, &parsed.keys, was_asking, out);
+            self.retry_later(retry, Cause::Unverified(error.to_vec()), now.mono, out);
+        } else {
+            self.redirect(id, place, retry, error, now, out);
+        }
+        self.hold_retries(id, place);
+        true
+    }
+
+    /// Takes the oldest request off a connection, and says whether it was sent with ASKING. `None`:
+    /// its client has left.
+    pub(super) fn take_for_retry(
+        &mut self,
+        id: LinkId,
+        place: RequestId,
+        now: Instant,
+    ) -> Option<(Retry, bool)> {
+        let link = self.links.get_mut(id)?;
+        let (server, login, expected) = (link.server, link.login, link.pending.front()?.clone());
+        let bytes = link.resend_buffer.all()[..expected.len].to_vec();
+        self.finish_request(id, now);
+        // Requests pipelined after it are redirected too, in order; no new ones may overtake them.
+        self.client_of(place.conn, place.generation)?.waits = true;
+        let mut retry = Retry { front: self.servers[server as usize].1, login, expected, bytes };
+        retry.expected.prepare_retry(now);
+        retry.expected.tries = retry.expected.tries.saturating_add(1);
+        let was_asking = self.strip_asking(&mut retry);
+        Some((retry, was_asking))
+    }
+
+    /// Delays a client's retries until its other requests on this connection are answered.
+    pub(super) fn hold_retries(&mut self, id: LinkId, place: RequestId) {
+        if let Some(link) = self.links.get_mut(id) {
+            let is_own = |it: &PendingRequest| matches!(it.recipient, Recipient::Client(it) if it.conn == place.conn);
+            let sent = link.traffic.requests;
+            // A dedicated connection may block for long, or be reused by other clients.
+            if link.owner.is_none() && link.pending.iter().any(is_own) {
+                self.retries.add_barrier(place.conn, id, sent);
+            }
+        }
+    }
+
+    fn asking(&self, front: u16) -> Vec<u8> {
+        let mut request = Vec::new();
+        self.admission(front).renames.encode(CommandId::Asking, &[], &mut request);
+        request
+    }
+
+    /// Whether a request began with ASKING, which is removed.
+    fn strip_asking(&self, retry: &mut Retry) -> bool {
+        let asking = self.asking(retry.front);
+        let has_it = retry.bytes.starts_with(&asking);
+        if has_it {
+            retry.bytes.drain(..asking.len());
+            retry.expected.len = retry.bytes.len();
+            retry.expected.skip_replies -= 1;
+        }
+        has_it
+    }
+
+    /// Acts on an error that is known to come from the node itself, not from a script.
+    fn redirect(
+        &mut self,
+        id: LinkId,
+        place: RequestId,
+        mut retry: Retry,
+        error: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let cause = match self.apply_redirect(id, error, now.mono) {
+            Some(Redirect::Moved(slot, _)) => {
+                retry.expected.shard = slot;
+                Cause::Redirected(None)
+            }
+            Some(Redirect::Ask(target)) => {
+                Cause::Redirected(Some(self.server(&target, retry.front)))
+            }
+            _ => Cause::Rejected(error.to_vec()),
+        };
+        if retry.expected.dedicated && self.is_transaction(retry.front, &retry.bytes) {
+            // The watched keys have been migrated and may have changed.
+            return self.abort_exec(place, now, out);
+        }
+        let is_next =
+            !self.retries.precedes(place) && now.mono < retry.expected.since + RETRY_TIMEOUT;
+        match cause {
+            Cause::Redirected(importer)
+                if is_next && (importer.is_some() || retry.expected.retries_immediately()) =>
+            {
+                self.resend(retry, importer, now.mono, out);
+            }
+            _ => self.retry_later(retry, cause, now.mono, out),
+        }
+    }
+
+    /// Sends a request again: to the owner of its slot, or with ASKING to the `importer`.
+    pub(super) fn resend(
+        &mut self,
+        retry: Retry,
+        importer: Option<u32>,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        let Retry { front, login, mut expected, mut bytes } = retry;
+        expected.sent = now;
+        let (Some(server), Recipient::Client(place)) = (importer, expected.recipient) else {
+            return self.send((front, login), expected, &bytes, now, out);
+        };
+        bytes.splice(..0, self.asking(front));
+        expected.len = bytes.len();
+        expected.skip_replies += 1;
+        match expected.dedicated {
+            true => self.send_dedicated((server, place), expected, &bytes, out),
+            false => self.send_to(server, login, expected, &bytes, out),
+        }
+    }
+
+    /// A script can return any error, also one that looks like a redirect, after it has written.
+    /// It is believed only if the same node rejects a read of the script's keys too.
+    fn verify(
+        &mut self,
+        (server, place): (u32, RequestId),
+        script: &Retry,
+        keys: &[Vec<u8>],
+        with_asking: bool,
+        out: &mut Out,
+    ) {
+        let mut request = if with_asking { self.asking(script.front) } else { Vec::new() };
+        let id = if keys.is_empty() { CommandId::Dbsize } else { CommandId::Exists };
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        self.renames_at(server).encode(id, &keys, &mut request);
+        let sending =
+            OutgoingRequest { shard: script.expected.shard, writes: false, request: &request };
+        let mut expected =
+            PendingRequest::new(Recipient::Verify(place), &sending, script.expected.sent);
+        expected.skip_replies = u32::from(with_asking);
+        self.send_to(server, script.login, expected, &request, out);
+    }
+
+    /// The node has answered that read, or the connection to it was lost (an empty `reply`).
+    #[cold]
+    pub(super) fn verified(
+        &mut self,
+        id: LinkId,
+        place: RequestId,
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let Some((retry, error)) = self.retries.take_unverified(place, now.mono) else { return };
+        let asked = self.links.server(id).map(|server| &self.servers[server as usize].0);
+        if is_error(reply) && asked.is_some_and(|asked| cluster::redirect(reply, asked).is_some()) {
+            return self.redirect(id, place, retry, reply, now, out);
+        }
+        if let Backend::Cluster(cluster) = &mut self.backends[usize::from(retry.front)] {
+            cluster.refresh_soon(now.mono);
+        }
+        self.deliver(place, if reply.is_empty() { OUTCOME_UNKNOWN } else { &error }, now, out);
+    }
+
+    /// Updates the slot map from a redirect error, and returns the parsed redirect.
+    pub(super) fn apply_redirect(
+        &mut self,
+        id: LinkId,
+        error: &[u8],
+        now: Instant,
+    ) -> Option<Redirect> {
+        let (asked, front) = &self.servers[self.links.server(id)? as usize];
+        let (redirect, front) = (cluster::redirect(error, asked)?, *front);
+        let moved = match &redirect {
+            Redirect::Moved(slot, target) => Some((*slot, self.server(target, front))),
+            _ => None,
+        };
+        let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] else { return None };
+        if let Some((slot, server)) = moved {
+            cluster.moved(slot, server);
+            cluster.refresh_soon(now);
+        }
+        Some(redirect)
+    }
+
+    /// Answers EXEC with a null, as if a watched key had changed.
+    fn abort_exec(&mut self, place: RequestId, now: Now, out: &mut Out) {
+        let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
+        let nothing: &[u8] = if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
+        self.deliver(place, nothing, now, out);
+    }
+
+    /// Returns the index of a frontend's server, registering the server if it is new.
+    pub(super) fn server(&mut self, target: &Target, front: u16) -> u32 {
+        let known = self.servers.iter().position(|(at, of)| at == target && *of == front);
+        known.unwrap_or_else(|| {
+            self.servers.push((target.clone(), front));
+            self.servers.len() - 1
+        }) as u32
+    }
+
+    /// Handles a failed or closed server connection: retries or fails its pending requests.
+    pub(super) fn lost(&mut self, id: LinkId, why: Option<NetError>, now: Now, out: &mut Out) {
+        let Some(mut link) = self.links.remove(id, out) else { return };
+        let ready = matches!(link.stage, LinkState::Ready(_));
+        if let Some(owner) = link.owner
+            && let Some(client) = self.client_mut(owner.conn)
+        {
+            client.dedicated.take_if(|own| *own == id);
+            client.pubsub_links.retain(|stream| *stream != id);
+            if link.is_pubsub && !ready {
+                return self.defer_held(owner.conn, now, out);
+            }
+            if link.is_pubsub {
+                // The subscriber may have missed messages, so it must reconnect and resubscribe.
+                return out.close_after_flush(owner.conn);
+            }
+        }
+        let front = self.servers[link.server as usize].1;
+        let clustered = matches!(self.backends[usize::from(front)], Backend::Cluster(_));
+        self.links.suspect.extend((clustered && ready).then_some(link.server));
+        let error = match why.filter(|_| !clustered) {
+            Some(why) => format!("-ERR {why}\r\n").into_bytes(),
+            None => OUTCOME_UNKNOWN.to_vec(),
+        };
+        self.backends[usize::from(front)].lost(&link, why, now, out);
+        // Bytes queued in this event-loop iteration have not been sent.
+        let mut sent = if ready { link.resend_buffer.len() - link.unsent } else { 0 };
+        let (server, login, sent_words) =
+            (link.server, link.login, link.resend_buffer.unsent_words.is_none());
+        for (mut expected, bytes) in link.drain() {
+            if ready {
+                expected.prepare_retry(now.mono);
+            }
+            let has_left = sent > 0 || ready && sent_words && expected.words.is_some();
+            let in_doubt = expected.writes && has_left;
+            sent = sent.saturating_sub(expected.len);
+            match expected.recipient {
+                Recipient::Client(place)
+                    if expected.dedicated && !in_doubt && self.is_transaction(front, &bytes) =>
+                {
+                    self.abort_exec(place, now, out);
+                }
+                Recipient::Client(place) if clustered && !in_doubt => {
+                    self.retry_lost(place, Retry { front, login, expected, bytes }, now, out);
+                }
+                Recipient::Client(place) => self.deliver(place, &error, now, out),
+                Recipient::SlotMap(front) => {
+                    if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
+                        cluster.refresh_failed(now.mono);
+                    }
+                }
+                Recipient::Migration(front) => self.markers_checked(front, &error, now.mono, out),
+                Recipient::Auth(place) | Recipient::Lookup(place) if clustered => {
+                    self.retry_query(place, now, out);
+                }
+                Recipient::Auth(place) | Recipient::Lookup(place) => {
+                    self.looked_up(place, &error, now, out)
+                }
+                Recipient::Verify(place) => self.verified(id, place, b"", now, out),
+                Recipient::Probe(step) => self.probed((server, id), step, None, now, out),
+            }
+        }
+    }
+
+    /// Retries a request that lost its connection and is read-only or was never sent.
+    fn retry_lost(&mut self, place: RequestId, mut retry: Retry, now: Now, out: &mut Out) {
+        if let Some(client) = self.client_of(place.conn, place.generation) {
+            client.waits = true;
+            self.strip_asking(&mut retry);
+            self.retry_later(retry, Cause::Unanswered, now.mono, out);
+        }
+    }
+
+    pub(super) fn resolved(&mut self, token: Token, found: &[IpAddr], now: Now, out: &mut Out) {
+        let Some(id) = self.links.attempt(token) else { return };
+        let Some(link) = self.links.get_mut(id) else { return };
+        if let LinkState::Connecting(reach) = &mut link.stage
+            && let Err(why) = reach.resolved(found, out)
+        {
+            self.lost(id, Some(why), now, out);
+        }
+    }
+
+    /// Runs the timers that are due.
+    pub(super) fn wake(&mut self, now: Now, out: &mut Out) {
+        self.run_retries(now, out);
+        self.resume_deferred(now, out);
+        self.advance_migrations(now, out);
+        self.check_timeouts(now, out);
+        if self.links.sweep.take_if(|at| *at <= now.mono).is_some() {
+            self.sweep(out);
+        }
+        for front in 0..self.backends.len() {
+            match &mut self.backends[front] {
+                Backend::Cluster(cluster) => {
+                    if cluster.start_refresh(now.mono) {
+                        self.refresh_slots(front as u16, now.mono, out);
+                    }
+                    self.advance_probes(front as u16, now, out);
+                }
+                Backend::Pool(members) => {
+                    if members.next_restore.is_some_and(|again| again <= now.mono) {
+                        members.rebuild(now.mono);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends CLUSTER SLOTS to the next node in rotation.
+    pub(super) fn refresh_slots(&mut self, front: u16, now: Instant, out: &mut Out) {
+        let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] else { return };
+        if let Some((map, node)) = cluster.own_map.clone().zip(cluster.seeds.nodes.first().cloned())
+        {
+            let node = self.server(&node, front);
+            return self.slots_received(node, &map, now, out);
+        }
+        let known = cluster.servers.iter().map(|server| &self.servers[*server as usize].0);
+        let nodes: Vec<&Target> = known.chain(&cluster.seeds.nodes).collect();
+        let Some(target) = nodes.get(cluster.refresh.count % nodes.len().max(1)) else { return };
+        let target = (*target).clone();
+        let login = cluster.login(&mut self.logins);
+        let server = self.server(&target, front);
+        let mut request = Vec::new();
+        encode(&["CLUSTER", "SLOTS"], &mut request);
+        let sending = OutgoingRequest { shard: 0, writes: false, request: &request };
+        let expected = PendingRequest::new(Recipient::SlotMap(front), &sending, now);
+        self.send_to(server, login, expected, &request, out);
+    }
+}

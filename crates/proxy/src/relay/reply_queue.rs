@@ -1,0 +1,170 @@
+//! The queue of a client's pending replies, which restores request order.
+
+use super::merge::ReplyMerger;
+use machine::{ConnId, Instant, Out};
+use std::collections::{BTreeSet, VecDeque};
+
+/// Identifies the client, request and fragment that a reply belongs to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct RequestId {
+    pub(crate) conn: ConnId,
+    /// The client's generation, because connection IDs are reused.
+    pub(crate) generation: u32,
+    /// The request's sequence number.
+    pub(crate) number: u32,
+    /// The fragment's index.
+    pub(crate) part: u32,
+}
+
+impl RequestId {
+    /// Whether the same client sent this request before that one.
+    pub(crate) fn is_before(self, other: RequestId) -> bool {
+        (self.number.wrapping_sub(other.number) as i32) < 0
+    }
+}
+
+enum PendingReply {
+    Awaited,
+    Joined(Box<ReplyMerger>),
+    Ready(Vec<u8>),
+}
+
+/// A client's pending replies, oldest first. They are sent in request order.
+#[derive(Default)]
+pub(crate) struct ReplyQueue {
+    pub(crate) generation: u32,
+    /// The backend's version when the oldest request was sent.
+    pub(crate) version: u32,
+    /// The number of the oldest request.
+    first: u32,
+    answers: VecDeque<PendingReply>,
+    /// The last deferred request, and the time of its first attempt.
+    deferred: Option<(u32, Instant)>,
+    /// Slots with a multi-key request sent since the queue was last empty. During slot migration
+    /// such a request may be rejected and retried, and must not be overtaken.
+    pub(crate) fenced: BTreeSet<u16>,
+}
+
+impl ReplyQueue {
+    pub(crate) fn new(birth: u32) -> Self {
+        ReplyQueue { generation: birth, ..ReplyQueue::default() }
+    }
+
+    /// Whether everything has been answered.
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.answers.is_empty()
+    }
+
+    /// How many requests are not answered.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.answers.len()
+    }
+
+    /// Returns whether the reply for `place` is unfragmented and the next one to be sent.
+    pub(crate) fn is_next(&self, place: RequestId) -> bool {
+        place.number == self.first && matches!(self.answers.front(), Some(PendingReply::Awaited))
+    }
+
+    /// Returns the time of the next request's first attempt. All earlier ones must be answered.
+    pub(crate) fn tries_since(&mut self, now: Instant) -> Instant {
+        self.deferred.take_if(|(number, _)| *number != self.first);
+        self.deferred.get_or_insert((self.first, now)).1
+    }
+
+    /// Removes the last entry, because its request will be dispatched again.
+    pub(crate) fn take_back(&mut self) {
+        self.answers.pop_back();
+    }
+
+    /// Adds an entry for one server's reply and returns its sequence number.
+    #[inline]
+    pub(crate) fn expect(&mut self) -> u32 {
+        self.push(PendingReply::Awaited)
+    }
+
+    /// Adds an entry for a merged reply and returns its sequence number.
+    pub(crate) fn expect_parts(&mut self, join: ReplyMerger) -> u32 {
+        self.push(PendingReply::Joined(Box::new(join)))
+    }
+
+    /// Adds a reply from the proxy itself.
+    pub(crate) fn push_local(&mut self, conn: ConnId, reply: &[u8], out: &mut Out) {
+        if self.answers.is_empty() {
+            self.first = self.first.wrapping_add(1);
+            return out.queue(conn, reply);
+        }
+        self.push(PendingReply::Ready(reply.to_vec()));
+    }
+
+    #[inline]
+    fn push(&mut self, answer: PendingReply) -> u32 {
+        let number = self.first.wrapping_add(self.answers.len() as u32);
+        self.answers.push_back(answer);
+        number
+    }
+
+    /// Stores a reply, and appends to `to` all replies that can now be sent.
+    #[inline]
+    pub(crate) fn take(&mut self, place: RequestId, reply: &[u8], to: &mut Vec<u8>) {
+        let index = place.number.wrapping_sub(self.first) as usize;
+        match self.answers.get_mut(index) {
+            Some(PendingReply::Awaited) if index == 0 => {
+                to.extend_from_slice(reply);
+                self.pass();
+            }
+            Some(answer @ PendingReply::Awaited) => *answer = PendingReply::Ready(reply.to_vec()),
+            Some(PendingReply::Joined(join)) => {
+                if let Some(whole) = join.take(place.part, reply) {
+                    self.answers[index] = PendingReply::Ready(whole);
+                }
+            }
+            _ => return,
+        }
+        while let Some(PendingReply::Ready(reply)) = self.answers.front_mut() {
+            match to.is_empty() && to.capacity() < reply.len() {
+                true => std::mem::swap(to, reply),
+                false => to.extend_from_slice(reply),
+            }
+            self.pass();
+        }
+    }
+
+    #[inline]
+    fn pass(&mut self) {
+        self.answers.pop_front();
+        self.first = self.first.wrapping_add(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::relay::merge::MergePolicy;
+    use machine::Stopwatch;
+
+    #[test]
+    fn answers_leave_in_the_order_of_the_requests() {
+        let conn = ConnId(1);
+        let mut out = Out::new(Stopwatch::Virtual(0));
+        let mut line = ReplyQueue::new(7);
+        let place = |number, part| RequestId { conn, generation: 7, number, part };
+        let first = line.expect();
+        let joined = line.expect_parts(ReplyMerger::new(MergePolicy::Sum, 2));
+        line.push_local(conn, b"+PONG\r\n", &mut out);
+        let last = line.expect();
+        let mut said = Vec::new();
+        line.take(place(last, 0), b"+last\r\n", &mut said);
+        line.take(place(joined, 1), b":1\r\n", &mut said);
+        line.take(place(joined, 0), b":2\r\n", &mut said);
+        assert_eq!((said.len(), out.queued(conn)), (0, 0));
+        line.take(place(first, 0), b"+first\r\n", &mut said);
+        assert!(line.is_empty());
+        assert_eq!(said, b"+first\r\n:3\r\n+PONG\r\n+last\r\n");
+        line.push_local(conn, b"+now\r\n", &mut out);
+        let (output, _) = out.output_of(conn);
+        let all: Vec<u8> = output.writable().flatten().copied().collect();
+        assert_eq!(all, b"+now\r\n");
+    }
+}

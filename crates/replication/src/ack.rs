@@ -1,0 +1,96 @@
+//! The offsets that a replica reports with `REPLCONF ACK`.
+
+use alloc::string::ToString;
+use alloc::vec::Vec;
+use wire::request::encode;
+
+/// A replica's applied and fsynced replication offsets.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct AckOffsets {
+    /// The offset up to which the stream has been applied.
+    pub applied: u64,
+    /// The offset fsynced to the AOF, or `None` if there is no valid AOF yet.
+    pub fsynced: Option<u64>,
+}
+
+impl AckOffsets {
+    /// Encodes `REPLCONF ACK`. Redis 7.0 and older ignore everything after the first number.
+    pub(crate) fn acknowledgement(self) -> Vec<u8> {
+        let applied = self.applied.to_string();
+        let mut request = Vec::new();
+        match self.fsynced {
+            None => encode(&["REPLCONF", "ACK", &applied], &mut request),
+            Some(synced) => {
+                let synced = synced.to_string();
+                encode(&["REPLCONF", "ACK", &applied, "FACK", &synced], &mut request);
+            }
+        }
+        request
+    }
+}
+
+/// Tracks the fsync acknowledgements due to the primary. For WAITAOF it sends GETACK only once,
+/// when the fsynced offset may still be behind the applied one.
+#[derive(Default, Debug)]
+pub(crate) struct PendingFack {
+    /// GETACK was received in this event-loop iteration.
+    asked: bool,
+    /// Report fsync progress until it reaches this offset.
+    until: Option<u64>,
+    /// The fsynced offset last reported.
+    last_sent: Option<u64>,
+}
+
+impl PendingFack {
+    /// Records a GETACK.
+    pub(crate) fn on_getack(&mut self) {
+        self.asked = true;
+    }
+
+    /// Whether GETACK is unanswered, or the primary is waiting for fsync progress and there is
+    /// some.
+    pub(crate) fn is_due(&self, reached: AckOffsets) -> bool {
+        self.asked || self.until.is_some() && reached.fsynced > self.last_sent
+    }
+
+    /// Records that an ACK was sent.
+    pub(crate) fn record_sent(&mut self, reached: AckOffsets) {
+        if core::mem::take(&mut self.asked) {
+            self.until = Some(reached.applied);
+        }
+        self.last_sent = reached.fsynced;
+        self.until = self.until.filter(|until| reached.fsynced < Some(*until));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(applied: u64, synced: u64) -> AckOffsets {
+        AckOffsets { applied, fsynced: Some(synced) }
+    }
+
+    #[test]
+    fn who_has_no_file_says_nothing_of_it() {
+        let bytes = AckOffsets { applied: 12, fsynced: None }.acknowledgement();
+        assert_eq!(bytes, b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n12\r\n");
+        let bytes = at(12, 7).acknowledgement();
+        assert!(bytes.ends_with(b"$2\r\n12\r\n$4\r\nFACK\r\n$1\r\n7\r\n"), "{bytes:?}");
+    }
+
+    #[test]
+    fn who_asked_hears_of_the_disk_until_that_has_what_there_was() {
+        let mut owed = PendingFack::default();
+        owed.record_sent(at(10, 0));
+        assert!(!owed.is_due(at(10, 10)), "nobody has asked");
+        owed.on_getack();
+        assert!(owed.is_due(at(20, 10)));
+        owed.record_sent(at(20, 10));
+        assert!(!owed.is_due(at(30, 10)), "there is no news");
+        assert!(owed.is_due(at(30, 15)));
+        owed.record_sent(at(30, 15));
+        owed.record_sent(at(30, 20));
+        assert!(!owed.is_due(at(30, 30)), "it has heard what it wanted to");
+    }
+}

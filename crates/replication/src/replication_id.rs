@@ -1,0 +1,107 @@
+//! Replication IDs, which identify the history that a replication offset refers to.
+
+use core::fmt;
+
+/// A replication ID: 40 hexadecimal digits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReplicationId([u8; 40]);
+
+impl ReplicationId {
+    /// Generates an ID from a source of random bits.
+    pub fn random(mut chance: impl FnMut() -> u64) -> Self {
+        let mut id = [0; 40];
+        for digits in id.chunks_mut(16) {
+            let mut bits = chance();
+            for digit in digits {
+                *digit = b"0123456789abcdef"[(bits & 15) as usize];
+                bits >>= 4;
+            }
+        }
+        ReplicationId(id)
+    }
+
+    /// Parses the wire form. Returns `None` unless it is 40 alphanumeric bytes.
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let id: [u8; 40] = text.try_into().ok()?;
+        id.iter().all(u8::is_ascii_alphanumeric).then_some(ReplicationId(id))
+    }
+
+    /// The ID of the empty dump that FLUSHALL writes under this one, and the reverse.
+    #[must_use]
+    pub fn flushed(mut self) -> Self {
+        self.0.reverse();
+        self
+    }
+
+    /// Its digits.
+    pub fn as_str(&self) -> &str {
+        core::str::from_utf8(&self.0).unwrap_or_default()
+    }
+}
+
+impl fmt::Display for ReplicationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl fmt::Debug for ReplicationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// A node's current and previous replication IDs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplicationIds {
+    /// `master_replid`.
+    pub id: ReplicationId,
+    /// `master_replid2`, and the offset up to which it is valid.
+    pub previous: Option<(ReplicationId, u64)>,
+    /// The offset at which `id` began. A replica that is further ahead under an earlier ID has
+    /// writes that this node lost.
+    pub start_offset: u64,
+}
+
+impl ReplicationIds {
+    /// Creates the state for an ID that starts at offset 0 or was received from a primary.
+    pub fn new(id: ReplicationId) -> Self {
+        ReplicationIds { id, previous: None, start_offset: 0 }
+    }
+
+    /// Starts a new ID at the given offset, without a previous ID and without losing writes.
+    pub fn unrelated(id: ReplicationId, position: u64) -> Self {
+        ReplicationIds { id, previous: None, start_offset: position }
+    }
+
+    /// Switches to a new ID at the given offset and keeps the current one as `master_replid2`, as
+    /// on promotion.
+    #[must_use]
+    pub fn branch(self, id: ReplicationId, position: u64) -> Self {
+        ReplicationIds { id, previous: Some((self.id, position)), start_offset: position }
+    }
+
+    /// Whether the stream of `id` up to the given offset is a prefix of this node's stream.
+    pub fn shares(&self, id: ReplicationId, position: u64) -> bool {
+        id == self.id
+            || self.previous.is_some_and(|(previous, upto)| id == previous && position <= upto)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_branch_shares_the_past_and_not_the_future() {
+        let old = ReplicationId::parse(&[b'a'; 40]).unwrap();
+        let new = ReplicationId::random(|| 0x0123_4567_89ab_cdef);
+        let identity = ReplicationIds::new(old).branch(new, 100);
+        assert!(identity.shares(new, 1_000_000));
+        assert!(identity.shares(old, 100));
+        assert!(!identity.shares(old, 101));
+        assert_eq!(identity.start_offset, 100);
+        assert_eq!(ReplicationId::parse(b"short"), None);
+        assert_eq!(new.as_str().len(), 40);
+    }
+}

@@ -1,0 +1,327 @@
+//! A Sentinel's client connections and command dispatch.
+
+use crate::sentinel::Sentinel;
+use front::{
+    Awaited, ClientFilter, ClientStats, ClientType, Handled, Mode, Replies, ServerContext, Session,
+    Topic, admission, describe, exists,
+};
+use machine::{Action, ConnId, Instant, Now, Out, Peer};
+use wire::command::{Command, CommandId};
+use wire::reply::Reply;
+use wire::request::{Batch, Limits, Progress};
+
+/// The maximum size of a request argument, in bytes.
+const MAX_BULK: u64 = 16 << 10;
+/// The output buffer limit at which a subscriber is disconnected, in bytes.
+const MAX_OUTPUT: usize = 32 << 20;
+
+/// The time, action queue and reply buffer of the current request.
+pub(crate) struct RequestContext<'v> {
+    pub(crate) now: Now,
+    pub(crate) out: &'v mut Out,
+    pub(crate) buffer: &'v mut Vec<u8>,
+}
+
+impl Sentinel {
+    /// Opens a session for a new connection, if admission allows it.
+    pub(crate) fn accepted(&mut self, conn: ConnId, peer: &Peer, now: Instant, out: &mut Out) {
+        let has_proxy = self.groups.values().any(|group| group.settings.proxy_port > 0);
+        let limit = self.server_config.clients_with_proxy.filter(|_| has_proxy);
+        let capacity = limit.map_or(usize::MAX, |limit| limit as usize);
+        match self.server_config.admission.accept(
+            &mut self.sessions,
+            capacity,
+            (conn, peer),
+            now,
+            out,
+        ) {
+            true => self.stats.connections += 1,
+            false => self.stats.rejected += 1,
+        }
+    }
+
+    /// Handles a half-closed connection. A client still gets its pending replies: the event recurs
+    /// when reading resumes.
+    pub(crate) fn half_closed(&mut self, conn: ConnId, out: &mut Out) {
+        match self.sessions.get_mut(conn) {
+            Some(session) if session.waiting.is_on() => {}
+            Some(_) => out.close_after_flush(conn),
+            None => out.close(conn),
+        }
+    }
+
+    /// Runs every complete request in the bytes received from a client.
+    pub(crate) fn requests(&mut self, conn: ConnId, bytes: &[u8], now: Now, out: &mut Out) {
+        let Some(mut session) = self.sessions.take(conn) else { return out.consumed(bytes.len()) };
+        if session.waiting.is_on() || session.closing {
+            return self.sessions.put_back(session);
+        }
+        session.times.active = now.mono;
+        let mut buffer = out.take_reply(conn);
+        let before = buffer.len();
+        let mut visit = RequestContext { now, out, buffer: &mut buffer };
+        let consumed = self.decode(&mut session, bytes, &mut visit);
+        out.consumed(consumed);
+        out.put_reply(conn, buffer, before);
+        if session.closing {
+            out.close_after_flush(conn);
+        }
+        self.sessions.put_back(session);
+    }
+
+    /// Decodes and runs requests. Returns the number of bytes consumed.
+    fn decode(
+        &mut self,
+        session: &mut Session,
+        bytes: &[u8],
+        visit: &mut RequestContext<'_>,
+    ) -> usize {
+        let mut at = 0;
+        let mut batch = Batch::new();
+        while !session.closing && !session.waiting.is_on() && at < bytes.len() {
+            let limits = self.server_config.admission.limits(session);
+            let max_bulk = if limits.authenticated { MAX_BULK } else { limits.max_bulk };
+            let limits = Limits { max_bulk, max_query: 1 << 20, ..limits };
+            batch.clear();
+            match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
+                Ok(Progress::More { consumed }) if batch.is_empty() => return at + consumed,
+                Ok(Progress::More { consumed }) => {
+                    for index in 0..batch.len() {
+                        if session.waiting.is_on() {
+                            // The rest is offered again when the session resumes.
+                            session.decoder.rewind();
+                            return batch.raw(index).as_ptr() as usize - bytes.as_ptr() as usize;
+                        }
+                        if !session.closing {
+                            self.run(session, batch.args(index), visit);
+                        }
+                    }
+                    at += consumed;
+                }
+                Ok(Progress::Assembled { consumed, request }) => {
+                    at += consumed;
+                    let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
+                    self.run(session, &args, visit);
+                }
+                // No valid request is this large.
+                Ok(Progress::Want { .. }) => session.closing = true,
+                Err(error) => {
+                    session.closing = true;
+                    let text = format!("ERR Protocol error: {error}");
+                    Reply::new(visit.buffer, session.protocol).error(&text);
+                }
+            }
+        }
+        if session.closing { bytes.len() } else { at }
+    }
+
+    /// Runs a request. If it changes saved state, the reply waits for the save.
+    fn run(&mut self, session: &mut Session, args: &[&[u8]], visit: &mut RequestContext<'_>) {
+        self.stats.commands += 1;
+        let row = match self.admit(args, session) {
+            Ok(row) => row,
+            Err(_) if admission::reject_http(args[0], session, visit.out) => return,
+            Err(text) => return Reply::new(visit.buffer, session.protocol).error(&text),
+        };
+        session.last = Some(row.id);
+        if self.subscriptions.has_pending() {
+            self.send_to(Some((session.id, visit.buffer)), visit.out);
+        }
+        let (start, changes) = (visit.buffer.len(), self.state.changes());
+        self.execute(row.id, args, session, visit);
+        // Subscription confirmations are messages, which CLIENT REPLY does not affect.
+        match session.modes.replies {
+            _ if topic(row.id).is_some() => {}
+            Replies::All => {}
+            Replies::SkipNext => session.modes.replies = Replies::Skip,
+            Replies::None => visit.buffer.truncate(start),
+            Replies::Skip => {
+                visit.buffer.truncate(start);
+                session.modes.replies = Replies::All;
+            }
+        }
+        if self.state.changes() > changes {
+            let reply = visit.buffer.split_off(start);
+            // A vote or hello takes effect even if it cannot be saved.
+            let strict = !matches!(
+                row.id,
+                CommandId::Publish
+                    | CommandId::SentinelIsMasterDownByAddr
+                    | CommandId::SentinelReset
+            );
+            self.state.hold(session.conn, reply, strict);
+            session.waiting.begin(Awaited::Rewrite);
+        }
+    }
+
+    /// The command of a request that the session may run, or the error reply.
+    fn admit(&self, args: &[&[u8]], session: &Session) -> Result<&'static Command, String> {
+        let admission = &self.server_config.admission;
+        let is_ours = |row: &Command| exists(row, Mode::Sentinel) || row.id == CommandId::Quit;
+        let row = admission::resolve(admission.renames.find(args[0]), args, is_ours)?;
+        admission.authorize(row, args, session).map(|()| row)
+    }
+
+    fn execute(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let Some(topic) = topic(id) else { return self.other(id, args, session, visit) };
+        if matches!(id, CommandId::Subscribe | CommandId::Psubscribe) {
+            self.subscriptions.subscribe(topic, &args[1..], session, &mut reply);
+        } else {
+            self.subscriptions.unsubscribe(topic, &args[1..], session, &mut reply);
+        }
+    }
+
+    fn other(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let mut reply = Reply::new(visit.buffer, session.protocol);
+        match id {
+            CommandId::Publish if args[1] != wire::sentinel::HELLO_CHANNEL.as_bytes() => {
+                reply.error("ERR Only HELLO messages are accepted by Sentinel instances.");
+            }
+            CommandId::Publish => {
+                self.handle_hello(args[2], visit.now.mono, visit.out);
+                reply.integer(1);
+            }
+            CommandId::Info => {
+                let text = self.info(&args[1..], visit.now);
+                reply.verbatim(*b"txt", text.as_bytes());
+            }
+            CommandId::Role => {
+                reply.array(2);
+                reply.bulk(b"sentinel");
+                reply.array(self.groups.len());
+                self.groups.keys().for_each(|name| reply.bulk(name.as_bytes()));
+            }
+            CommandId::Shutdown => match check_shutdown(&args[1..]) {
+                Ok(()) => {
+                    session.closing = true;
+                    visit.out.act(Action::Exit { status: 0 });
+                }
+                Err(text) => reply.error(text),
+            },
+            CommandId::ClientList | CommandId::ClientInfo | CommandId::ClientKill => {
+                self.clients(id, args, session, visit);
+            }
+            _ => {
+                let login = ServerContext {
+                    admission: &self.server_config.admission,
+                    databases: 1,
+                    mode: Mode::Sentinel,
+                    role: "",
+                    version: self.server_config.version,
+                };
+                let spoke = session.protocol;
+                if front::connection_command(id, args, session, login, &mut reply) == Handled::No {
+                    self.sentinel(id, args, session, visit);
+                }
+                if session.protocol != spoke {
+                    self.subscriptions.update_protocol(session);
+                }
+            }
+        }
+    }
+
+    /// CLIENT LIST, INFO and KILL.
+    fn clients(
+        &mut self,
+        id: CommandId,
+        args: &[&[u8]],
+        session: &mut Session,
+        visit: &mut RequestContext<'_>,
+    ) {
+        let now = visit.now.mono;
+        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let filter = match id {
+            CommandId::ClientKill => ClientFilter::parse_kill(&args[2..]),
+            CommandId::ClientList => ClientFilter::parse_list(&args[2..]),
+            _ => Ok(ClientFilter {
+                ids: Some(vec![session.id]),
+                includes_caller: true,
+                ..ClientFilter::default()
+            }),
+        };
+        let filter = match filter {
+            Ok(filter) => filter,
+            Err(error) => return reply.error(&error),
+        };
+        let own = filter.includes_caller && filter.matches(session, kind(session), now);
+        let others = self.sessions.iter().filter(|other| filter.matches(other, kind(other), now));
+        if id != CommandId::ClientKill {
+            let mut text = Vec::new();
+            for other in others.chain(own.then_some(&*session)) {
+                describe(other, &figures(other, visit.out), now, &mut text);
+            }
+            return reply.verbatim(*b"txt", &text);
+        }
+        let others: Vec<ConnId> = others.map(|other| other.conn).collect();
+        others.iter().for_each(|conn| self.sessions.disconnect(*conn, visit.out));
+        session.closing |= own;
+        match (args.len(), others.len() + usize::from(own)) {
+            (3, 0) => reply.error("ERR No such client"),
+            (3, _) => reply.ok(),
+            (_, killed) => reply.integer(killed as i64),
+        }
+    }
+
+    /// Delivers pending events to subscribers.
+    pub(crate) fn send_messages(&mut self, out: &mut Out) {
+        if self.subscriptions.has_pending() {
+            self.send_to(None, out);
+        }
+    }
+
+    fn send_to(&mut self, own: Option<(u64, &mut Vec<u8>)>, out: &mut Out) {
+        let limit = MAX_OUTPUT as u64;
+        for conn in self.subscriptions.send(&self.sessions, own, (None, limit), out) {
+            self.sessions.disconnect(conn, out);
+        }
+    }
+}
+
+/// Checks the arguments of SHUTDOWN. A Sentinel exits at once, so there is never one to abort.
+fn check_shutdown(words: &[&[u8]]) -> Result<(), &'static str> {
+    let count =
+        |name: &str| words.iter().filter(|w| w.eq_ignore_ascii_case(name.as_bytes())).count();
+    let [save, nosave, now, force, abort] = ["save", "nosave", "now", "force", "abort"].map(count);
+    if abort > 0 && abort == words.len() {
+        return Err("ERR No shutdown in progress.");
+    }
+    let is_valid = save + nosave + now + force == words.len() && (save == 0 || nosave == 0);
+    if is_valid { Ok(()) } else { Err("ERR syntax error") }
+}
+
+/// The kind of subscription that a command starts or ends.
+fn topic(id: CommandId) -> Option<Topic> {
+    match id {
+        CommandId::Subscribe | CommandId::Unsubscribe => Some(Topic::Channel),
+        CommandId::Psubscribe | CommandId::Punsubscribe => Some(Topic::Pattern),
+        _ => None,
+    }
+}
+
+fn kind(session: &Session) -> ClientType {
+    if session.push.subscribed.is_some() { ClientType::Pubsub } else { ClientType::Normal }
+}
+
+fn figures(session: &Session, out: &Out) -> ClientStats {
+    ClientStats {
+        kind: kind(session),
+        blocked: false,
+        dirty: false,
+        request: (0, 0),
+        output: (out.queued(session.conn), 0, 0),
+        held: out.footprint(session.conn),
+    }
+}

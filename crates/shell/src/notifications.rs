@@ -1,0 +1,69 @@
+//! The channel by which other threads report to a driver.
+
+use machine::{Address, AnyMessage, ChildStatus, FileError, FileOutput, Ticket, Token};
+use mio::Waker;
+use std::collections::VecDeque;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+/// A message from another thread to the driver.
+pub(crate) enum Notification {
+    FileDone(Ticket, Result<FileOutput, FileError>),
+    JobDone(Ticket, AnyMessage),
+    Resolved(Token, Vec<IpAddr>),
+    Program(Ticket, ChildStatus),
+    Mail(Address, AnyMessage),
+}
+
+/// The end that other threads hold.
+#[derive(Clone)]
+pub(crate) struct Notifier {
+    sender: Sender<Notification>,
+    waker: Arc<Waker>,
+    /// Set while a wake-up is pending, to avoid redundant ones.
+    woken: Arc<AtomicBool>,
+}
+
+/// The end that the driver holds.
+pub(crate) struct Notifications {
+    receiver: Receiver<Notification>,
+    /// The messages for the current iteration.
+    taken: VecDeque<Notification>,
+    woken: Arc<AtomicBool>,
+}
+
+/// A channel whose driver is woken through `waker`.
+pub(crate) fn notes(waker: Waker) -> (Notifier, Notifications) {
+    let (sender, receiver) = channel();
+    let woken = Arc::new(AtomicBool::new(false));
+    let notifier = Notifier { sender, waker: Arc::new(waker), woken: woken.clone() };
+    (notifier, Notifications { receiver, taken: VecDeque::new(), woken })
+}
+
+impl Notifier {
+    /// Sends a message. It is dropped if the driver is gone.
+    pub(crate) fn send(&self, note: Notification) {
+        if self.sender.send(note).is_ok() && !self.woken.swap(true, Ordering::AcqRel) {
+            let woken: io::Result<()> = self.waker.wake();
+            woken.expect("an eventfd takes a wake-up");
+        }
+    }
+}
+
+impl Notifications {
+    /// Collects the pending messages; later ones wake the driver again and wait for the next
+    /// iteration. Otherwise a fast request-reply exchange with a thread could extend one iteration
+    /// indefinitely.
+    pub(crate) fn collect_pending(&mut self) {
+        self.woken.swap(false, Ordering::AcqRel);
+        self.taken.extend(self.receiver.try_iter());
+    }
+
+    /// The next of the notes collected.
+    pub(crate) fn take(&mut self) -> Option<Notification> {
+        self.taken.pop_front()
+    }
+}

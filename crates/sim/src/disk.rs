@@ -1,0 +1,291 @@
+//! A host's disk: what programs see, and what a crash leaves of it.
+
+mod content;
+mod names;
+
+use crate::chance::Chance;
+use content::Content;
+use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, OpenMode};
+use names::Names;
+use std::collections::BTreeMap;
+
+/// The files of a host.
+pub(crate) struct Disk {
+    names: Names,
+    files: BTreeMap<u64, Content>,
+    next: u64,
+    /// Who holds which lock: path, process.
+    locks: BTreeMap<String, u32>,
+    /// For so many more bytes there is room; none: for all that come.
+    pub(crate) room: Option<u64>,
+    /// What is to reach the medium does not.
+    pub(crate) failing: bool,
+    /// How many times longer everything takes, beyond the usual.
+    pub(crate) slower: u64,
+    /// Its own, so that what it draws changes nothing elsewhere.
+    chance: Chance,
+}
+
+/// A file that a process has open.
+pub(crate) struct Open {
+    node: u64,
+    at: usize,
+    mode: OpenMode,
+    lock: Option<String>,
+}
+
+pub(crate) type Opens = BTreeMap<FileId, Open>;
+
+/// A sync under way: which file, and how much of it there was when it began.
+pub(crate) struct Flush {
+    node: u64,
+    len: usize,
+}
+
+type Done = Result<FileOutput, FileError>;
+
+fn error(kind: FileErrorKind) -> FileError {
+    let text = match kind {
+        FileErrorKind::NotFound => "No such file or directory",
+        FileErrorKind::Denied => "Permission denied",
+        FileErrorKind::Full => "No space left on device",
+        FileErrorKind::Locked => "Resource temporarily unavailable",
+        FileErrorKind::Other => "Bad file descriptor",
+    };
+    FileError { kind, text: text.into() }
+}
+
+fn refused() -> FileError {
+    FileError { kind: FileErrorKind::Other, text: "Input/output error".into() }
+}
+
+/// What programs ask for.
+impl Disk {
+    pub(crate) fn new(seed: u64) -> Self {
+        Disk {
+            names: Names::default(),
+            files: BTreeMap::new(),
+            next: 0,
+            locks: BTreeMap::new(),
+            room: None,
+            failing: false,
+            slower: 0,
+            chance: Chance::new(seed),
+        }
+    }
+
+    /// Carries out an operation of process `process`, whose open files are `opens`.
+    pub(crate) fn perform(&mut self, op: FileOp, process: u32, opens: &mut Opens) -> Done {
+        match op {
+            FileOp::Open { file, path, mode } => {
+                let node = self.open(&path, mode)?;
+                let len = self.files[&node].bytes().len() as u64;
+                opens.insert(file, Open { node, at: 0, mode, lock: None });
+                return Ok(FileOutput::Opened { len });
+            }
+            FileOp::Read { file, len } => return self.read(opens, file, len),
+            FileOp::Append { file, data, range } => {
+                let node = Self::writable(opens, file)?;
+                return self.append(node, &data[range]);
+            }
+            FileOp::Sync { file } => {
+                let flush = self.begin_sync(opens, file)?;
+                return self.end_sync(&flush);
+            }
+            FileOp::Truncate { file, len } => {
+                let node = Self::writable(opens, file)?;
+                self.files.entry(node).or_default().resize(len as usize);
+            }
+            FileOp::Close { file } => {
+                let open = opens.remove(&file).ok_or_else(|| error(FileErrorKind::Other))?;
+                if let Some(path) = open.lock {
+                    self.locks.remove(&path);
+                }
+                self.sweep(open.node, opens);
+            }
+            FileOp::Lock { file, path } => {
+                if self.locks.contains_key(&path) {
+                    return Err(error(FileErrorKind::Locked));
+                }
+                let node = self.open(&path, OpenMode::Append)?;
+                self.locks.insert(path.clone(), process);
+                opens.insert(file, Open { node, at: 0, mode: OpenMode::Append, lock: Some(path) });
+            }
+            FileOp::Remove { path } => {
+                self.names.take(&path).ok_or_else(|| error(FileErrorKind::NotFound))?;
+            }
+            FileOp::Stat { path } => {
+                let node = self.open(&path, OpenMode::Read)?;
+                // Replacing a file makes a new node, so its number serves as the time.
+                let len = self.files[&node].bytes().len() as u64;
+                return Ok(FileOutput::Metadata { len, modified_ns: node });
+            }
+            durable => return self.perform_durably(durable),
+        }
+        Ok(FileOutput::Done)
+    }
+
+    /// What is on the medium when it ends. Where that fails, it may have happened all the same, as
+    /// far as programs see.
+    fn perform_durably(&mut self, op: FileOp) -> Done {
+        // A path's folders are part of its name.
+        if let FileOp::CreateDir { .. } = op {
+            return Ok(FileOutput::Done);
+        }
+        if self.failing && self.chance.one_in(2) {
+            return Err(refused());
+        }
+        let path = match op {
+            FileOp::Replace { path, data } | FileOp::Overwrite { path, data } => {
+                if self.room.is_some_and(|room| data.len() as u64 >= room) {
+                    return Err(error(FileErrorKind::Full));
+                }
+                let node = self.add(Content::durable(data));
+                self.names.put(&path, node);
+                path
+            }
+            FileOp::Rename { from, to } => {
+                let node = self.names.take(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
+                self.names.put(&to, node);
+                to
+            }
+            FileOp::Copy { from, to } => {
+                let node = self.names.get(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
+                let copy = self.add(Content::durable(self.files[&node].bytes().to_vec()));
+                self.names.put(&to, copy);
+                to
+            }
+            FileOp::Link { from, to } => {
+                let node = self.names.get(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
+                self.names.put(&to, node);
+                let len = self.files[&node].bytes().len();
+                self.end_sync(&Flush { node, len })?;
+                to
+            }
+            _ => return Ok(FileOutput::Done),
+        };
+        if self.failing {
+            return Err(refused());
+        }
+        self.names.sync(&path);
+        Ok(FileOutput::Done)
+    }
+
+    /// Writes at the end: as much as there is room for.
+    fn append(&mut self, node: u64, data: &[u8]) -> Done {
+        let fits = self.room.map_or(data.len(), |room| data.len().min(room as usize));
+        self.files.entry(node).or_default().append(&data[..fits]);
+        self.room = self.room.map(|room| room - fits as u64);
+        if fits < data.len() { Err(error(FileErrorKind::Full)) } else { Ok(FileOutput::Done) }
+    }
+
+    /// What a sync has to bring to the medium: what there is when it begins.
+    pub(crate) fn begin_sync(&self, opens: &Opens, file: FileId) -> Result<Flush, FileError> {
+        let node = opens.get(&file).ok_or_else(|| error(FileErrorKind::Other))?.node;
+        let len = self.files.get(&node).map_or(0, |content| content.bytes().len());
+        Ok(Flush { node, len })
+    }
+
+    /// It is there, unless the disk fails.
+    pub(crate) fn end_sync(&mut self, flush: &Flush) -> Done {
+        let Some(content) = self.files.get_mut(&flush.node) else { return Ok(FileOutput::Done) };
+        if self.failing {
+            content.fail_sync();
+            return Err(refused());
+        }
+        content.sync(flush.len);
+        Ok(FileOutput::Done)
+    }
+
+    fn add(&mut self, content: Content) -> u64 {
+        self.next += 1;
+        self.files.insert(self.next, content);
+        self.next
+    }
+
+    fn open(&mut self, path: &str, mode: OpenMode) -> Result<u64, FileError> {
+        let node = match self.names.get(path) {
+            Some(node) => node,
+            None if mode == OpenMode::Read => return Err(error(FileErrorKind::NotFound)),
+            None => {
+                let node = self.add(Content::default());
+                self.names.put(path, node);
+                node
+            }
+        };
+        if mode == OpenMode::Create
+            && let Some(content) = self.files.get_mut(&node)
+        {
+            content.resize(0);
+        }
+        Ok(node)
+    }
+
+    fn writable(opens: &Opens, file: FileId) -> Result<u64, FileError> {
+        let open = opens.get(&file).filter(|o| o.mode != OpenMode::Read);
+        open.map(|open| open.node).ok_or_else(|| error(FileErrorKind::Other))
+    }
+
+    fn read(&self, opens: &mut Opens, file: FileId, len: usize) -> Done {
+        let open = opens.get_mut(&file).ok_or_else(|| error(FileErrorKind::Other))?;
+        let content = self.files[&open.node].bytes();
+        let from = open.at.min(content.len());
+        let to = from.saturating_add(len).min(content.len());
+        open.at = to;
+        Ok(FileOutput::Bytes(content[from..to].to_vec()))
+    }
+
+    /// Frees a file that no name and no open file of this process refers to.
+    fn sweep(&mut self, node: u64, opens: &Opens) {
+        if !self.names.may_show(node) && !opens.values().any(|o| o.node == node) {
+            self.files.remove(&node);
+        }
+    }
+}
+
+/// What befalls it.
+impl Disk {
+    /// A process is gone: the kernel closes its files, and loses nothing.
+    pub(crate) fn release(&mut self, process: u32, opens: &mut Opens) {
+        self.locks.retain(|_, holder| *holder != process);
+        let nodes: Vec<u64> = opens.values().map(|o| o.node).collect();
+        opens.clear();
+        for node in nodes {
+            self.sweep(node, opens);
+        }
+    }
+
+    /// A process ends in the middle of this append: the system has taken some of it.
+    pub(crate) fn interrupt(&mut self, opens: &Opens, file: FileId, data: &[u8]) {
+        let taken = self.chance.between(0, data.len() as u64 + 1) as usize;
+        if let Ok(node) = Self::writable(opens, file) {
+            // Whether there was room makes no difference to who is gone.
+            let _ = self.append(node, &data[..taken]);
+        }
+    }
+
+    /// The host lost power: of what was not synced some is gone and some may be torn.
+    pub(crate) fn crash(&mut self, chance: &mut Chance) {
+        self.locks.clear();
+        let names = &self.names;
+        self.files.retain(|node, _| names.may_show(*node));
+        for (node, content) in &mut self.files {
+            let seen = self.names.show(*node);
+            content.crash(if seen { &mut *chance } else { &mut self.chance });
+        }
+        self.names.crash(&mut self.chance);
+        let names = &self.names;
+        self.files.retain(|node, _| names.show(*node));
+    }
+
+    /// Takes a name away for good, if it is there.
+    pub(crate) fn remove(&mut self, path: &str) {
+        self.names.take(path);
+        self.names.sync(path);
+    }
+
+    /// What a program would read at `path`.
+    pub(crate) fn content(&self, path: &str) -> Option<&[u8]> {
+        Some(self.files.get(&self.names.get(path)?)?.bytes())
+    }
+}

@@ -1,0 +1,12 @@
+//! The append-only file (AOF): manifest, base encoding and validation.
+//!
+//! Since Redis 7 the AOF is a directory with a base file, incremental files, and a manifest that
+//! lists them in order. This module does no I/O and reads no clock.
+
+pub mod check;
+mod encoder;
+mod manifest;
+mod stream;
+
+pub use encoder::Encoder;
+pub use manifest::{AofFile, Manifest, ManifestError};

@@ -1,0 +1,234 @@
+//! List commands.
+//!
+//! A key holds a packed or a large list ([`crate::list`]); [`change`] edits either and converts
+//! between them. Pops are functions of a key and a side, independent of the request, so blocked
+//! clients are served by the same code.
+
+mod editor;
+mod lmove;
+mod pop;
+mod read;
+
+use super::args::{is, text};
+use super::{Context, Data, Handler, Request, reply_string};
+use crate::events::Event;
+use crate::list::{ChunkLimit, Item, ListRef, NewElement, Side};
+use crate::value::{BigString, View};
+use editor::ListEditor;
+use machine::Splice;
+use std::sync::Arc;
+use wire::command::CommandId;
+use wire::number;
+use wire::reply::Reply;
+
+pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
+    (CommandId::Blmove, lmove::blmove),
+    (CommandId::Blmpop, pop::blmpop),
+    (CommandId::Blpop, |cx, request| pop::pop_or_wait(cx, request, Side::Left)),
+    (CommandId::Brpop, |cx, request| pop::pop_or_wait(cx, request, Side::Right)),
+    (CommandId::Brpoplpush, lmove::brpoplpush),
+    (CommandId::Lindex, read::lindex),
+    (CommandId::Linsert, linsert),
+    (CommandId::Llen, read::llen),
+    (CommandId::Lmove, lmove::lmove),
+    (CommandId::Lmpop, pop::lmpop),
+    (CommandId::Lpop, |cx, request| pop::pop(cx, request, Side::Left)),
+    (CommandId::Lpos, read::lpos),
+    (CommandId::Lpush, |cx, request| push(cx, request, Side::Left, Absent::Make)),
+    (CommandId::Lpushx, |cx, request| push(cx, request, Side::Left, Absent::Leave)),
+    (CommandId::Lrange, read::lrange),
+    (CommandId::Lrem, lrem),
+    (CommandId::Lset, lset),
+    (CommandId::Ltrim, ltrim),
+    (CommandId::Rpop, |cx, request| pop::pop(cx, request, Side::Right)),
+    (CommandId::Rpoplpush, lmove::rpoplpush),
+    (CommandId::Rpush, |cx, request| push(cx, request, Side::Right, Absent::Make)),
+    (CommandId::Rpushx, |cx, request| push(cx, request, Side::Right, Absent::Leave)),
+];
+
+/// What a command does about a key that is not there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Absent {
+    Make,
+    Leave,
+}
+
+/// LEFT or RIGHT.
+fn side(word: &[u8]) -> Option<Side> {
+    match word {
+        _ if is(word, "left") => Some(Side::Left),
+        _ if is(word, "right") => Some(Side::Right),
+        _ => None,
+    }
+}
+
+/// Returns the event for a push at this end.
+fn pushed(side: Side) -> Event {
+    match side {
+        Side::Left => Event::LPUSH,
+        Side::Right => Event::RPUSH,
+    }
+}
+
+/// Returns the event for a pop from this end.
+fn popped(side: Side) -> Event {
+    match side {
+        Side::Left => Event::LPOP,
+        Side::Right => Event::RPOP,
+    }
+}
+
+/// The bounds of a chunk, by the settings.
+fn limit(cx: &Context<'_>) -> ChunkLimit {
+    ChunkLimit::new(cx.data.thresholds.list_size).with_plain(cx.data.thresholds.list_plain)
+}
+
+/// An argument as an element.
+fn element<'a>(request: &Request<'a>, index: usize) -> NewElement<'a> {
+    NewElement { bytes: request.arg(index), shared: request.bodies.get(index) }
+}
+
+/// Writes an element as a bulk string; a long one is sent without copying.
+fn reply_item(reply: &mut Reply<'_>, splices: &mut Vec<Splice>, item: Item<'_>) {
+    match item {
+        Item::Packed(element) => element.reply(reply),
+        Item::Plain(text) => {
+            reply_string(reply, splices, View::Big(&BigString::Shared(Arc::clone(text))));
+        }
+    }
+}
+
+/// The ranks from `start` to `end`, both included and counted from the end if negative.
+fn clip(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
+    let len = len as i64;
+    let from_start = |at: i64| if at < 0 { len + at } else { at };
+    let (start, end) = (from_start(start).max(0), from_start(end).min(len - 1));
+    if start > end { 0..0 } else { start as usize..end as usize + 1 }
+}
+
+/// Replaces a key with a list, or deletes it if `texts` is empty. Returns whether the key existed.
+pub(super) fn store(data: &mut Data<'_>, key: &[u8], texts: &[Vec<u8>]) -> bool {
+    let limit = ChunkLimit::new(data.thresholds.list_size).with_plain(data.thresholds.list_plain);
+    let hash = data.keyspace.hash(key);
+    if texts.is_empty() {
+        return data.clear(hash, key);
+    }
+    let mut edit = data.edit(hash, key);
+    let existed = edit.remove();
+    let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
+    ListEditor::new(&mut edit, limit).push(Side::Right, &texts, &[]);
+    existed
+}
+
+fn push(cx: &mut Context<'_>, request: &Request<'_>, side: Side, absent: Absent) {
+    let limit = limit(cx);
+    let texts = request.args.get(2..).unwrap_or_default();
+    let bodies = request.bodies.get(2..).unwrap_or_default();
+    let mut edit = cx.data.edit(request.hash, request.arg(1));
+    let len = match edit.entry().map(|entry| ListRef::of(entry.view())) {
+        None if absent == Absent::Leave => return cx.reply.integer(0),
+        None => 0,
+        Some(Some(list)) => list.len(),
+        Some(None) => return cx.reply.error(text::WRONG_TYPE),
+    };
+    ListEditor::new(&mut edit, limit).push(side, texts, bodies);
+    let new = edit.has_added();
+    cx.data.effects.verbatim(texts.len() as u64);
+    cx.data.notify_write(pushed(side), request.arg(1), new);
+    cx.reply.integer((len + texts.len()) as i64);
+}
+
+fn linsert(cx: &mut Context<'_>, request: &Request<'_>) {
+    let after = match request.arg(2) {
+        word if is(word, "after") => 1,
+        word if is(word, "before") => 0,
+        _ => return cx.reply.error(text::SYNTAX),
+    };
+    let limit = limit(cx);
+    let mut edit = cx.data.edit(request.hash, request.arg(1));
+    let (len, rank) = match edit.entry().map(|entry| ListRef::of(entry.view())) {
+        None => return cx.reply.integer(0),
+        Some(None) => return cx.reply.error(text::WRONG_TYPE),
+        Some(Some(list)) => (list.len(), read::find(list.items(0), request.arg(3))),
+    };
+    let Some(rank) = rank else { return cx.reply.integer(-1) };
+    ListEditor::new(&mut edit, limit).insert(rank + after, element(request, 4));
+    cx.data.effects.verbatim(1);
+    cx.data.notify(Event::LINSERT, request.arg(1));
+    cx.reply.integer(len as i64 + 1);
+}
+
+fn lset(cx: &mut Context<'_>, request: &Request<'_>) {
+    let limit = limit(cx);
+    let mut edit = cx.data.edit(request.hash, request.arg(1));
+    let list = match edit.entry().map(|entry| ListRef::of(entry.view())) {
+        None => return cx.reply.error("ERR no such key"),
+        Some(None) => return cx.reply.error(text::WRONG_TYPE),
+        Some(Some(list)) => list,
+    };
+    let Some(index) = number::parse_i64(request.arg(2)) else {
+        return cx.reply.error(text::NOT_INTEGER);
+    };
+    let Some(rank) = list.rank(index) else {
+        return cx.reply.error("ERR index out of range");
+    };
+    ListEditor::new(&mut edit, limit).set(rank, element(request, 3));
+    cx.data.effects.verbatim(1);
+    cx.data.notify(Event::LSET, request.arg(1));
+    cx.reply.ok();
+}
+
+fn lrem(cx: &mut Context<'_>, request: &Request<'_>) {
+    let count = match number::parse_i64(request.arg(2)) {
+        None => return cx.reply.error(text::NOT_INTEGER),
+        Some(i64::MIN) => return cx.reply.error(text::OUT_OF_SYMMETRIC_RANGE),
+        Some(count) => count,
+    };
+    let (side, most) = match count {
+        0 => (Side::Left, usize::MAX),
+        _ => (
+            if count < 0 { Side::Right } else { Side::Left },
+            usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX),
+        ),
+    };
+    let limit = limit(cx);
+    let mut edit = cx.data.edit(request.hash, request.arg(1));
+    match edit.entry().map(|entry| ListRef::of(entry.view())) {
+        None => return cx.reply.integer(0),
+        Some(None) => return cx.reply.error(text::WRONG_TYPE),
+        Some(Some(_)) => {}
+    }
+    let removed = ListEditor::new(&mut edit, limit).remove_matches(request.arg(3), most, side);
+    if removed > 0 {
+        cx.data.effects.verbatim(removed as u64);
+        cx.data.notify_removal(Event::LREM, request.hash, request.arg(1));
+    }
+    cx.reply.integer(removed as i64);
+}
+
+fn ltrim(cx: &mut Context<'_>, request: &Request<'_>) {
+    let bounds = (number::parse_i64(request.arg(2)), number::parse_i64(request.arg(3)));
+    let (Some(start), Some(end)) = bounds else {
+        return cx.reply.error(text::NOT_INTEGER);
+    };
+    let limit = limit(cx);
+    let mut edit = cx.data.edit(request.hash, request.arg(1));
+    let len = match edit.entry().map(|entry| ListRef::of(entry.view())) {
+        None => return cx.reply.ok(),
+        Some(None) => return cx.reply.error(text::WRONG_TYPE),
+        Some(Some(list)) => list.len(),
+    };
+    let kept = clip(start, end, len);
+    let removed = len - kept.len();
+    if removed > 0 {
+        let mut change = ListEditor::new(&mut edit, limit);
+        change.remove(kept.end..len);
+        change.remove(0..kept.start);
+        change.finish();
+        cx.data.effects.verbatim(removed as u64);
+    } else {
+        edit.touch();
+    }
+    cx.data.notify_removal(Event::LTRIM, request.hash, request.arg(1));
+    cx.reply.ok();
+}

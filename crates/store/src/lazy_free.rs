@@ -1,0 +1,47 @@
+//! Lazy freeing: large collections are slow to drop, so a background thread frees them.
+
+use crate::value::Large;
+
+/// Collections waiting to be freed.
+#[derive(Default, Debug)]
+pub struct LazyFreeQueue {
+    /// Collections removed from the keyspace. A snapshot may still share them.
+    orphans: Vec<Large>,
+    /// Size of `orphans` in bytes.
+    bytes: usize,
+    /// Clones from an aborted snapshot. Most of their memory is still shared with live keys.
+    clones: Vec<Large>,
+}
+
+impl LazyFreeQueue {
+    /// Queues a collection removed from the keyspace.
+    pub(crate) fn push(&mut self, large: Large) {
+        self.bytes += large.footprint();
+        self.orphans.push(large);
+    }
+
+    /// Queues the clones of an aborted snapshot.
+    pub(crate) fn push_shared(&mut self, clones: impl IntoIterator<Item = Large>) {
+        self.clones.extend(clones);
+    }
+
+    /// Whether the queue is empty.
+    pub fn is_empty(&self) -> bool {
+        self.orphans.is_empty() && self.clones.is_empty()
+    }
+
+    /// Returns the bytes of queued collections that were removed from the keyspace.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Frees everything, calling `pause` periodically. Returns how many of [`LazyFreeQueue::bytes`] stay
+    /// allocated because they are shared.
+    pub fn free(self, pause: &mut dyn FnMut()) -> usize {
+        for clone in self.clones {
+            clone.free(pause);
+        }
+        let freed: usize = self.orphans.into_iter().map(|orphan| orphan.free(pause)).sum();
+        self.bytes.saturating_sub(freed)
+    }
+}

@@ -1,0 +1,301 @@
+//! Incremental decoding of one RDB value.
+
+use super::super::build::{Builder, CollectionError};
+use super::super::error::ErrorKind;
+use super::super::format::{code, node};
+use super::fields::{Fields, append};
+use super::stream::StreamDecoder;
+use super::{Loaded, Settings, Target};
+use crate::value::Large;
+use wire::number::parse_f64;
+
+/// A partially decoded value.
+#[derive(Debug)]
+pub(in crate::rdb) struct ValueDecoder {
+    code: u8,
+    /// Elements, pairs or nodes still to read.
+    left: u64,
+    /// Boxed, because the decoder is moved between reader states.
+    builder: Option<Box<Builder>>,
+    step: Step,
+}
+
+/// What comes next.
+#[derive(Debug)]
+enum Step {
+    /// The minimum field expiry of a hash; ignored in favour of the per-field expiries.
+    Soonest,
+    /// A string, which is the value or a packed form of it.
+    Whole,
+    Count,
+    /// An element, or the first half of a pair.
+    First,
+    /// The value or score of this field or member.
+    Second(Vec<u8>),
+    /// A score as text, with `left` bytes to read.
+    Score {
+        member: Vec<u8>,
+        text: Vec<u8>,
+        left: u8,
+    },
+    /// A part of a list: a long element, or a packed run of them.
+    Node {
+        plain: bool,
+    },
+    /// All of a stream, which has steps of its own.
+    Stream(Box<StreamDecoder>),
+}
+
+/// Lengths that stand for scores without digits.
+mod score {
+    pub(super) const NAN: u8 = 253;
+    pub(super) const INFINITE: u8 = 254;
+    pub(super) const NEGATIVE: u8 = 255;
+}
+
+impl ValueDecoder {
+    /// Creates a decoder for an RDB type, if it is supported.
+    pub(in crate::rdb) fn new(number: u8) -> Option<Self> {
+        let step = match number {
+            code::STRING
+            | code::HASH_ZIPMAP
+            | code::LIST_ZIPLIST
+            | code::SET_INTSET
+            | code::ZSET_ZIPLIST
+            | code::HASH_ZIPLIST
+            | code::HASH_LISTPACK
+            | code::ZSET_LISTPACK
+            | code::SET_LISTPACK => Step::Whole,
+            code::HASH_LISTPACK_EXPIRING => Step::Soonest,
+            code::LIST
+            | code::SET
+            | code::ZSET
+            | code::HASH
+            | code::ZSET_2
+            | code::LIST_QUICKLIST
+            | code::LIST_QUICKLIST_2 => Step::Count,
+            code::STREAM | code::STREAM_2 | code::STREAM_3 => {
+                Step::Stream(Box::new(StreamDecoder::new(number)))
+            }
+            _ => return None,
+        };
+        Some(ValueDecoder { code: number, left: 0, builder: None, step })
+    }
+
+    /// Bytes of memory held for it.
+    pub(super) fn held(&self) -> usize {
+        match &self.step {
+            Step::Stream(stream) => stream.held(),
+            _ => self.builder.as_ref().map_or(0, |builder| builder.held()),
+        }
+    }
+
+    /// Returns the bytes buffered of an incomplete text score.
+    pub(super) fn begun(&self) -> usize {
+        if let Step::Score { text, .. } = &self.step { text.len() } else { 0 }
+    }
+
+    /// Consumes input until it runs out or the value is complete.
+    pub(in crate::rdb) fn next(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Loaded>, ErrorKind> {
+        if self.code == code::STRING {
+            return fields.text(Target::Value, input);
+        }
+        loop {
+            let step = match &mut self.step {
+                Step::Stream(stream) => {
+                    let whole = stream.next(fields, input)?;
+                    return Ok(whole.map(|whole| Loaded::Large(Large::Stream(Box::new(whole)))));
+                }
+                Step::First if self.left == 0 => return self.finish(settings).map(Some),
+                Step::Soonest => fields.array::<8>(input).map(|_| Step::Whole),
+                Step::Whole => self.whole(fields, settings, input)?,
+                Step::Count => self.count(fields, settings, input)?,
+                Step::First => self.first(fields, settings, input)?,
+                Step::Second(_) => self.second(fields, settings, input)?,
+                Step::Score { .. } => self.score(fields, settings, input)?,
+                Step::Node { .. } => self.node(fields, settings, input)?,
+            };
+            let Some(step) = step else { return Ok(None) };
+            self.step = step;
+        }
+    }
+
+    fn whole(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let bytes = text.into_bytes();
+        self.build(0, settings, |builder, code| builder.take(code, &bytes, settings))?;
+        Ok(Some(Step::First))
+    }
+
+    fn count(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        let Some(count) = fields.number(input)? else { return Ok(None) };
+        self.left = count;
+        self.build(count, settings, |_, _| Ok(()))?;
+        Ok(Some(Step::First))
+    }
+
+    fn first(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        if self.code == code::LIST_QUICKLIST {
+            return Ok(Some(Step::Node { plain: false }));
+        }
+        if self.code == code::LIST_QUICKLIST_2 {
+            return match fields.number(input)? {
+                None => Ok(None),
+                Some(kind @ (node::PLAIN | node::PACKED)) => {
+                    Ok(Some(Step::Node { plain: kind == node::PLAIN }))
+                }
+                Some(_) => Err(self.fault(CollectionError::Node)),
+            };
+        }
+        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let text = text.into_bytes();
+        if matches!(self.code, code::HASH | code::ZSET | code::ZSET_2) {
+            return Ok(Some(Step::Second(text)));
+        }
+        self.element(settings, |builder| builder.add(&text, settings))
+    }
+
+    fn second(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        match self.code {
+            code::ZSET_2 => {
+                let Some(bits) = fields.array(input) else { return Ok(None) };
+                let first = self.taken();
+                self.scored(&first, f64::from_le_bytes(bits), settings)
+            }
+            code::ZSET => {
+                let Some([len]) = fields.array(input) else { return Ok(None) };
+                let member = self.taken();
+                match len {
+                    score::NAN => Err(self.fault(CollectionError::Score)),
+                    score::INFINITE => self.scored(&member, f64::INFINITY, settings),
+                    score::NEGATIVE => self.scored(&member, f64::NEG_INFINITY, settings),
+                    left => Ok(Some(Step::Score { member, text: Vec::new(), left })),
+                }
+            }
+            _ => {
+                let Some(value) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+                let (field, value) = (self.taken(), value.into_bytes());
+                self.element(settings, |builder| builder.add_pair(&field, &value, settings))
+            }
+        }
+    }
+
+    /// Takes the field or member saved by the previous step.
+    fn taken(&mut self) -> Vec<u8> {
+        match std::mem::replace(&mut self.step, Step::First) {
+            Step::Second(first) => first,
+            _ => Vec::new(),
+        }
+    }
+
+    fn score(
+        &mut self,
+        _fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        let Step::Score { text, left, .. } = &mut self.step else { return Ok(None) };
+        let (bytes, rest) = input.split_at(input.len().min(usize::from(*left)));
+        append(text, bytes, 0);
+        *left -= bytes.len() as u8;
+        *input = rest;
+        if *left > 0 {
+            return Ok(None);
+        }
+        let Step::Score { member, text, .. } = std::mem::replace(&mut self.step, Step::First)
+        else {
+            return Ok(None);
+        };
+        let score = parse_f64(&text).ok_or_else(|| self.fault(CollectionError::Score))?;
+        self.scored(&member, score, settings)
+    }
+
+    fn scored(
+        &mut self,
+        member: &[u8],
+        score: f64,
+        settings: &Settings,
+    ) -> Result<Option<Step>, ErrorKind> {
+        if score.is_nan() {
+            return Err(self.fault(CollectionError::Score));
+        }
+        self.element(settings, |builder| builder.add_scored(member, score, settings))
+    }
+
+    fn node(
+        &mut self,
+        fields: &mut Fields,
+        settings: &Settings,
+        input: &mut &[u8],
+    ) -> Result<Option<Step>, ErrorKind> {
+        let Some(text) = fields.text(Target::Bytes, input)? else { return Ok(None) };
+        let (text, code) = (text.into_bytes(), self.code);
+        let plain = matches!(self.step, Step::Node { plain: true });
+        self.element(settings, |builder| match plain {
+            // An empty plain node is invalid.
+            true if text.is_empty() => Err(CollectionError::Encoding),
+            true => builder.add(&text, settings),
+            false => builder.take(code, &text, settings),
+        })
+    }
+
+    /// Adds an element and counts it as read.
+    fn element(
+        &mut self,
+        settings: &Settings,
+        add: impl FnOnce(&mut Builder) -> Result<(), CollectionError>,
+    ) -> Result<Option<Step>, ErrorKind> {
+        self.left = self.left.saturating_sub(1);
+        self.build(0, settings, |builder, _| add(builder))?;
+        Ok(Some(Step::First))
+    }
+
+    fn build(
+        &mut self,
+        announced: u64,
+        settings: &Settings,
+        add: impl FnOnce(&mut Builder, u8) -> Result<(), CollectionError>,
+    ) -> Result<(), ErrorKind> {
+        if self.builder.is_none() {
+            self.builder = Builder::new(self.code, announced, settings).map(Box::new);
+        }
+        let result =
+            self.builder.as_mut().map_or(Err(CollectionError::Encoding), |b| add(b, self.code));
+        result.map_err(|fault| self.fault(fault))
+    }
+
+    fn finish(&mut self, settings: &Settings) -> Result<Loaded, ErrorKind> {
+        let finished =
+            self.builder.take().map_or(Err(CollectionError::Encoding), |b| b.finish(settings));
+        finished.map_err(|fault| self.fault(fault))
+    }
+
+    fn fault(&self, fault: CollectionError) -> ErrorKind {
+        fault.of_type(self.code)
+    }
+}

@@ -1,0 +1,188 @@
+//! Value types and their in-memory representations.
+//!
+//! A small value is stored inline in its entry: an integer, a short string or a packed collection.
+//! Larger values are heap-allocated and shared with snapshots: [`Big`] for strings, [`Large`] for
+//! collections.
+
+mod large;
+mod pages;
+
+pub use large::{Large, Packing};
+pub use pages::{PAGE, Page, Pages};
+
+use std::sync::Arc;
+
+/// Strings up to this length live inside their entry; longer ones in an allocation of their own.
+pub const INLINE_MAX: usize = 4096;
+
+/// Collections up to this many bytes can be packed inside their entry, whatever the settings say.
+pub const PACKED_MAX: usize = u16::MAX as usize;
+
+/// The type of a value, numbered as in Redis's object header.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Kind {
+    /// A string.
+    String = 0,
+    /// A list.
+    List = 1,
+    /// A set.
+    Set = 2,
+    /// A sorted set.
+    Zset = 3,
+    /// A hash.
+    Hash = 4,
+    /// A stream.
+    Stream = 6,
+}
+
+impl Kind {
+    /// Returns the name that TYPE replies with.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Kind::String => "string",
+            Kind::List => "list",
+            Kind::Set => "set",
+            Kind::Zset => "zset",
+            Kind::Hash => "hash",
+            Kind::Stream => "stream",
+        }
+    }
+}
+
+/// A heap-allocated string.
+#[derive(Clone, Debug)]
+pub enum BigString {
+    /// One shared allocation.
+    Shared(Arc<[u8]>),
+    /// A string that was changed in place, in shared pages.
+    Paged(Pages),
+}
+
+impl BigString {
+    /// Length of the string in bytes.
+    pub fn len(&self) -> usize {
+        match self {
+            BigString::Shared(bytes) => bytes.len(),
+            BigString::Paged(pages) => pages.len(),
+        }
+    }
+
+    /// Whether the string is empty.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Bytes of memory it accounts for, shared or not.
+    pub fn footprint(&self) -> usize {
+        match self {
+            BigString::Shared(bytes) => bytes.len() + 16,
+            BigString::Paged(pages) => pages.len() + size_of_val(pages.pages()),
+        }
+    }
+
+    /// Returns the string's contiguous byte ranges.
+    pub fn runs(&self) -> Vec<Page> {
+        match self {
+            BigString::Shared(bytes) => {
+                vec![Page { bytes: Arc::clone(bytes), start: 0, len: bytes.len() }]
+            }
+            BigString::Paged(pages) => pages.pages().to_vec(),
+        }
+    }
+}
+
+/// A read-only view of a value, borrowed from its entry.
+#[derive(Clone, Copy, Debug)]
+pub enum View<'a> {
+    /// A string that is a canonical 64-bit integer.
+    Int(i64),
+    /// A short string.
+    Bytes(&'a [u8]),
+    /// A long string.
+    Big(&'a BigString),
+    /// A small collection.
+    Packed(Packing, &'a [u8]),
+    /// A large collection.
+    Large(&'a Large),
+}
+
+impl View<'_> {
+    /// Its type.
+    #[inline]
+    pub fn kind(self) -> Kind {
+        match self {
+            View::Int(_) | View::Bytes(_) | View::Big(_) => Kind::String,
+            View::Packed(packing, _) => packing.kind(),
+            View::Large(large) => large.kind(),
+        }
+    }
+
+    /// Length of the string in bytes. A collection counts as the empty string here.
+    pub fn string_len(self) -> usize {
+        match self {
+            View::Packed(..) | View::Large(_) => 0,
+            View::Int(n) => itoa::Buffer::new().format(n).len(),
+            View::Bytes(bytes) => bytes.len(),
+            View::Big(big) => big.len(),
+        }
+    }
+
+    /// Appends the string to `out`. Does nothing for a collection.
+    pub fn append_to(self, out: &mut Vec<u8>) {
+        match self {
+            View::Packed(..) | View::Large(_) => {}
+            View::Int(n) => out.extend_from_slice(itoa::Buffer::new().format(n).as_bytes()),
+            View::Bytes(bytes) => out.extend_from_slice(bytes),
+            View::Big(BigString::Shared(bytes)) => out.extend_from_slice(bytes),
+            View::Big(BigString::Paged(pages)) => {
+                pages.copy(0..pages.len(), |run| out.extend_from_slice(run));
+            }
+        }
+    }
+
+    /// Copies the string into a vector.
+    pub fn to_vec(self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.string_len());
+        self.append_to(&mut out);
+        out
+    }
+}
+
+/// A value about to be stored.
+#[derive(Clone, Debug)]
+pub enum NewEntryValue<'a> {
+    /// A string that is a canonical 64-bit integer.
+    Int(i64),
+    /// A string of at most [`INLINE_MAX`] bytes.
+    Bytes(&'a [u8]),
+    /// The same, as APPEND and SETRANGE leave it; OBJECT ENCODING names it differently.
+    Raw(&'a [u8]),
+    /// A heap-allocated string.
+    Big(BigString),
+    /// A collection of at most [`PACKED_MAX`] bytes.
+    Packed(Packing, &'a [u8]),
+    /// A heap-allocated collection.
+    Large(Large),
+}
+
+impl<'a> NewEntryValue<'a> {
+    /// The smallest form of a string.
+    pub fn string(bytes: &'a [u8]) -> Self {
+        if bytes.len() <= 20
+            && let Some(n) = wire::number::parse_i64(bytes)
+        {
+            return NewEntryValue::Int(n);
+        }
+        NewEntryValue::raw(bytes)
+    }
+
+    /// A string that stays bytes even where it looks like a number.
+    pub fn raw(bytes: &'a [u8]) -> Self {
+        if bytes.len() <= INLINE_MAX {
+            NewEntryValue::Bytes(bytes)
+        } else {
+            NewEntryValue::Big(BigString::Shared(Arc::from(bytes)))
+        }
+    }
+}

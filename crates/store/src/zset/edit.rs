@@ -1,0 +1,198 @@
+//! Modification of a key's sorted set in either encoding.
+
+use super::{Limits, Zset, ZsetRef, small};
+use crate::pack::{self, Buffer, Element, PackMut};
+use crate::table::{Edit, Hasher};
+use crate::value::{Large, NewEntryValue, PACKED_MAX, Packing};
+use std::ops::Range;
+
+/// Edits a key's sorted set. The first member creates the key and removing the last deletes it. A
+/// key of another type is left unchanged.
+pub struct ZsetEditor<'t, 'k> {
+    edit: Edit<'t, 'k>,
+    limits: Limits,
+    hasher: Hasher,
+}
+
+/// Exposes an entry's inline pack as a buffer.
+struct InEntry<'e, 't, 'k>(&'e mut Edit<'t, 'k>);
+
+impl Buffer for InEntry<'_, '_, '_> {
+    fn bytes(&self) -> &[u8] {
+        self.0.packed()
+    }
+
+    fn splice(&mut self, range: Range<usize>, with: &[u8]) {
+        self.0.splice(range, with);
+    }
+}
+
+impl<'t, 'k> ZsetEditor<'t, 'k> {
+    /// Wraps the edit of a key.
+    pub fn new(edit: Edit<'t, 'k>, limits: Limits, hasher: Hasher) -> Self {
+        ZsetEditor { edit, limits, hasher }
+    }
+
+    /// What the key holds now, if that is a sorted set.
+    pub fn sorted(&self) -> Option<ZsetRef<'_>> {
+        ZsetRef::of(self.edit.entry()?.view())
+    }
+
+    /// Whether this change has added the key.
+    #[inline]
+    pub fn has_added(&self) -> bool {
+        self.edit.has_added()
+    }
+
+    /// How many members it has.
+    pub fn len(&self) -> usize {
+        self.sorted().map_or(0, ZsetRef::len)
+    }
+
+    /// Whether it has none.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether the key holds a value of another type.
+    pub fn is_wrong_type(&self) -> bool {
+        self.edit.entry().is_some() && self.sorted().is_none()
+    }
+
+    /// The score of a member.
+    pub fn score(&self, member: &[u8]) -> Option<f64> {
+        self.sorted()?.score(member)
+    }
+
+    /// Stores a member's score in place of any old one.
+    pub fn put(&mut self, member: &[u8], score: f64) {
+        if self.edit.entry().is_none() {
+            self.edit.put(NewEntryValue::Packed(Packing::Zset, &pack::EMPTY), None);
+        }
+        if let Some(ZsetRef::Small(pack)) = self.sorted() {
+            let found = small::find(pack, member);
+            // A new score may have a longer text.
+            let room = pack.bytes().len() + small::size(member, score) <= PACKED_MAX;
+            let fits = pack.len() / 2 < self.limits.entries && member.len() <= self.limits.value;
+            if room && (found.is_some() || fits) {
+                let mut buffer = InEntry(&mut self.edit);
+                let mut pack = PackMut::new(&mut buffer);
+                return match found {
+                    Some((at, _)) => small::set_score(&mut pack, at, member, score),
+                    None => small::insert(&mut pack, member, score),
+                };
+            }
+            let zset = Zset::collect(small::to_vec(pack), self.hasher);
+            self.edit.put_keeping_expiry(NewEntryValue::Large(Large::Zset(Box::new(zset))));
+        }
+        self.change_large(|zset| zset.put(member, score));
+    }
+
+    /// Removes a member and returns whether it existed.
+    pub fn remove(&mut self, member: &[u8]) -> bool {
+        let removed = match self.sorted() {
+            None => false,
+            Some(ZsetRef::Large(zset)) if zset.score(member).is_none() => false,
+            Some(ZsetRef::Large(_)) => self.change_large(|zset| zset.remove(member)),
+            Some(ZsetRef::Small(pack)) => match small::find(pack, member) {
+                None => false,
+                Some((at, _)) => {
+                    PackMut::new(&mut InEntry(&mut self.edit)).remove(at, 2);
+                    true
+                }
+            },
+        };
+        if removed {
+            self.end();
+        }
+        removed
+    }
+
+    /// Pops `count` members from the low end, or the high end if `last`. At least `count` must
+    /// exist.
+    pub fn pop(&mut self, last: bool, count: usize, mut each: impl FnMut(Element<'_>, f64)) {
+        /// Larger counts use range removal.
+        const FEW: usize = 8;
+        let len = self.len();
+        if count == 0 {
+            // A no-op must not trigger WATCH.
+            return;
+        }
+        if count < len && count <= FEW && matches!(self.sorted(), Some(ZsetRef::Large(_))) {
+            self.change_large(|zset| {
+                for _ in 0..count {
+                    zset.pop(last, |member, score| each(Element::Bytes(member), score));
+                }
+                true
+            });
+            return;
+        }
+        let ranks = if last { len - count..len } else { 0..count };
+        if let Some(sorted) = self.sorted() {
+            sorted.range(ranks.clone(), last, each);
+        }
+        self.remove_range(ranks);
+    }
+
+    /// Removes the members of a range of ranks, which lies inside.
+    pub fn remove_range(&mut self, ranks: Range<usize>) {
+        if ranks.is_empty() {
+            return;
+        }
+        if ranks.len() == self.len() {
+            self.edit.remove();
+            return;
+        }
+        match self.sorted() {
+            None => {}
+            Some(ZsetRef::Large(_)) => {
+                self.change_large(|zset| {
+                    zset.remove_range(ranks);
+                    true
+                });
+            }
+            Some(ZsetRef::Small(_)) => {
+                small::remove_range(&mut PackMut::new(&mut InEntry(&mut self.edit)), ranks);
+            }
+        }
+        self.end();
+    }
+
+    /// Deletes the key if the set is empty.
+    fn end(&mut self) {
+        if self.is_empty() && !self.is_wrong_type() {
+            self.edit.remove();
+        }
+    }
+
+    fn change_large(&mut self, change: impl FnOnce(&mut Zset) -> bool) -> bool {
+        let changed = self.edit.change_large(|large| match large {
+            Large::Zset(zset) => change(zset),
+            _ => false,
+        });
+        changed == Some(true)
+    }
+}
+
+/// Builds a sorted set from distinct members and passes it to `store`.
+pub fn new(
+    mut elements: Vec<(Vec<u8>, f64)>,
+    limits: Limits,
+    hasher: Hasher,
+    store: impl FnOnce(NewEntryValue<'_>),
+) {
+    let fits = elements.len() <= limits.entries
+        && elements.iter().all(|(member, _)| member.len() <= limits.value)
+        && elements.iter().map(|(member, score)| small::size(member, *score)).sum::<usize>()
+            + pack::EMPTY.len()
+            <= PACKED_MAX;
+    if !fits {
+        let zset = Zset::collect(elements, hasher);
+        return store(NewEntryValue::Large(Large::Zset(Box::new(zset))));
+    }
+    elements.sort_by(|a, b| {
+        a.1.partial_cmp(&b.1).unwrap_or(std::cmp::Ordering::Equal).then_with(|| a.0.cmp(&b.0))
+    });
+    let bytes = small::pack(elements.iter().map(|(member, score)| (&member[..], *score)));
+    store(NewEntryValue::Packed(Packing::Zset, &bytes));
+}

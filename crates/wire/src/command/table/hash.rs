@@ -1,0 +1,90 @@
+//! Commands of the group `hash`.
+
+use crate::command::Command;
+use crate::command::CommandId as Id;
+use crate::command::builder::command;
+use crate::command::category::IN_HASH;
+use crate::command::flag::{DENYOOM, FAST, READONLY, WRITE};
+use crate::command::keys::uses::{ACCESS, DELETE, INSERT, RO, RW, UPDATE};
+use crate::command::keys::{Begin, Find, KeySpec};
+
+pub(super) const ROWS: [Command; 16] = [
+    command(Id::Hdel, "hdel", -3, WRITE | FAST, IN_HASH)
+        .about("2.0.0", "O(N)", "Removes fields of a hash.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
+        .implemented(),
+    command(Id::Hexists, "hexists", 3, READONLY | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Tells whether a field exists.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
+        .implemented(),
+    command(Id::Hget, "hget", 3, READONLY | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Reads a field.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
+    command(Id::Hgetall, "hgetall", 2, READONLY, IN_HASH)
+        .about("2.0.0", "O(N)", "Reads all fields and values.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .tips(&["nondeterministic_output_order"])
+        .implemented(),
+    command(Id::Hincrby, "hincrby", 4, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Adds an amount to an integer field.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | ACCESS | UPDATE,
+        }])
+        .implemented(),
+    command(Id::Hincrbyfloat, "hincrbyfloat", 4, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("2.6.0", "O(1)", "Adds an amount to a floating-point field.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | ACCESS | UPDATE,
+        }])
+        .implemented(),
+    command(Id::Hkeys, "hkeys", 2, READONLY, IN_HASH)
+        .about("2.0.0", "O(N)", "Reads the names of all fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .tips(&["nondeterministic_output_order"])
+        .implemented(),
+    command(Id::Hlen, "hlen", 2, READONLY | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Counts the fields of a hash.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
+        .implemented(),
+    command(Id::Hmget, "hmget", -3, READONLY | FAST, IN_HASH)
+        .about("2.0.0", "O(N)", "Reads several fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .implemented(),
+    command(Id::Hmset, "hmset", -4, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("2.0.0", "O(N)", "Writes several fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .deprecated("4.0.0")
+        .implemented(),
+    command(Id::Hrandfield, "hrandfield", -2, READONLY, IN_HASH)
+        .about("6.2.0", "O(N)", "Picks fields at random.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .tips(&["nondeterministic_output"])
+        .implemented(),
+    command(Id::Hscan, "hscan", -3, READONLY, IN_HASH)
+        .about("2.8.0", "O(1)", "Walks a hash step by step.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .tips(&["nondeterministic_output"])
+        .implemented(),
+    command(Id::Hset, "hset", -4, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Writes fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
+        .implemented(),
+    command(Id::Hsetnx, "hsetnx", 4, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("2.0.0", "O(1)", "Writes a field if it does not exist.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
+        .implemented(),
+    command(Id::Hstrlen, "hstrlen", 3, READONLY | FAST, IN_HASH)
+        .about("3.2.0", "O(1)", "Measures the value of a field.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
+        .implemented(),
+    command(Id::Hvals, "hvals", 2, READONLY, IN_HASH)
+        .about("2.0.0", "O(N)", "Reads the values of all fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
+        .tips(&["nondeterministic_output_order"])
+        .implemented(),
+];
