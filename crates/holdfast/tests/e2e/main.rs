@@ -28,6 +28,7 @@ mod introspection;
 mod large;
 mod level;
 mod local;
+mod manual;
 mod memory;
 mod newer_primary;
 mod one_folder;

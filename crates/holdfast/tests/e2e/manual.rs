@@ -1,0 +1,188 @@
+//! Runs the quick start and the setup of each deployment page, as the manual shows them.
+//!
+//! A page marks its fenced blocks with `<!-- run [on HOST...] -->` or `<!-- file NAME on HOST... -->`.
+//! Each host gets a directory, and each of its ports a free port on the loopback address.
+
+use anyhow::ensure;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use testkit::{Process, TIMEOUT, TestDir, holdfast, ports, retry, tree};
+
+const DEFAULT_HOST: &str = "10.0.0.1";
+/// The subcommands that keep running, and what each prints once it is ready.
+const DAEMONS: [(&str, &str); 4] = [
+    ("holdfast server", "Ready to accept connections"),
+    ("holdfast sentinel", "+monitor"),
+    ("holdfast proxy", "Ready to accept connections"),
+    ("holdfast up", "Ctrl-C"),
+];
+
+#[test]
+fn the_quick_start_works() {
+    assert_eq!(run_page("README.md"), 1);
+}
+
+#[test]
+fn the_replication_setup_works() {
+    assert_eq!(run_page("docs/deploy/replication.md"), 3);
+}
+
+#[test]
+fn the_sentinel_setup_works() {
+    assert_eq!(run_page("docs/deploy/sentinel.md"), 6);
+}
+
+#[test]
+fn the_cluster_setup_works() {
+    assert_eq!(run_page("docs/deploy/cluster.md"), 6);
+}
+
+#[test]
+fn the_proxy_setup_works() {
+    assert_eq!(run_page("docs/deploy/proxy.md"), 4);
+}
+
+#[test]
+fn the_chinese_readme_shows_the_same_blocks() {
+    let pages = ["README.md", "docs/deploy/sentinel.md", "docs/deploy/cluster.md"];
+    let english: Vec<Block> = pages.into_iter().flat_map(blocks).collect();
+    let chinese = blocks("README.zh-CN.md");
+    assert!(!chinese.is_empty());
+    for block in chinese {
+        assert!(english.iter().any(|other| other.text == block.text), "{}", block.text);
+    }
+}
+
+/// A fenced block, and the words of the marker before it.
+struct Block {
+    marker: Vec<String>,
+    text: String,
+}
+
+fn blocks(page: &str) -> Vec<Block> {
+    let page = fs::read_to_string(tree::root().join(page)).expect("the page");
+    let (mut lines, mut marker, mut blocks) = (page.lines().map(str::trim), Vec::new(), Vec::new());
+    while let Some(line) = lines.next() {
+        if let Some(words) = line.strip_prefix("<!--").and_then(|rest| rest.strip_suffix("-->")) {
+            marker = words.split_whitespace().map(String::from).collect();
+        } else if line.starts_with("```") {
+            let text = lines.by_ref().take_while(|line| *line != "```").collect::<Vec<_>>();
+            blocks.push(Block { marker: std::mem::take(&mut marker), text: text.join("\n") });
+        }
+    }
+    blocks
+}
+
+/// Runs the marked blocks of a page, and returns how many processes they started.
+fn run_page(page: &str) -> usize {
+    let mut hosts = Hosts::default();
+    std::os::unix::fs::symlink(holdfast(), hosts.dir.file("holdfast")).expect("a link");
+    for Block { marker, text } in blocks(page) {
+        let text = text.replace("\\\n", "").replace("cargo run --release --", "holdfast");
+        let text = text.replace("holdfast up", "holdfast up --port 30001");
+        let marker: Vec<&str> = marker.iter().map(String::as_str).collect();
+        match marker[..] {
+            [] => {}
+            ["file", name, "on", ref on @ ..] => {
+                on.iter().for_each(|host| hosts.append(host, name, &text));
+            }
+            ["run"] => hosts.run(DEFAULT_HOST, &text),
+            ["run", "on", ref on @ ..] => on.iter().for_each(|host| hosts.run(host, &text)),
+            _ => panic!("{page}: unknown marker {marker:?}"),
+        }
+    }
+    assert!(hosts.daemons.iter_mut().all(|daemon| daemon.exit_status().is_none()));
+    hosts.daemons.len()
+}
+
+#[derive(Default)]
+struct Hosts {
+    daemons: Vec<Process>,
+    /// The `export` lines so far.
+    exports: String,
+    ports: BTreeMap<(String, u16), u16>,
+    dir: TestDir,
+}
+
+impl Hosts {
+    fn append(&mut self, host: &str, name: &str, text: &str) {
+        let path = self.directory(host).join(name);
+        let before = fs::read_to_string(&path).unwrap_or_default();
+        fs::write(path, before + &self.localize(host, text) + "\n").expect("a file");
+    }
+
+    fn run(&mut self, host: &str, text: &str) {
+        let text = self.localize(host, text);
+        match text.strip_prefix("$ ") {
+            Some(session) => session.split("\n$ ").for_each(|step| self.expect_output(host, step)),
+            None => text.lines().for_each(|line| self.run_line(host, line)),
+        }
+    }
+
+    fn run_line(&mut self, host: &str, line: &str) {
+        if line.starts_with("export ") {
+            self.exports += &format!("{line}\n");
+        } else if let Some((_, ready)) = DAEMONS.iter().find(|(name, _)| line.starts_with(name)) {
+            let daemon = self.dir.spawn(self.shell(host, &format!("exec {line}")));
+            let mut daemon = daemon.terminate_on_drop();
+            daemon.wait_for_log(ready).expect(line);
+            self.daemons.push(daemon);
+        } else {
+            let output = Process::capture(&mut self.shell(host, line)).output();
+            assert!(output.status.success(), "{line}: {output:?}");
+        }
+    }
+
+    /// Repeats the command in the first line until it prints each of the other lines.
+    fn expect_output(&self, host: &str, step: &str) {
+        let (line, expected) = step.split_once('\n').expect("a command with its output");
+        retry(line, TIMEOUT, || {
+            let output = Process::capture(&mut self.shell(host, line)).output();
+            let printed = String::from_utf8_lossy(&output.stdout);
+            let is_printed = |line| line == "..." || printed.lines().any(|other| other == line);
+            ensure!(output.status.success() && expected.lines().all(is_printed), "{output:?}");
+            Ok(())
+        });
+    }
+
+    fn shell(&self, host: &str, line: &str) -> Command {
+        let script = format!("PATH={}:$PATH\n{}{line}", self.dir.data().display(), self.exports);
+        let mut command = Command::new("sh");
+        command.args(["-c", &script]).current_dir(self.directory(host)).env_remove("REDISCLI_AUTH");
+        command
+    }
+
+    fn directory(&self, host: &str) -> PathBuf {
+        let path = self.dir.path(host);
+        fs::create_dir_all(&path).expect("a directory");
+        path
+    }
+
+    /// Replaces the hosts and ports in a text that is used on `host`.
+    fn localize(&mut self, host: &str, text: &str) -> String {
+        let (mut result, mut rest, mut previous) = (String::new(), text, "");
+        while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
+            let (gap, tail) = rest.split_at(start);
+            let end = tail.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(tail.len());
+            let number = &tail[..end];
+            let owner = if previous.starts_with("10.0.0.") && [":", " ", " -p "].contains(&gap) {
+                Some(previous)
+            } else {
+                (gap.ends_with("port ") || gap.ends_with("-p ")).then_some(host)
+            };
+            result += gap;
+            match owner.zip(number.parse().ok()) {
+                Some((owner, port)) => {
+                    let local = self.ports.entry((owner.into(), port));
+                    result += &local.or_insert_with(|| ports::reserve_range(6)).to_string();
+                }
+                None if number.starts_with("10.0.0.") => result += "127.0.0.1",
+                None => result += number,
+            }
+            (previous, rest) = (number, &tail[end..]);
+        }
+        result + rest
+    }
+}
