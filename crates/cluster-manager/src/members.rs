@@ -163,7 +163,7 @@ fn introduce(desk: &mut Context<'_>, picture: &Topology, new: &Address) -> Resul
 /// Rolls back a failed join.
 fn undo_join(desk: &mut Context<'_>, picture: &Topology, new: &Address, id: &str) {
     for node in picture.nodes() {
-        // Most of them never heard of it.
+        // Most of them do not know the node.
         let _ = desk.session.query_text(&node.address(), &["CLUSTER", "FORGET", id]);
     }
     let _ = desk.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);

@@ -81,7 +81,7 @@ pub(crate) struct ReplicationState {
 }
 
 impl ReplicationState {
-    fn tell(&mut self, now: Now, offset: u64, age: Option<u64>) {
+    fn record_report(&mut self, now: Now, offset: u64, age: Option<u64>) {
         self.offset = offset;
         self.age = age;
         self.age_reported_at = now.mono;
@@ -178,11 +178,11 @@ impl Cluster {
                 self.cluster_view.applied = self.cluster_view.applied.max(generation);
             }
             ToCluster::Frozen { epoch, offset, data_age_ms } => {
-                self.data.tell(now, offset, data_age_ms);
+                self.data.record_report(now, offset, data_age_ms);
                 self.frozen(now, epoch, out);
             }
             ToCluster::State { offset, data_age_ms, linked, loading } => {
-                self.data.tell(now, offset, data_age_ms);
+                self.data.record_report(now, offset, data_age_ms);
                 self.data.linked = linked;
                 self.set_loading(now, loading, out);
                 self.members.me_mut().data.offset = offset;

@@ -210,7 +210,7 @@ impl Cluster {
         true
     }
 
-    /// The other replicas of our primary that may stand for election.
+    /// The other replicas of this node's primary that may stand for election.
     fn siblings(&self) -> impl Iterator<Item = &Member> {
         let primary = self.members.me().primary();
         self.members.others().map(|(_, member)| member).filter(move |member| {
@@ -287,7 +287,7 @@ impl Cluster {
                  (rank #{rank}, offset {offset})."
             ),
         );
-        // Siblings may rank themselves by our offset.
+        // Siblings may rank themselves by this node's offset.
         self.broadcast_pong(now, out);
     }
 

@@ -54,7 +54,7 @@ pub(crate) struct ExitEvidence {
     client_port_refused: bool,
     /// When the next probe is due.
     next: Option<Instant>,
-    /// The peers that hold evidence, and when they last said so.
+    /// The peers that hold evidence, and when each last reported it.
     confirmed: BTreeMap<MemberKey, Instant>,
 }
 

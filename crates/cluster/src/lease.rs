@@ -65,7 +65,7 @@ pub(crate) struct LeaseGrants {
     acknowledged: BTreeSet<MemberKey>,
     /// The nodes that have answered [`LeaseReply::GrantedToSuccessor`].
     inherited: BTreeSet<MemberKey>,
-    /// Our claim has slots and is not acknowledged yet.
+    /// This node's claim has slots and is not acknowledged yet.
     unconfirmed: bool,
     /// When to log that there is still no lease, unless that has been logged.
     warn_at: Option<Instant>,
@@ -117,7 +117,7 @@ impl LeaseGrants {
         Some(sent)
     }
 
-    /// The voter on this link is about to exit. It cannot take the end of the link for our death,
+    /// The voter on this link is about to exit. It cannot mistake the closed link for a crash,
     /// and its next process waits for node-timeout, so its grant holds until it expires.
     pub(crate) fn keep_after_exit(&mut self, conn: ConnId) {
         self.leaving.insert(conn);
@@ -210,7 +210,7 @@ impl Cluster {
         }
     }
 
-    /// Records in nodes.conf whether our claim is acknowledged.
+    /// Records in nodes.conf whether this node's claim is acknowledged.
     pub(crate) fn confirm_claim(&mut self, now: Now) {
         let me = self.members.me();
         let claim = me.is_voter().then(|| me.config_epoch());
@@ -334,7 +334,7 @@ impl Cluster {
             return None;
         }
         let LeaseGrants { voters, granted, .. } = &self.grants;
-        debug_assert_eq!(voters.len(), self.members.voters(), "a change was not told");
+        debug_assert_eq!(voters.len(), self.members.voters(), "a change was not recorded");
         let (size, quorum) = (voters.len(), voters.len() / 2 + 1);
         let voter = |key: &MemberKey| voters.binary_search(key).is_ok();
         let granted = granted.iter().filter(|(key, _)| voter(key));
@@ -396,7 +396,7 @@ impl Cluster {
         })
     }
 
-    /// The flags of our PONG to this sender.
+    /// The flags of the PONG to this sender.
     pub(crate) fn pong_flags(&self, now: Now, sender: Option<MemberKey>, header: &Header) -> u16 {
         let leased = if self.grants.has_lease(now.mono) { own_flag::LEASED } else { 0 };
         match sender {
@@ -430,7 +430,7 @@ impl Cluster {
         };
         let gone = inherited.is_none()
             && (old.exit_evidence.is_held() || old.failover.stepping_down.is_some());
-        // Our vote for another replica of the old owner may still elect it, over the new owner.
+        // This node's vote may still elect another replica of the old owner over the new owner.
         let rival = old.failover.voted.filter(|(_, candidate)| {
             let new = self.members.get(sender).map(|new| new.id());
             let followed = self.members.get(*candidate).and_then(|rival| rival.primary());

@@ -190,7 +190,7 @@ impl Cluster {
         let ours = self.members.my_primary().is_some_and(|(key, _)| key == from);
         let paused = header.packet_flags[0] & packet_flag::PAUSED != 0;
         let Some(wish) = self.manual.request.as_mut().filter(|_| ours && paused) else { return };
-        // Before our MFSTART, the pause is for another replica and may end at any time.
+        // Until MFSTART is sent, the pause is for another replica and may end at any time.
         if wish.asked && wish.offset.is_none() {
             let offset = header.offset;
             wish.offset = Some(offset);

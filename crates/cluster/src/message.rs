@@ -160,7 +160,7 @@ pub enum ToCluster {
     Unlink {
         /// The node.
         id: NodeId,
-        /// Our link to it.
+        /// This node's outbound link to the peer.
         to: bool,
         /// Its link to us.
         from: bool,

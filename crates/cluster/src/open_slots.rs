@@ -58,7 +58,7 @@ pub(crate) struct OpenSlots {
     /// Imported slots and their source, until the source stops claiming them: its successor may not
     /// know of the migration, and be elected with a newer epoch. A replica tracks its primary's.
     pub(crate) imported: SlotPeers,
-    /// Slots that this node has given away and to whom, until that node claims them.
+    /// Slots that this node has released, each with its target, until the target claims them.
     pub(crate) released: SlotPeers,
     /// SETSLOT commands that wait for a lease or for the source.
     pub(crate) handoffs: Handoffs,

@@ -211,7 +211,7 @@ impl Cluster {
                 self.process_claims(now, key, header, out);
                 self.finish_stepdowns(now);
                 self.follow_successor(now, out);
-                // Its new primary's claim may have arrived first, while it still seemed our
+                // Its new primary's claim may have arrived first, while it still seemed this node's
                 // primary.
                 self.leave_sub_replica(now, out);
             }
@@ -225,7 +225,7 @@ impl Cluster {
         }
     }
 
-    /// A PONG over our own link answers our oldest PING.
+    /// A PONG on an outbound link answers the oldest PING.
     fn handle_pong(&mut self, now: Now, conn: ConnId, header: &Header, out: &mut Out) {
         let Some(key) = self.links.get(conn).and_then(|link| link.to) else { return };
         let leaving = has_own_flag(header, own_flag::LEAVING);

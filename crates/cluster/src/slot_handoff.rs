@@ -1,7 +1,7 @@
 //! The end of a slot migration: the target takes a slot only after the source has released it.
 //!
 //! Redis lets the target claim the slot on SETSLOT NODE, with an epoch that it believes to be the
-//! highest. Until the source hears that claim, both nodes own the slot. Between Holdfast nodes:
+//! highest. Until the source receives that claim, both own the slot. Between Holdfast nodes:
 //!
 //! 1. The target holds the command back and sends [`Handoff::Request`].
 //! 2. The source runs SETSLOT NODE itself, so that its replicas learn of it.

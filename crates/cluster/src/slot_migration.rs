@@ -28,7 +28,7 @@ impl Cluster {
     /// Whether the reply to a SETSLOT waits for nodes.conf; `kept`: a replica has its note.
     ///
     /// A node that restarts without knowing that a slot is open creates keys that exist at the
-    /// other end, or forgets keys that it has imported. A node that forgets who else owns a slot
+    /// other end, or forgets keys that it has imported. A node that forgets a slot's remote owner
     /// learns that again from the owner.
     pub(crate) fn must_be_saved(&self, slot: u16, fate: SetSlotAction, kept: bool) -> bool {
         match fate {

@@ -281,7 +281,7 @@ impl Cluster {
             {
                 continue;
             }
-            // Without a lease this node cannot know who owns the slot by now.
+            // Without a lease this node cannot know the slot's current owner.
             if leased && self.has_given(slot, sender) {
                 outbid |= self.members.me().config_epoch() <= epoch;
             } else if self.may_take(sender, epoch, slot) {

@@ -52,8 +52,8 @@ impl Cluster {
         self.after_save(Deferred::Vote(from, epoch));
     }
 
-    /// A replica counts no votes up to this epoch. Once that holds for every sibling that we have
-    /// voted for, our votes cannot replace their primary any more.
+    /// A replica counts no votes up to this epoch. Once that holds for every sibling that this
+    /// node has voted for, its votes can no longer replace their primary.
     pub(crate) fn candidate_withdrew(&mut self, candidate: MemberKey, epoch: u64) {
         let Some(member) = self.members.get_mut(candidate) else { return };
         if member.failover.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {

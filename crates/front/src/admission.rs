@@ -123,7 +123,7 @@ impl Admission {
         Limits { authenticated, max_bulk: self.max_bulk, max_query: self.max_query }
     }
 
-    /// Checks the [demands](gate::demands) of a command that depend on who sends it.
+    /// Checks the [demands](gate::demands) of a command that depend on the client.
     ///
     /// # Errors
     /// The error reply.

@@ -26,7 +26,7 @@ pub trait Rig {
     fn ip(&self, index: usize) -> IpAddr;
 
     /// Starts these machines, machine `i` as [`Address(i)`](crate::Address) and with an empty
-    /// folder of its own, and runs them until all have exited. They exit by themselves within
+    /// directory of its own, and runs them until all have exited. They exit by themselves within
     /// [`TIME_LIMIT`] of their own time.
     fn run(&mut self, machines: Vec<Box<dyn Machine + Send>>) -> Vec<Outcome>;
 }
@@ -47,7 +47,7 @@ pub struct Case {
 pub const CASES: &[Case] = &[
     Case { name: "bytes arrive in order, so many a turn", make: input::order },
     Case { name: "what was not consumed is offered again", make: input::keep },
-    Case { name: "kept bytes are offered anew on request", make: input::offer },
+    Case { name: "unconsumed bytes are delivered again on request", make: input::offer },
     Case { name: "announced bodies come whole", make: input::bodies },
     Case { name: "paused reads hold up the sender", make: input::pause },
     Case { name: "what others pause or close is read no more", make: input::others },
@@ -55,17 +55,17 @@ pub const CASES: &[Case] = &[
     Case { name: "all bytes come before an orderly end", make: network::bytes_before_end },
     Case { name: "all bytes come before a reset", make: network::bytes_before_reset },
     Case { name: "the end comes once, also of a local close", make: network::closed_once },
-    Case { name: "who has said all may stay", make: network::half_open },
+    Case { name: "a half-closed connection may stay open", make: network::half_open },
     Case { name: "resumed input precedes its end", make: network::resume_at_eof },
     Case { name: "a half-closed connection gets its reply", make: network::half_close },
     Case { name: "a crowd comes and goes, so many a turn", make: network::crowd },
-    Case { name: "nobody listening refuses", make: network::refused },
+    Case { name: "a port without a listener refuses", make: network::refused },
     Case { name: "deadlines are honoured", make: network::deadlines },
     Case { name: "letters arrive in order", make: network::letters },
     Case { name: "marked connections are written first", make: output::first },
     Case { name: "gates hold back what follows", make: output::gates },
     Case { name: "a failed operation keeps its gate closed", make: output::failed_gate },
-    Case { name: "drained is told once all is gone", make: output::drained },
+    Case { name: "drained is reported once all is sent", make: output::drained },
     Case { name: "file operations end in order", make: files::order },
     Case { name: "a log is appended to under whatever name", make: files::logs },
     Case { name: "a lock has one holder", make: files::lock },

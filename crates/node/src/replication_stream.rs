@@ -62,7 +62,7 @@ pub(crate) struct ReplicationStream {
 struct ApplyState {
     /// The selected database.
     db: u32,
-    /// What the last note has said about the name of the next command.
+    /// The next command's name, as given by the last note.
     rename: Option<(Vec<u8>, CommandId)>,
 }
 

@@ -129,7 +129,7 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) {
-        // A later failover has overtaken ours, and may have promoted the old primary again.
+        // A later failover has overtaken this one, and may have promoted the old primary again.
         if let Some(failover) = group.failover.as_mut().filter(|ours| ours.is_decided()) {
             failover.stage = FailoverStage::Over;
             self.switch_if_finished(group, now, out);

@@ -55,7 +55,7 @@ pub(crate) fn trigger(how: Crash) {
         Crash::Segfault => libc::SIGSEGV,
         Crash::Abort => libc::SIGABRT,
     };
-    // SAFETY: raising a signal touches no memory of ours.
+    // SAFETY: raising a signal accesses no program memory.
     unsafe { libc::raise(signal) };
 }
 
@@ -109,7 +109,7 @@ extern "C" fn handle(signal: i32, info: *const libc::siginfo_t, _context: *const
     line.text("       This is a bug in Holdfast: please report it with the lines above.\n");
     line.send(log);
     // The handler is gone by now: this ends the process as the fault would have.
-    // SAFETY: raising a signal touches no memory of ours.
+    // SAFETY: raising a signal accesses no program memory.
     unsafe { libc::raise(signal) };
 }
 
@@ -162,7 +162,7 @@ impl Line {
 
     /// Appends Redis's prefix for signal-handler lines: pid, `signal-handler` and the time.
     fn head(&mut self) -> &mut Self {
-        // SAFETY: neither touches memory of ours.
+        // SAFETY: neither call accesses program memory.
         let (pid, now) = unsafe { (libc::getpid(), libc::time(ptr::null_mut())) };
         self.number(pid as usize).text(":signal-handler (").number(now as usize).text(") ")
     }

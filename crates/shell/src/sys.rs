@@ -51,7 +51,7 @@ pub(crate) fn schedule_as_batch() {
 
 /// Ignores SIGHUP.
 pub(crate) fn ignore_hangup() {
-    // SAFETY: no pointer is handed over, and no handler of ours is replaced.
+    // SAFETY: no pointer is passed, and no installed handler is replaced.
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
 }
 

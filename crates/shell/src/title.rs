@@ -23,7 +23,7 @@ pub(crate) fn show(text: &str) {
     let Ok(text) = CString::new(text) else { return };
     let len = text.as_bytes_with_nul().len() as u64;
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // SAFETY: no pointer is handed over; the call tells where the heap ends.
+    // SAFETY: no pointer is passed; the call returns the end of the heap.
     let heap_end = unsafe { libc::syscall(libc::SYS_brk, 0) } as u64;
     let Some(mut map) = parse(&stat, heap_end) else { return };
     let start = text.into_raw() as u64;

@@ -22,7 +22,7 @@ fn compare(pattern: &[u8], text: &[u8], fold: impl Fn(u8) -> u8 + Copy) -> bool 
         return pattern.is_empty();
     }
     let (mut p, mut t) = (0, 0);
-    // Where to go on if what follows the last star does not match here.
+    // Where to resume if what follows the last star does not match here.
     let mut retry = None;
     while t < text.len() {
         if pattern.get(p) == Some(&b'*') {

@@ -186,7 +186,7 @@ impl Decoder {
     /// Supplies the body that [`Progress::Want`] requested.
     pub fn body(&mut self, body: Arc<[u8]>) {
         let Some(assembly) = &mut self.assembly else {
-            debug_assert!(false, "a body nobody asked for");
+            debug_assert!(false, "a body that was not requested");
             return;
         };
         debug_assert_eq!(assembly.want, Some(body.len()), "a body of another length");

@@ -62,9 +62,9 @@ pub(crate) struct Times {
 /// Vote, lease and succession state for a node that may lose slots or has just gained them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FailoverState {
-    /// When we last voted for one of its replicas, and for which.
+    /// When this node last voted for one of its replicas, and for which.
     pub(crate) voted: Option<(Instant, MemberKey)>,
-    /// The epoch in which we last voted for it, until it has withdrawn.
+    /// The epoch in which this node last voted for it, until it has withdrawn.
     pub(crate) has_our_vote: Option<u64>,
     /// Its lease is not granted before this time.
     pub(crate) withheld_until: Option<Instant>,
@@ -183,7 +183,7 @@ impl Member {
         self.saved.primary
     }
 
-    /// The primary that it last said it replicates from, even if it is still listed as a primary.
+    /// The primary that it last announced, even if it is still listed as a primary.
     pub(crate) fn announced_primary(&self) -> Option<NodeId> {
         self.failover.stepping_down.map(|(primary, _)| primary).or(self.saved.primary)
     }

@@ -255,7 +255,7 @@ pub(super) fn crowd(ips: &[IpAddr]) -> Machines {
     let (mut over, mut gone) = (0, 0);
     let guests = client(CROWD as u64, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| {
         match event {
-            // What is under way when the end comes is nobody's loss.
+            // Bytes in flight at the close may be lost.
             Event::Connected { conn, .. } => out.queue(conn, b"here"),
             Event::Closed { .. } => {
                 over += 1;
@@ -280,7 +280,7 @@ pub(super) fn refused(ips: &[IpAddr]) -> Machines {
             out.act(Action::Unlisten { token });
             out.act(Action::Connect { token: Token(7), to, from: None });
         }
-        Event::Connected { .. } => cx.fail("connected to nobody"),
+        Event::Connected { .. } => cx.fail("connected without a listener"),
         Event::ConnectFailed { token, why } => {
             cx.check(token == Token(7), "another attempt");
             cx.check(why == NetError::Refused, "another reason");

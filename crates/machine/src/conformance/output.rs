@@ -164,7 +164,7 @@ pub(super) fn drained(ips: &[IpAddr]) -> Machines {
                     out.close_after_flush(conn);
                     cx.pass();
                 }
-                _ => cx.fail("told too often"),
+                _ => cx.fail("notified too often"),
             }
         }
         _ => {}

@@ -35,8 +35,8 @@ impl Node {
         self.adjust_oom(out);
     }
 
-    /// Makes blocked clients wait for the end of the pause, like new requests. Whoever paused the
-    /// node can then redirect them before they get an error.
+    /// Makes blocked clients wait for the end of the pause, like new requests. The pausing
+    /// client can then redirect them before they get an error.
     fn postpone_waiters(&mut self) {
         for held in self.blocking.take_all() {
             let Some(session) = self.sessions.get_mut(held.conn) else { continue };

@@ -127,7 +127,7 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, true);
         // A dump that appeared after the record would look like the operator's.
         self.abandon_snapshot(out);
-        // A replica goes on applying writes, and a paused script has more to come.
+        // A replica keeps applying writes, and a paused script has more to come.
         let last = !self.primary_link.is_replica()
             && !self.recovery.is_undecided()
             && self.scripting.paused().is_none();

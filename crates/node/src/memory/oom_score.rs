@@ -19,7 +19,7 @@ const MAX_SCORE: i64 = 1000;
 /// The original score and the pending updates.
 #[derive(Default)]
 pub(crate) struct OomScore {
-    /// What it was before we set it.
+    /// The score before this process changed it.
     base: Option<i64>,
     step: Option<Step>,
     requests: VecDeque<ScoreRequest>,

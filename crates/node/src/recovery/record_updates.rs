@@ -19,7 +19,7 @@ pub(crate) enum Role {
 }
 
 impl Recovery {
-    /// Brings the record up to date. Until the recovery is decided, it goes on describing the
+    /// Brings the record up to date. Until the recovery is decided, it still describes the
     /// previous process, so that another crash leads to the same recovery.
     pub(crate) fn update_record(
         &mut self,

@@ -42,7 +42,7 @@ pub(crate) struct ScriptRun {
     pub(crate) slot: Option<u16>,
     /// It has run a write command, so it can no longer be killed.
     pub(crate) wrote: bool,
-    /// It is a part of a transaction that goes on after it.
+    /// The script is part of a transaction that continues after it.
     pub(crate) in_transaction: bool,
     /// When it began. Its commands all see this time.
     pub(crate) began: Now,

@@ -33,7 +33,7 @@ impl Shared {
         // Taking the pointer makes the access exclusive; the guard puts it back.
         let mut host = self.host.take()?;
         let _lent = Lent(self, Some(host));
-        // SAFETY: the pointer is there only while `lend` borrows the host, and nobody else has it.
+        // SAFETY: the pointer is there only while `lend` borrows the host, and is not aliased.
         Some(ask(unsafe { host.as_mut() }))
     }
 }

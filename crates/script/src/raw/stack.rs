@@ -115,7 +115,7 @@ impl<'lua> Stack<'lua> {
     /// The value at this depth. It stays where it is while the item is borrowed, and the VM
     /// moves no strings.
     fn item(&self, depth: usize) -> Item<'_> {
-        assert!(depth <= self.len, "a value is ours");
+        assert!(depth <= self.len, "this frame has a value on the stack");
         let (state, index) = (self.state, -(depth as c_int));
         // SAFETY: the slot exists, and each getter is that of the type that was found.
         unsafe {

@@ -250,7 +250,7 @@ pub fn start_prefaulting() -> bool {
 fn purge_in_background() {
     let mut on = true;
     // SAFETY: the name is terminated, and the new value is a `bool`, as it asks for. If it is
-    // refused, pages are given back by those who free them.
+    // refused, pages are purged by the threads that free them.
     unsafe {
         let new = (&raw mut on).cast();
         mallctl(c"background_thread".as_ptr(), null_mut(), null_mut(), new, size_of::<bool>())
@@ -273,7 +273,7 @@ fn limit_growth(arena: c_uint) {
 pub(super) fn read_setting<T>(name: &std::ffi::CStr) -> Option<T> {
     let mut value = std::mem::MaybeUninit::<T>::uninit();
     let mut len = size_of::<T>();
-    // SAFETY: the buffer has the length that is said, and jemalloc refuses another one.
+    // SAFETY: the buffer has the given length, and jemalloc refuses another one.
     let failed =
         unsafe { mallctl(name.as_ptr(), value.as_mut_ptr().cast(), &mut len, null_mut(), 0) };
     // SAFETY: without an error the value has been written.

@@ -44,7 +44,7 @@ pub(super) mod opcode {
     pub(in crate::rdb) const END: u8 = 255;
 }
 
-/// The two high bits of a length's first byte tell its form; other forms are given whole.
+/// The two high bits of a length's first byte give its form; other forms are given whole.
 pub(super) mod length {
     pub(in crate::rdb) const BITS_14: u8 = 0x40;
     pub(in crate::rdb) const BITS_32: u8 = 0x80;

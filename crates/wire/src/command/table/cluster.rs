@@ -57,7 +57,7 @@ pub(super) const ROWS: [Command; 32] = [
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
     command(Id::ClusterCountFailureReports, "count-failure-reports", 3, ADMIN | STALE, NONE)
-        .about("3.0.0", "O(N)", "Counts who reports a node as failing.")
+        .about("3.0.0", "O(N)", "Counts the peers that report a node as failing.")
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
@@ -66,11 +66,11 @@ pub(super) const ROWS: [Command; 32] = [
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterDelslots, "delslots", -3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
-        .about("3.0.0", "O(N)", "Makes this node forget who owns slots.")
+        .about("3.0.0", "O(N)", "Makes this node forget the owners of slots.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterDelslotsrange, "delslotsrange", -4, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
-        .about("7.0.0", "O(N)", "Makes this node forget who owns ranges of slots.")
+        .about("7.0.0", "O(N)", "Makes this node forget the owners of slot ranges.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterFailover, "failover", -2, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
@@ -100,7 +100,7 @@ pub(super) const ROWS: [Command; 32] = [
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
     command(Id::ClusterKeyslot, "keyslot", 3, STALE, NONE)
-        .about("3.0.0", "O(N)", "Tells the slot of a key.")
+        .about("3.0.0", "O(N)", "Returns the slot of a key.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterLinks, "links", 2, STALE, NONE)
@@ -113,11 +113,11 @@ pub(super) const ROWS: [Command; 32] = [
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterMyid, "myid", 2, STALE, NONE)
-        .about("3.0.0", "O(1)", "Tells this node's name.")
+        .about("3.0.0", "O(1)", "Returns this node's ID.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterMyshardid, "myshardid", 2, STALE, NONE)
-        .about("7.2.0", "O(1)", "Tells the name of this node's shard.")
+        .about("7.2.0", "O(1)", "Returns this node's shard ID.")
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
@@ -169,7 +169,7 @@ pub(super) const ROWS: [Command; 32] = [
         .tips(&["nondeterministic_output"])
         .deprecated("5.0.0"),
     command(Id::ClusterSlots, "slots", 2, LOADING | STALE, NONE)
-        .about("3.0.0", "O(N)", "Tells which nodes serve which slots.")
+        .about("3.0.0", "O(N)", "Reports which nodes serve which slots.")
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"])

@@ -16,7 +16,7 @@ pub(super) const ROWS: [Command; 26] = [
         NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | SENTINEL | ALLOW_BUSY,
         IN_CONNECTION,
     )
-    .about("1.0.0", "O(N)", "Proves who the client is.")
+    .about("1.0.0", "O(N)", "Authenticates the client.")
     .implemented(),
     command(Id::Client, "client", -2, SENTINEL, NONE)
         .about("2.4.0", "", "Commands about connections.")
@@ -42,11 +42,11 @@ pub(super) const ROWS: [Command; 26] = [
             Id::ClientUnpause,
         ]),
     command(Id::ClientCaching, "caching", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
-        .about("6.0.0", "O(1)", "Tells whether the next command's keys are tracked.")
+        .about("6.0.0", "O(1)", "Sets whether the next command's keys are tracked.")
         .implemented()
         .within(Id::Client),
     command(Id::ClientGetname, "getname", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
-        .about("2.6.9", "O(1)", "Tells the connection's name.")
+        .about("2.6.9", "O(1)", "Returns the connection's name.")
         .implemented()
         .within(Id::Client),
     command(
@@ -56,7 +56,7 @@ pub(super) const ROWS: [Command; 26] = [
         NOSCRIPT | LOADING | STALE | SENTINEL,
         IN_CONNECTION,
     )
-    .about("6.0.0", "O(1)", "Tells where invalidations are sent.")
+    .about("6.0.0", "O(1)", "Reports where invalidations are sent.")
     .implemented()
     .within(Id::Client),
     command(Id::ClientHelp, "help", 2, LOADING | STALE | SENTINEL, IN_CONNECTION)
@@ -64,7 +64,7 @@ pub(super) const ROWS: [Command; 26] = [
         .implemented()
         .within(Id::Client),
     command(Id::ClientId, "id", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
-        .about("5.0.0", "O(1)", "Tells the connection's number.")
+        .about("5.0.0", "O(1)", "Returns the connection's ID.")
         .implemented()
         .within(Id::Client),
     command(Id::ClientInfo, "info", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
@@ -168,7 +168,7 @@ pub(super) const ROWS: [Command; 26] = [
         ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL,
         IN_CONNECTION,
     )
-    .about("6.2.0", "O(N)", "Lets held-back commands go on.")
+    .about("6.2.0", "O(N)", "Resumes paused clients.")
     .implemented()
     .within(Id::Client),
     command(Id::Echo, "echo", 2, LOADING | STALE | FAST, IN_CONNECTION)

@@ -44,7 +44,7 @@ pub(super) const ROWS: [Command; 34] = [
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Expiretime, "expiretime", 2, READONLY | FAST, IN_KEYSPACE)
-        .about("7.0.0", "O(1)", "Tells the second at which a key expires.")
+        .about("7.0.0", "O(1)", "Returns the second at which a key expires.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Keys, "keys", 2, READONLY, IN_KEYSPACE | IN_DANGEROUS)
@@ -86,13 +86,13 @@ pub(super) const ROWS: [Command; 34] = [
             Id::ObjectRefcount,
         ]),
     command(Id::ObjectEncoding, "encoding", 3, READONLY, IN_KEYSPACE)
-        .about("2.2.3", "O(1)", "Tells how a value is represented.")
+        .about("2.2.3", "O(1)", "Reports how a value is represented.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Object)
         .tips(&["nondeterministic_output"]),
     command(Id::ObjectFreq, "freq", 3, READONLY, IN_KEYSPACE)
-        .about("4.0.0", "O(1)", "Tells how often a key is used.")
+        .about("4.0.0", "O(1)", "Reports how often a key is used.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Object)
@@ -102,13 +102,13 @@ pub(super) const ROWS: [Command; 34] = [
         .implemented()
         .within(Id::Object),
     command(Id::ObjectIdletime, "idletime", 3, READONLY, IN_KEYSPACE)
-        .about("2.2.3", "O(1)", "Tells how long a key was not used.")
+        .about("2.2.3", "O(1)", "Reports how long a key was not used.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Object)
         .tips(&["nondeterministic_output"]),
     command(Id::ObjectRefcount, "refcount", 3, READONLY, IN_KEYSPACE)
-        .about("2.2.3", "O(1)", "Tells how many references a value has.")
+        .about("2.2.3", "O(1)", "Reports how many references a value has.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RO }])
         .within(Id::Object)
@@ -126,11 +126,11 @@ pub(super) const ROWS: [Command; 34] = [
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Pexpiretime, "pexpiretime", 2, READONLY | FAST, IN_KEYSPACE)
-        .about("7.0.0", "O(1)", "Tells the millisecond at which a key expires.")
+        .about("7.0.0", "O(1)", "Returns the millisecond at which a key expires.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Pttl, "pttl", 2, READONLY | FAST, IN_KEYSPACE)
-        .about("2.6.0", "O(1)", "Tells in how many milliseconds a key expires.")
+        .about("2.6.0", "O(1)", "Reports in how many milliseconds a key expires.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .tips(&["nondeterministic_output"]),
@@ -193,12 +193,12 @@ pub(super) const ROWS: [Command; 34] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 1, 0), uses: RO }])
         .tips(&["request_policy:multi_shard", "response_policy:agg_sum"]),
     command(Id::Ttl, "ttl", 2, READONLY | FAST, IN_KEYSPACE)
-        .about("1.0.0", "O(1)", "Tells in how many seconds a key expires.")
+        .about("1.0.0", "O(1)", "Reports in how many seconds a key expires.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .tips(&["nondeterministic_output"]),
     command(Id::Type, "type", 2, READONLY | FAST, IN_KEYSPACE)
-        .about("1.0.0", "O(1)", "Tells the type of a value.")
+        .about("1.0.0", "O(1)", "Returns the type of a value.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }]),
     command(Id::Unlink, "unlink", -2, WRITE | FAST, IN_KEYSPACE)

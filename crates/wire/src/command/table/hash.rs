@@ -14,7 +14,7 @@ pub(super) const ROWS: [Command; 16] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
         .implemented(),
     command(Id::Hexists, "hexists", 3, READONLY | FAST, IN_HASH)
-        .about("2.0.0", "O(1)", "Tells whether a field exists.")
+        .about("2.0.0", "O(1)", "Reports whether a field exists.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
         .implemented(),
     command(Id::Hget, "hget", 3, READONLY | FAST, IN_HASH)

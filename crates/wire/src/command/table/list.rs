@@ -65,7 +65,7 @@ pub(super) const ROWS: [Command; 22] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .implemented(),
     command(Id::Linsert, "linsert", 5, WRITE | DENYOOM, IN_LIST)
-        .about("2.2.0", "O(N)", "Inserts an element beside another.")
+        .about("2.2.0", "O(N)", "Inserts an element before or after another.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
         .implemented(),
     command(Id::Llen, "llen", 2, READONLY | FAST, IN_LIST)

@@ -158,7 +158,7 @@ pub(super) const ROWS: [Command; 23] = [
         .within(Id::Script),
     command(Id::ScriptExists, "exists", -3, NOSCRIPT, IN_SCRIPTING)
         .implemented()
-        .about("2.6.0", "O(N)", "Tells which scripts are known.")
+        .about("2.6.0", "O(N)", "Reports which scripts are known.")
         .within(Id::Script)
         .tips(&["request_policy:all_shards", "response_policy:agg_logical_and"]),
     command(Id::ScriptFlush, "flush", -2, NOSCRIPT, IN_SCRIPTING)

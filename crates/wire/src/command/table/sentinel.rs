@@ -32,7 +32,7 @@ pub(super) const ROWS: [Command; 22] = [
             Id::SentinelSlaves,
         ]),
     command(Id::SentinelCkquorum, "ckquorum", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
-        .about("2.8.4", "", "Tells whether enough sentinels are reachable for a failover.")
+        .about("2.8.4", "", "Reports whether enough sentinels are reachable for a failover.")
         .within(Id::Sentinel),
     command(Id::SentinelConfig, "config", -4, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("6.2.0", "O(N)", "Shows or changes sentinel-wide parameters.")
@@ -53,7 +53,7 @@ pub(super) const ROWS: [Command; 22] = [
         ADMIN | SENTINEL | ONLY_SENTINEL,
         NONE,
     )
-    .about("2.8.4", "O(1)", "Tells the address of a primary.")
+    .about("2.8.4", "O(1)", "Returns the address of a primary.")
     .within(Id::Sentinel),
     command(Id::SentinelHelp, "help", 2, LOADING | STALE | SENTINEL | ONLY_SENTINEL, NONE)
         .about("6.2.0", "O(1)", "Describes the subcommands.")
@@ -80,7 +80,7 @@ pub(super) const ROWS: [Command; 22] = [
         .about("2.8.4", "O(1)", "Begins to watch a primary.")
         .within(Id::Sentinel),
     command(Id::SentinelMyid, "myid", 2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
-        .about("6.2.0", "O(1)", "Tells this sentinel's name.")
+        .about("6.2.0", "O(1)", "Returns this sentinel's ID.")
         .within(Id::Sentinel),
     command(
         Id::SentinelPendingScripts,

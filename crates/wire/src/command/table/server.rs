@@ -37,7 +37,7 @@ pub(super) const ROWS: [Command; 76] = [
         .within(Id::Acl)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::AclDryrun, "dryrun", -4, ADMIN | NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
-        .about("7.0.0", "O(1)", "Tells whether a user could run a command, without running it.")
+        .about("7.0.0", "O(1)", "Reports whether a user could run a command, without running it.")
         .within(Id::Acl),
     command(Id::AclGenpass, "genpass", -2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
         .about("6.0.0", "O(1)", "Makes a random password.")
@@ -69,7 +69,7 @@ pub(super) const ROWS: [Command; 76] = [
         .about("6.0.0", "O(N)", "Lists the names of all users.")
         .within(Id::Acl),
     command(Id::AclWhoami, "whoami", 2, NOSCRIPT | LOADING | STALE | SENTINEL, NONE)
-        .about("6.0.0", "O(1)", "Tells which user this connection acts as.")
+        .about("6.0.0", "O(1)", "Reports which user this connection acts as.")
         .within(Id::Acl),
     command(Id::Bgrewriteaof, "bgrewriteaof", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("1.0.0", "O(1)", "Rewrites the append-only file in the background.")
@@ -184,7 +184,7 @@ pub(super) const ROWS: [Command; 76] = [
         .implemented()
         .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
     command(Id::Lastsave, "lastsave", 1, LOADING | STALE | FAST, IN_ADMIN | IN_DANGEROUS)
-        .about("1.0.0", "O(1)", "Tells when the last snapshot was saved.")
+        .about("1.0.0", "O(1)", "Reports when the last snapshot was saved.")
         .implemented()
         .tips(&["nondeterministic_output"]),
     command(Id::Latency, "latency", -2, NONE, NONE)
@@ -234,7 +234,7 @@ pub(super) const ROWS: [Command; 76] = [
         .within(Id::Latency)
         .tips(&["request_policy:all_nodes", "response_policy:agg_sum"]),
     command(Id::Lolwut, "lolwut", -1, READONLY | FAST, NONE)
-        .about("5.0.0", "", "Draws a picture with the version.")
+        .about("5.0.0", "", "Displays art and the version.")
         .implemented(),
     command(Id::Memory, "memory", -2, NONE, NONE)
         .about("4.0.0", "", "Commands about memory.")
@@ -332,7 +332,7 @@ pub(super) const ROWS: [Command; 76] = [
         NOSCRIPT | LOADING | STALE | FAST | SENTINEL,
         IN_ADMIN | IN_DANGEROUS,
     )
-    .about("2.8.12", "O(1)", "Tells the server's part in replication.")
+    .about("2.8.12", "O(1)", "Returns the server's replication role.")
     .implemented(),
     command(Id::Save, "save", 1, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | NO_MULTI, NONE)
         .about("1.0.0", "O(N)", "Saves a snapshot and waits for it.")
@@ -380,7 +380,7 @@ pub(super) const ROWS: [Command; 76] = [
         .about("1.0.0", "", "Asks a primary for a whole copy and its stream.")
         .implemented(),
     command(Id::Time, "time", 1, LOADING | STALE | FAST, NONE)
-        .about("2.6.0", "O(1)", "Tells the server's clock.")
+        .about("2.6.0", "O(1)", "Returns the server's clock.")
         .implemented()
         .tips(&["nondeterministic_output"]),
 ];

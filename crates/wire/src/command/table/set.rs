@@ -46,7 +46,7 @@ pub(super) const ROWS: [Command; 17] = [
         ])
         .implemented(),
     command(Id::Sismember, "sismember", 3, READONLY | FAST, IN_SET)
-        .about("1.0.0", "O(1)", "Tells whether a member is in a set.")
+        .about("1.0.0", "O(1)", "Reports whether a member is in a set.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
         .implemented(),
     command(Id::Smembers, "smembers", 2, READONLY, IN_SET)
@@ -55,7 +55,7 @@ pub(super) const ROWS: [Command; 17] = [
         .tips(&["nondeterministic_output_order"])
         .implemented(),
     command(Id::Smismember, "smismember", -3, READONLY | FAST, IN_SET)
-        .about("6.2.0", "O(N)", "Tells which members are in a set.")
+        .about("6.2.0", "O(N)", "Reports which members are in a set.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .implemented(),
     command(Id::Smove, "smove", 4, WRITE | FAST, IN_SET)

@@ -146,7 +146,7 @@ pub(super) const ROWS: [Command; 35] = [
         ])
         .implemented(),
     command(Id::Zrank, "zrank", -3, READONLY | FAST, IN_SORTEDSET)
-        .about("2.0.0", "O(log(N))", "Tells a member's rank from the lowest score.")
+        .about("2.0.0", "O(log(N))", "Returns a member's rank from the lowest score.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .implemented(),
     command(Id::Zrem, "zrem", -3, WRITE | FAST, IN_SORTEDSET)
@@ -181,7 +181,7 @@ pub(super) const ROWS: [Command; 35] = [
         .deprecated("6.2.0")
         .implemented(),
     command(Id::Zrevrank, "zrevrank", -3, READONLY | FAST, IN_SORTEDSET)
-        .about("2.0.0", "O(log(N))", "Tells a member's rank from the highest score.")
+        .about("2.0.0", "O(log(N))", "Returns a member's rank from the highest score.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .implemented(),
     command(Id::Zscan, "zscan", -3, READONLY, IN_SORTEDSET)
