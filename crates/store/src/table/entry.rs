@@ -402,7 +402,7 @@ impl Entry {
         unsafe { self.0.as_ptr().add(HEADER + 8).cast::<u32>().write_unaligned(index) };
     }
 
-    /// Returns the access bits; see [`AccessClock`](crate::access::Stamp). The top bit selects LRU or
+    /// Returns the access bits; see [`AccessClock`](crate::access::AccessClock). The top bit selects LRU or
     /// LFU.
     #[inline]
     pub(super) fn access(self) -> u32 {
