@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 use machine::{Level, Now, Out};
 use wire::bus::flag;
 
-/// A CLUSTER subcommand, as [`ToCluster::Command`](crate::mail::ToCluster::Command) brings it.
+/// A CLUSTER subcommand, as [`ToCluster::Command`](crate::message::ToCluster::Command) brings it.
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) number: u64,

@@ -2,7 +2,8 @@
 //!
 //! A tool opens the slot on the source and the target, migrates the keys, and then assigns the slot
 //! on all nodes. The replicas of both ends also know that the slot is open
-//! ([`notes`](crate::notes)), so a promoted replica continues the migration and the other end
+//! ([notes](crate::setslot_replication)), so a promoted replica continues the migration and the
+//! other end
 //! switches to it.
 
 use crate::NodeId;

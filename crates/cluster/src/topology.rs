@@ -256,7 +256,7 @@ impl Topology {
     }
 }
 
-/// Until when a primary may execute writes: its lease (see [`mail::ToNode::Lease`](crate::mail)).
+/// The time until which a primary may execute writes; see [`crate::message::ToNode::Lease`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Lease(pub Option<Instant>);
 

@@ -368,7 +368,7 @@ pub enum Action {
         /// Text, one line.
         text: String,
     },
-    /// Resets [`ProcessMetrics::max_turn_us`](crate::Vitals::max_turn_us).
+    /// Resets [`ProcessMetrics::max_turn_us`](crate::ProcessMetrics::max_turn_us).
     ResetMaxTurn,
     /// Asks the allocator to return unused pages to the OS in the background.
     PurgeMemory,

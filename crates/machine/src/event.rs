@@ -240,7 +240,8 @@ pub enum Event<'a> {
         /// Previously unconsumed bytes, followed by the new ones.
         bytes: &'a [u8],
     },
-    /// Exactly the bytes announced with [`Out::want`](crate::Out::want), in an allocation of
+    /// Exactly the bytes announced with [`Out::request_body`](crate::Out::request_body), in an
+    /// allocation of
     /// their own.
     Body {
         /// The connection.
@@ -249,7 +250,7 @@ pub enum Event<'a> {
         body: Arc<[u8]>,
     },
     /// All output of a connection has been written to the kernel. Delivered once per call of
-    /// [`Out::tell_drained`](crate::Out::tell_drained).
+    /// [`Out::notify_when_drained`](crate::Out::notify_when_drained).
     Drained {
         /// The connection.
         conn: ConnId,

@@ -236,7 +236,7 @@ impl Out {
     }
 
     /// Keeps connections open after the peer half-closes them; see
-    /// [`Event::HalfClosed`](crate::Event::Finished).
+    /// [`Event::HalfClosed`](crate::Event::HalfClosed).
     pub fn keep_half_open(&mut self) {
         self.settings.half_open = true;
     }

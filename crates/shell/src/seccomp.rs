@@ -35,7 +35,7 @@ pub(crate) fn own_files() -> bool {
     })
 }
 
-/// Whether the calls of the [keeper](crate::keeper) are allowed.
+/// Whether the calls of the [keeper](crate::memory_keeper) are allowed.
 pub(crate) fn keeping() -> bool {
     is_allowed(|| {
         // SAFETY: no pointer is handed over, and no file has such a number.

@@ -402,8 +402,8 @@ impl Entry {
         unsafe { self.0.as_ptr().add(HEADER + 8).cast::<u32>().write_unaligned(index) };
     }
 
-    /// Returns the access bits; see [`AccessClock`](crate::access::AccessClock). The top bit selects LRU or
-    /// LFU.
+    /// Returns the access bits; see [`AccessClock`](crate::access::AccessClock).
+    /// The top bit selects LRU or LFU.
     #[inline]
     pub(super) fn access(self) -> u32 {
         self.first_word() & ACCESS
