@@ -1,4 +1,4 @@
-//! Carrying out what a machine asked for.
+//! Executes the actions that a state machine requests: network, files, messages and exit.
 
 use crate::core::{Core, Happening};
 use crate::network::{End, Holder, Packet, Stream};
@@ -35,12 +35,12 @@ impl Process {
                 core.network.listeners.retain(|_, (p, _, t)| (*p, *t) != (id, token));
             }
             Action::Connect { token, to, from } => self.connect(token, to, from, core),
-            // A name in this world has one address.
+            // A simulated host name has exactly one address.
             Action::ConnectAny { token, to, from } => match to.first() {
                 Some(to) => self.connect(token, *to, from, core),
                 None => self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core),
             },
-            // No host of this world has such a socket.
+            // Unix sockets are not simulated.
             Action::ConnectLocal { token, .. } => {
                 self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
             }
@@ -68,7 +68,7 @@ impl Process {
                 let cost = core.chance.between(10_000, 200_000);
                 self.later(cost, Incoming::JobDone(ticket, result), core);
             }
-            // Whatever it is, it succeeds.
+            // Child processes and probes always succeed.
             Action::Spawn { ticket, .. } | Action::Probe { ticket, .. } => {
                 let course = ChildStatus::Ended { status: 0, signal: 0 };
                 self.later(1_000_000, Incoming::Program(ticket, course), core);
@@ -91,7 +91,7 @@ impl Process {
         }
     }
 
-    /// Something reaches this life of this process after a while.
+    /// Delivers an event to this incarnation of the process after a delay.
     fn later(&self, after: u64, what: Incoming, core: &mut Core) {
         let (process, life) = (self.id, Some(self.life));
         core.schedule(core.time + after, Happening::Deliver { process, life, what });
@@ -110,7 +110,7 @@ impl Process {
         let ip = core.hosts[self.host.0].ip;
         let address = match on {
             ListenOn::Tcp(address) => address,
-            // Nobody in this world can connect to one.
+            // Unix sockets are not simulated.
             ListenOn::Unix { .. } => {
                 let failed = Incoming::ListenFailed(token, NetError::Other(0));
                 return self.later(0, failed, core);

@@ -1,11 +1,11 @@
-//! Chance from a seed: xoshiro256++, the same on every platform and in every version.
+//! The simulator's seeded RNG: xoshiro256++, identical on every platform and in every version.
 
-/// A generator of chance.
+/// A deterministic random number generator.
 #[derive(Clone, Debug)]
 pub struct Chance([u64; 4]);
 
 impl Chance {
-    /// The generator of this seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         // SplitMix64, as the authors of xoshiro advise, spreads the seed.
         let mut seeds = machine::Rng::new(seed);
@@ -26,14 +26,14 @@ impl Chance {
         result
     }
 
-    /// A number from `from` up to and without `to`, which must be larger.
+    /// Returns a number in `from..to`, which must not be empty.
     pub fn between(&mut self, from: u64, to: u64) -> u64 {
         assert!(from < to, "an empty range");
         let wide = u128::from(self.draw()) * u128::from(to - from);
         from + (wide >> 64) as u64
     }
 
-    /// Heads in one of `n` throws.
+    /// Returns true with probability 1/`n`.
     pub fn one_in(&mut self, n: u64) -> bool {
         self.between(0, n) == 0
     }

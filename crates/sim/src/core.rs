@@ -1,4 +1,4 @@
-//! What all processes of a world share: time, chance, the queue of events, network and disks.
+//! State shared by all simulated processes: time, RNG, event queue, network and disks.
 
 use crate::chance::Chance;
 use crate::disk::Disk;
@@ -14,18 +14,18 @@ use std::net::IpAddr;
 
 /// The wall clock when a world begins: 2026-01-01.
 const EPOCH: u64 = 1_767_225_600_000_000;
-/// Virtual time when a world begins: not zero, so that machines may look back.
+/// Virtual time at the start. Nonzero, so that state machines can subtract from it.
 pub(crate) const BEGINNING: u64 = 1_000_000_000;
 
-/// What calls from other hosts meet at a host.
+/// How a host treats inbound connections from other hosts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Door {
-    /// Whoever listens there.
+    /// Connections reach the listening process.
     #[default]
     Open,
-    /// A refusal, as from a proxy that has lost its way in; calls to the outside go on.
+    /// Inbound connections are refused, as by a broken port forwarder. Outbound ones still work.
     Shut,
-    /// Somebody who takes every call, and hangs up where nobody listens, as proxies do.
+    /// Every connection is accepted, then closed if no process listens, as by a proxy.
     Answered,
 }
 
@@ -41,9 +41,9 @@ pub(crate) struct Host {
     pub(crate) sent: u64,
 }
 
-/// Something that will happen.
+/// A scheduled simulator event.
 pub(crate) enum Happening {
-    /// A process looks at what is ready.
+    /// A process runs one event-loop iteration.
     Turn { process: u32, life: u32 },
     /// A packet arrives.
     Packet(Flight),
@@ -51,11 +51,11 @@ pub(crate) enum Happening {
     File { process: u32, life: u32, ticket: Ticket, op: FileOp },
     /// A sync of a log begins or ends.
     LogSync { process: u32, life: u32, ticket: Ticket, sync: LogSync },
-    /// Something reaches a process.
+    /// An event is delivered to a process.
     Deliver { process: u32, life: Option<u32>, what: Incoming },
-    /// Mail of one machine arrives at another, unless the life that sent it is over.
+    /// A message arrives from another state machine, unless the sending incarnation has died.
     Letter { from: Address, life: u32, to: Address, letter: AnyMessage },
-    /// A connect has waited long enough.
+    /// A connection attempt times out.
     ConnectTimeout(StreamId),
 }
 
@@ -66,15 +66,15 @@ pub(crate) struct Core {
     pub(crate) hosts: Vec<Host>,
     pub(crate) network: Network,
     pub(crate) transcript: Vec<Entry>,
-    /// When the last letter between two machines arrives: letters keep their order.
+    /// Arrival time of the last message between two state machines, to keep messages in order.
     pub(crate) letters: BTreeMap<(Address, Address), u64>,
-    /// How long a letter takes: from, up to.
+    /// Range of the message delay, in nanoseconds.
     pub(crate) mail: (u64, u64),
-    /// Machines that live and die together.
+    /// Groups of state machines that exit together.
     pub(crate) united: Vec<Vec<u32>>,
-    /// What is seeded apart from `chance`.
+    /// Seed for generators that are independent of `chance`.
     pub(crate) seed: u64,
-    /// Power goes out as soon as what is happening has happened.
+    /// Power fails right after the current event.
     pub(crate) doom: bool,
 }
 
@@ -110,7 +110,7 @@ impl Core {
         self.transcript.push(Entry { time: self.time, host, text });
     }
 
-    /// The link from one host to another, drawn when it is first used.
+    /// Returns the link between two hosts. Its latency is chosen at random on first use.
     pub(crate) fn link(&mut self, from: HostId, to: HostId) -> &mut Link {
         let chance = &mut self.chance;
         self.network.links.entry((from, to)).or_insert_with(|| {

@@ -1,4 +1,4 @@
-//! A client beside a server, on the same host: it asks what it is given to ask.
+//! A scripted client on the server's own host: sends queued requests and collects the replies.
 
 use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
 use std::cell::RefCell;
@@ -7,26 +7,26 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use wire::value::{Value, decode};
 
-/// What the client and whoever uses it share.
+/// The queues shared by a [`Clerk`] and the test that drives it.
 #[derive(Default)]
 pub struct Desk {
     /// Requests that wait to be sent, encoded.
     pub outgoing: VecDeque<Vec<u8>>,
-    /// What came back and has not been looked at.
+    /// Replies not yet consumed.
     pub replies: VecDeque<Value>,
     /// Whether there is a connection.
     pub connected: bool,
-    /// Rises with each connection.
+    /// Number of connections established so far.
     pub connections: u64,
     /// Ends the connection.
     pub leave: bool,
-    /// Makes requests of its own, one each two milliseconds; their replies are not kept.
+    /// Generates a request at every poll. Replies are then discarded.
     pub chatter: Option<Box<dyn FnMut() -> Vec<u8>>>,
-    /// How often the desk is looked at; none: every two milliseconds.
+    /// Poll interval; 2 ms by default.
     pub pace: Option<Span>,
 }
 
-/// The client: it sends what lies on its desk and puts replies there.
+/// The state machine that sends the requests in a [`Desk`] and stores the replies there.
 pub struct Clerk {
     target: SocketAddr,
     desk: Rc<RefCell<Desk>>,
@@ -36,7 +36,7 @@ pub struct Clerk {
     polls: bool,
 }
 
-/// How often the desk is looked at.
+/// Default poll interval.
 const TICK: Span = Span::millis(2);
 /// How long to wait before connecting again.
 const PAUSE: Span = Span::millis(50);
@@ -47,8 +47,8 @@ impl Clerk {
         Clerk { target, desk, conn: None, connecting: false, next: Instant(0), polls: true }
     }
 
-    /// A client that looks at its desk only after [`World::wake`](crate::World::wake). Polling
-    /// would be most of the events of a long run.
+    /// Creates a client that checks its queue only after [`World::wake`](crate::World::wake).
+    /// Polling would be most of the events of a long run.
     pub fn on_demand(target: SocketAddr, desk: Rc<RefCell<Desk>>) -> Self {
         Clerk { polls: false, ..Clerk::new(target, desk) }
     }
@@ -115,7 +115,8 @@ impl Machine for Clerk {
     }
 }
 
-/// The whole replies at the front of `bytes` and their length; `None`: these are no replies.
+/// Decodes the complete replies at the start of `bytes` and returns them with their length. Returns
+/// `None` on a protocol error.
 pub fn take(bytes: &[u8]) -> Option<(Vec<Value>, usize)> {
     let (mut values, mut at) = (Vec::new(), 0);
     while let Some((value, len)) = decode(&bytes[at..]).ok()? {
@@ -125,7 +126,7 @@ pub fn take(bytes: &[u8]) -> Option<(Vec<Value>, usize)> {
     Some((values, at))
 }
 
-/// A request of words without blanks.
+/// Encodes space-separated arguments as a RESP request.
 pub fn request(words: &str) -> Vec<u8> {
     let words: Vec<&str> = words.split(' ').collect();
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
@@ -135,7 +136,7 @@ pub fn request(words: &str) -> Vec<u8> {
     bytes
 }
 
-/// A reply in words.
+/// Formats a reply as text.
 pub fn show(value: &Value) -> String {
     match value {
         Value::Integer(n) => n.to_string(),

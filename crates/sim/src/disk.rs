@@ -1,4 +1,4 @@
-//! A host's disk: what programs see, and what a crash leaves of it.
+//! A simulated disk: the state that processes see, and the state that survives a power failure.
 
 mod content;
 mod names;
@@ -16,13 +16,13 @@ pub(crate) struct Disk {
     next: u64,
     /// Who holds which lock: path, process.
     locks: BTreeMap<String, u32>,
-    /// For so many more bytes there is room; none: for all that come.
+    /// Free space in bytes; `None` is unlimited.
     pub(crate) room: Option<u64>,
-    /// What is to reach the medium does not.
+    /// Operations that must reach stable storage fail.
     pub(crate) failing: bool,
     /// How many times longer everything takes, beyond the usual.
     pub(crate) slower: u64,
-    /// Its own, so that what it draws changes nothing elsewhere.
+    /// A separate RNG, so that disk faults do not shift other random choices.
     chance: Chance,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Open {
 
 pub(crate) type Opens = BTreeMap<FileId, Open>;
 
-/// A sync under way: which file, and how much of it there was when it began.
+/// An fsync in progress: the file, and its length when the fsync began.
 pub(crate) struct Flush {
     node: u64,
     len: usize,
@@ -59,7 +59,7 @@ fn refused() -> FileError {
     FileError { kind: FileErrorKind::Other, text: "Input/output error".into() }
 }
 
-/// What programs ask for.
+/// File operations.
 impl Disk {
     pub(crate) fn new(seed: u64) -> Self {
         Disk {
@@ -125,8 +125,7 @@ impl Disk {
         Ok(FileOutput::Done)
     }
 
-    /// What is on the medium when it ends. Where that fails, it may have happened all the same, as
-    /// far as programs see.
+    /// Executes an operation that is durable on completion. A failed one may still be visible.
     fn perform_durably(&mut self, op: FileOp) -> Done {
         // A path's folders are part of its name.
         if let FileOp::CreateDir { .. } = op {
@@ -171,7 +170,7 @@ impl Disk {
         Ok(FileOutput::Done)
     }
 
-    /// Writes at the end: as much as there is room for.
+    /// Appends as many bytes as fit on the disk.
     fn append(&mut self, node: u64, data: &[u8]) -> Done {
         let fits = self.room.map_or(data.len(), |room| data.len().min(room as usize));
         self.files.entry(node).or_default().append(&data[..fits]);
@@ -179,14 +178,14 @@ impl Disk {
         if fits < data.len() { Err(error(FileErrorKind::Full)) } else { Ok(FileOutput::Done) }
     }
 
-    /// What a sync has to bring to the medium: what there is when it begins.
+    /// Starts an fsync, which covers the file's current contents.
     pub(crate) fn begin_sync(&self, opens: &Opens, file: FileId) -> Result<Flush, FileError> {
         let node = opens.get(&file).ok_or_else(|| error(FileErrorKind::Other))?.node;
         let len = self.files.get(&node).map_or(0, |content| content.bytes().len());
         Ok(Flush { node, len })
     }
 
-    /// It is there, unless the disk fails.
+    /// Completes an fsync. Returns an error if the disk is failing.
     pub(crate) fn end_sync(&mut self, flush: &Flush) -> Done {
         let Some(content) = self.files.get_mut(&flush.node) else { return Ok(FileOutput::Done) };
         if self.failing {
@@ -243,7 +242,7 @@ impl Disk {
     }
 }
 
-/// What befalls it.
+/// Fault injection.
 impl Disk {
     /// A process is gone: the kernel closes its files, and loses nothing.
     pub(crate) fn release(&mut self, process: u32, opens: &mut Opens) {
@@ -255,11 +254,11 @@ impl Disk {
         }
     }
 
-    /// A process ends in the middle of this append: the system has taken some of it.
+    /// Applies a random prefix of an append whose process died during the write.
     pub(crate) fn interrupt(&mut self, opens: &Opens, file: FileId, data: &[u8]) {
         let taken = self.chance.between(0, data.len() as u64 + 1) as usize;
         if let Ok(node) = Self::writable(opens, file) {
-            // Whether there was room makes no difference to who is gone.
+            // The process is dead, so the result is irrelevant.
             let _ = self.append(node, &data[..taken]);
         }
     }
@@ -278,7 +277,7 @@ impl Disk {
         self.files.retain(|node, _| names.show(*node));
     }
 
-    /// Takes a name away for good, if it is there.
+    /// Removes a file durably, if it exists.
     pub(crate) fn remove(&mut self, path: &str) {
         self.names.take(path);
         self.names.sync(path);

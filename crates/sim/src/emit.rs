@@ -1,4 +1,4 @@
-//! Output: from the queues to the streams.
+//! Writes a process's output buffers to the simulated network.
 
 use crate::core::Core;
 use crate::network::Packet;
@@ -78,7 +78,7 @@ impl Process {
             *left = left.map(|left| left.saturating_sub(1));
         }
         if again {
-            // The next gate may be open already.
+            // The next output barrier may be open already.
             return self.write(id, core);
         }
         self.settle(id, gated, core);

@@ -1,11 +1,11 @@
-//! What the world does when something's time has come.
+//! Dispatches scheduled events: event-loop iterations, packets, file completions and messages.
 
 use crate::core::{Core, Door, Happening};
 use crate::network::{Flight, Holder, Packet, StreamId};
 use crate::process::{Incoming, Process};
 use machine::{NetError, Peer};
 
-/// Makes it happen.
+/// Executes one event.
 pub(crate) fn happen(what: Happening, core: &mut Core, processes: &mut [Process]) {
     match what {
         Happening::Turn { process, life } => {
@@ -39,8 +39,8 @@ pub(crate) fn happen(what: Happening, core: &mut Core, processes: &mut [Process]
             }
         }
         Happening::Letter { from, life, to, letter } => {
-            // Machines that write to one another share a process: mail ends with it. Who exits by
-            // itself has handed its letters over before.
+            // State machines that exchange messages share a process, so messages die with it. Those
+            // sent before a clean exit are still delivered.
             let sent = processes.get(from.0 as usize).is_some_and(|sender| {
                 let exited = sender.end.exit.is_some() && sender.life == life + 1;
                 sender.life == life || exited
@@ -55,7 +55,7 @@ pub(crate) fn happen(what: Happening, core: &mut Core, processes: &mut [Process]
     }
 }
 
-/// A machine has exited: those of the same process end with it.
+/// Ends the state machines that share a process with one that has exited.
 fn end_united(exited: u32, core: &mut Core, processes: &mut [Process]) {
     let Some(united) = core.united.iter().find(|all| all.contains(&exited)) else { return };
     for other in united.clone() {
@@ -81,11 +81,11 @@ fn arrive(flight: Flight, core: &mut Core, processes: &mut [Process]) {
         return;
     }
     if end.holder == Holder::Vanished && matches!(packet, Packet::Syn) {
-        // To a kernel that started anew it is a call like any other.
+        // A rebooted kernel treats the SYN as a new connection.
         end.holder = Holder::Nobody;
     }
     if end.holder == Holder::Vanished {
-        // A kernel that started anew knows nothing of this stream, and says so.
+        // A rebooted kernel does not know this connection and resets it.
         end.holder = Holder::Closed;
         core.transmit(stream, 1 - from, Packet::Unknown);
         return;
@@ -122,7 +122,7 @@ fn accept_packet(
         Packet::Taken(n) => {
             let blocked = end.space == 0;
             end.space += n;
-            // As real kernels do: only who found no room is told that there is some.
+            // As in real kernels, only a blocked writer is notified of free space.
             if !blocked {
                 return;
             }
@@ -136,7 +136,7 @@ fn accept_packet(
     tell(stream, side, core, processes);
 }
 
-/// Has the holder of an end look at it.
+/// Notifies the process that holds this end that it is ready.
 pub(crate) fn tell(stream: StreamId, side: usize, core: &mut Core, processes: &mut [Process]) {
     let Some(state) = core.network.streams.get(&stream) else { return };
     if let Holder::Process(process, life, conn) = state.ends[side].holder {
@@ -151,7 +151,7 @@ fn accept_connect(stream: StreamId, core: &mut Core, processes: &mut [Process]) 
     let Some(state) = core.network.streams.get_mut(&stream) else { return };
     let (remote, local) = (state.ends[0].address, state.ends[1].address);
     if matches!(state.ends[0].holder, Holder::Closed | Holder::Vanished) {
-        // Whoever asked is gone or has given up.
+        // The connecting side has died or timed out.
         state.ends[1].holder = Holder::Closed;
         core.network.sweep(stream);
         return;
@@ -189,7 +189,7 @@ fn connected(stream: StreamId, core: &mut Core, processes: &mut [Process]) {
     }
 }
 
-/// Ends an attempt to connect that has had no answer, or a bad one.
+/// Fails a connection attempt that timed out, was refused or was reset.
 pub(crate) fn give_up_connect(
     stream: StreamId,
     why: NetError,

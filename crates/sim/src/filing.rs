@@ -1,7 +1,7 @@
-//! File operations on their way: which of them wait for which.
+//! Ordering and latency of a process's file operations.
 //!
-//! All take their turn, but for those of logs: these have a queue of their own, and their syncs
-//! another one, so that a log grows while it is being synced.
+//! Operations run one at a time. Log files have their own queue, and their fsyncs a third, so that
+//! a log can grow during an fsync.
 
 use crate::core::{Core, Happening};
 use crate::disk::Flush;
@@ -9,7 +9,7 @@ use crate::process::{Incoming, Process};
 use machine::{FileId, FileOp, OpenMode, Ticket};
 use std::collections::BTreeSet;
 
-/// When each queue has done what it was given.
+/// The time at which each file queue becomes idle.
 #[derive(Default)]
 pub(crate) struct Filing {
     files: u64,
@@ -17,12 +17,12 @@ pub(crate) struct Filing {
     syncs: u64,
     /// The logs that are open.
     open: BTreeSet<FileId>,
-    /// Its hosts lose power when so many more operations have ended.
+    /// Power fails after this many more operations complete.
     pub(crate) doomed_after: Option<u64>,
 }
 
 impl Filing {
-    /// Whether an operation takes its turn among those of logs.
+    /// Whether an operation belongs in the log queue.
     fn is_of_log(&mut self, op: &FileOp) -> bool {
         match op {
             FileOp::Open { file, mode: OpenMode::Log, .. } => {
@@ -40,13 +40,13 @@ impl Filing {
 
 /// A sync of a log.
 pub(crate) enum LogSync {
-    /// What was asked for before it has been done: it begins, and takes so long.
+    /// Earlier writes are done and the fsync starts: the file, and the duration.
     Begins(FileId, u64),
     Ends(Flush),
 }
 
 impl Process {
-    /// Takes an operation on.
+    /// Queues a file operation.
     pub(crate) fn file(&mut self, ticket: Ticket, op: FileOp, core: &mut Core) {
         let cost = match &op {
             FileOp::Sync { .. }
@@ -107,7 +107,7 @@ impl Process {
         }
     }
 
-    /// The process ends by itself: whatever it has asked for is done before.
+    /// Completes all pending operations before a clean exit.
     pub(crate) fn finish_files(&mut self, core: &mut Core) {
         let ours = |what: &Happening| match what {
             Happening::File { process, life, .. } | Happening::LogSync { process, life, .. } => {
@@ -118,7 +118,7 @@ impl Process {
         let left = core.queue.extract(ours);
         let disk = &mut core.hosts[self.host.0].disk;
         for what in left {
-            // Nobody is left to hear how it went.
+            // The process has exited, so the result is irrelevant.
             let _ = match what {
                 Happening::File { op, .. } => disk.perform(op, self.id, &mut self.opens),
                 Happening::LogSync { sync: LogSync::Begins(file, _), .. } => {
@@ -130,7 +130,7 @@ impl Process {
         }
     }
 
-    /// The process is gone: the system has some of what was being written to a log.
+    /// Applies part of the log append that was in progress when the process died.
     pub(crate) fn interrupt_log(&mut self, core: &mut Core) {
         let ours = |process: u32, life: u32| (process, life) == (self.id, self.life);
         let under_way = core.queue.iter().find_map(|what| match what {

@@ -1,4 +1,4 @@
-//! Input: from the inbox and the streams to the machine.
+//! Delivers a process's pending events and network input to its state machine.
 
 use crate::core::Core;
 use crate::process::{Incoming, Process};
@@ -7,7 +7,7 @@ use std::mem;
 use std::sync::Arc;
 
 impl Process {
-    /// Hands over what waits; how many bytes that was.
+    /// Delivers pending input and returns the number of bytes read.
     pub(crate) fn intake(&mut self, core: &mut Core) -> usize {
         let mut input = 0;
         let (mut new, mut over) = (0, 0);
@@ -26,7 +26,7 @@ impl Process {
                     over += 1;
                     over > TURN_CONNS
                 }
-                // The machine is still to hear of it.
+                // The connection has not been announced to the state machine yet.
                 Incoming::Ready(id) => early.contains(id),
                 _ => false,
             };
@@ -36,7 +36,7 @@ impl Process {
             }
             input += self.take(incoming, core);
         }
-        // After all input: who was heard of in this very turn has not been silent for too long.
+        // Timers fire after input, so that a peer whose data just arrived does not time out.
         let deadline = self.machine.as_ref().and_then(|m| m.deadline());
         if deadline.is_some_and(|at| at <= self.now.mono) {
             self.call(Event::Wake, core);
@@ -157,7 +157,7 @@ impl Process {
             self.end(id, why, core);
             return 0;
         }
-        // No room is kept for what is gone: a large deployment has tens of thousands of streams.
+        // Release the consumed capacity: a large deployment has tens of thousands of connections.
         let rest = end.received.split_off(n);
         let fresh = mem::replace(&mut end.received, rest);
         let more = !end.received.is_empty() || end.finished || end.failed.is_some();
@@ -203,7 +203,7 @@ impl Process {
                 return self.feed(id, bytes, core);
             }
             let Some(machine) = &mut self.machine else { return };
-            // Nothing may come of it: transcripts are the same without.
+            // Prefetching must have no observable effect.
             machine.prefetch(&[(id, &bytes)]);
             machine.handle(self.now, Event::Received { conn: id, bytes: &bytes }, &mut self.out);
             bytes.drain(..self.out.take_consumed());

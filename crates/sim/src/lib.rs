@@ -1,11 +1,12 @@
-//! The driver on virtual time: whole deployments in one thread under one seed.
+//! Deterministic simulation: whole deployments on virtual time, in one thread, from one seed.
 //!
-//! A [`World`] holds machines on named hosts, a network of ordered byte streams that can be cut,
-//! stalled and reset, and disks that may lose what was not synced. Events are ordered by (time,
-//! sequence); chance comes from the seed; so the same seed gives the same transcript, byte for byte.
+//! A [`World`] holds state machines on named hosts, a network of ordered byte streams that can be
+//! partitioned, stalled and reset, and disks that may lose unsynced data. Events are ordered by
+//! (time, sequence) and all randomness comes from the seed, so the same seed gives the same
+//! transcript, byte for byte.
 //!
-//! The kernel of a host outlives its processes: after [`World::kill`] what was sent still arrives,
-//! followed by the end of the stream. Only [`World::crash`] takes the kernel down too.
+//! A host's kernel outlives its processes: after [`World::kill`], data already sent still arrives,
+//! followed by EOF. Only [`World::crash`] takes the kernel down too.
 #![forbid(unsafe_code)]
 
 mod actions;

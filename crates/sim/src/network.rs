@@ -1,4 +1,4 @@
-//! Ordered byte streams between hosts, and what may happen to them.
+//! The simulated TCP network: links, connections and packets.
 
 use crate::world::HostId;
 use machine::{ConnId, NetError, Token};
@@ -16,7 +16,7 @@ const WINDOW_UPDATE: usize = WINDOW / 16;
 pub struct Link {
     /// How long a packet takes, in nanoseconds.
     pub latency: u64,
-    /// Up to how much longer, drawn for each packet; streams overtake each other then.
+    /// Maximum random extra delay per packet, which reorders packets of different connections.
     pub jitter: u64,
     /// Bytes a second; none: no limit.
     pub bandwidth: Option<u64>,
@@ -35,30 +35,30 @@ pub(crate) enum Packet {
     Taken(usize),
     Fin,
     Reset,
-    /// A reset from a kernel that never knew the stream: it stands in no order with what was sent
-    /// before, of which some may be lost for good.
+    /// A reset from a kernel that does not know the connection. It is not ordered after earlier
+    /// packets, some of which may be lost for good.
     Unknown,
 }
 
-/// A packet of a stream from its end `from` to the other one.
+/// A packet in flight from end `from` of a connection.
 pub(crate) struct Flight {
     pub(crate) stream: StreamId,
     pub(crate) from: usize,
-    /// Its place in the order of that direction.
+    /// Sequence number in that direction.
     pub(crate) number: u64,
     pub(crate) packet: Packet,
 }
 
-/// Who holds an end of a stream.
+/// The owner of one end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Holder {
     /// Nobody yet: a connect under way.
     Nobody,
-    /// Process, its life, and the connection's number there.
+    /// The process, its incarnation and its connection ID.
     Process(u32, u32, ConnId),
     /// Closed by its process or for it.
     Closed,
-    /// Its host lost power: nobody told the other end.
+    /// Its host lost power without notifying the peer.
     Vanished,
 }
 
@@ -110,7 +110,7 @@ impl End {
         }
     }
 
-    /// Takes in a packet; those that are next in order, if any, come out.
+    /// Receives a packet and returns those that can now be delivered in order.
     pub(crate) fn arrive(
         &mut self,
         number: u64,

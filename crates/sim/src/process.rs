@@ -1,4 +1,4 @@
-//! A running machine: its connections, its inbox, its turns.
+//! A simulated process: one state machine with its connections, inbox and event loop.
 
 use crate::core::{Core, Happening};
 use crate::disk::Opens;
@@ -15,13 +15,13 @@ use std::net::{IpAddr, SocketAddr};
 /// Makes a machine from a seed, at the start and at each restart.
 pub(crate) type Factory = Box<dyn FnMut(u64) -> Box<dyn Machine>>;
 
-/// How long a turn takes in any case, in nanoseconds.
+/// Fixed cost of an event-loop iteration, in nanoseconds.
 const TURN: u64 = 2_000;
 /// How long one unit of background work takes.
 const UNIT: u64 = 2_000;
 const VITALS_EVERY: u64 = 1_000_000_000;
 
-/// What waits for a process.
+/// An event waiting in a process's inbox.
 pub(crate) enum Incoming {
     Started,
     Vitals,
@@ -64,7 +64,7 @@ pub(crate) struct Conn {
     pub(crate) closing: bool,
 }
 
-/// How a life ends, if not by a kill between turns.
+/// How a process ends, other than by a kill between event-loop iterations.
 #[derive(Default)]
 pub(crate) struct Ending {
     /// It has asked to exit, with this status.
@@ -73,7 +73,7 @@ pub(crate) struct Ending {
     pub(crate) after_writes: Option<u64>,
 }
 
-/// The turns of a process that are in the event queue.
+/// The event-loop iterations scheduled for a process.
 #[derive(Default)]
 struct Turns {
     /// When the next one is due.
@@ -84,7 +84,7 @@ struct Turns {
 
 pub(crate) struct Process {
     pub(crate) id: u32,
-    /// Rises with each restart: what was meant for an earlier life does not reach a later one.
+    /// Incremented on restart, so that events for an earlier incarnation are dropped.
     pub(crate) life: u32,
     pub(crate) host: HostId,
     pub(crate) factory: Factory,
@@ -143,7 +143,7 @@ impl Process {
         }
     }
 
-    /// Begins a life with a new machine.
+    /// Starts a new incarnation with a new state machine.
     pub(crate) fn start(&mut self, core: &mut Core) {
         let factory = std::mem::replace(&mut self.factory, Box::new(|_| unreachable!()));
         let life = self.life + 1;
@@ -154,7 +154,7 @@ impl Process {
         self.wake(core);
     }
 
-    /// Takes in what came; a turn will see it.
+    /// Queues an event and wakes the process.
     pub(crate) fn receive(&mut self, what: Incoming, core: &mut Core) {
         if self.machine.is_some() {
             self.inbox.push_back(what);
@@ -171,7 +171,7 @@ impl Process {
         }
     }
 
-    /// Schedules a turn as soon as may be.
+    /// Schedules an event-loop iteration as soon as possible.
     pub(crate) fn wake(&mut self, core: &mut Core) {
         self.turn_by(core.time, core);
     }
@@ -188,7 +188,7 @@ impl Process {
         }
     }
 
-    /// Runs a turn, if one is due now.
+    /// Runs an event-loop iteration, if one is due.
     pub(crate) fn turn(&mut self, core: &mut Core) {
         if self.turns.next != Some(core.time) || self.paused || self.machine.is_none() {
             return;
@@ -233,7 +233,7 @@ impl Process {
         self.busy_until = self.busy_until.max(core.time) + nanos;
     }
 
-    /// Goes on after a pause.
+    /// Resumes a paused process.
     pub(crate) fn resume(&mut self, core: &mut Core) {
         self.paused = false;
         // The turn that fell into the pause was missed.
@@ -241,7 +241,7 @@ impl Process {
         self.wake(core);
     }
 
-    /// Hands one event over and sees to what came of it.
+    /// Passes one event to the state machine and executes the resulting actions.
     pub(crate) fn call(&mut self, event: Event<'_>, core: &mut Core) {
         let Some(machine) = &mut self.machine else { return };
         machine.handle(self.now, event, &mut self.out);
@@ -255,7 +255,7 @@ impl Process {
         self.conns.get_mut(id.0 as usize)?.as_mut()
     }
 
-    /// A number for a new connection.
+    /// Registers a new connection and returns its ID.
     pub(crate) fn add_conn(&mut self, stream: StreamId, side: usize) -> ConnId {
         let id = self.free.pop().unwrap_or_else(|| {
             self.conns.push(None);
@@ -278,7 +278,7 @@ impl Process {
         id
     }
 
-    /// Ends a connection; the machine hears of it later.
+    /// Closes a connection and queues the event that reports it.
     pub(crate) fn end(&mut self, id: ConnId, why: CloseReason, core: &mut Core) {
         let Some(conn) = self.conns.get_mut(id.0 as usize).and_then(Option::take) else { return };
         if conn.closing
@@ -292,7 +292,7 @@ impl Process {
         self.inbox.push_back(Incoming::Closed(id, why));
     }
 
-    /// Says when the next vitals come.
+    /// Schedules the next delivery of process metrics.
     pub(crate) fn next_vitals(&self, core: &mut Core) {
         let (process, life) = (self.id, Some(self.life));
         let what = Happening::Deliver { process, life, what: Incoming::Vitals };

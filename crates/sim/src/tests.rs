@@ -1,4 +1,4 @@
-//! The driver on virtual time keeps the contract's promises, and its faults are those of reality.
+//! Tests that the simulated driver meets the driver contract and that its faults are realistic.
 
 mod conformance;
 mod faults;

@@ -1,4 +1,4 @@
-//! What happened, in order.
+//! The transcript: a chronological log of a simulation.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The world that scenarios build and disturb.
+//! The simulator's public API: create hosts and processes, advance time and inject faults.
 
 use crate::chance::Chance;
 use crate::core::{Core, Door, Host};
@@ -16,10 +16,10 @@ pub struct HostId(pub usize);
 
 /// After a cut heals, the first retransmission comes within this many nanoseconds.
 const RETRANSMIT: u64 = 200_000_000;
-/// The process that writes what is put on a disk from outside.
+/// The process ID used for files that a test writes directly.
 const NOBODY: u32 = u32::MAX;
 
-/// A deployment on virtual time. The same calls with the same seed do the same.
+/// A deployment on virtual time. The same calls with the same seed give the same result.
 pub struct World {
     core: Core,
     processes: Vec<Process>,
@@ -27,7 +27,7 @@ pub struct World {
     doomed: Vec<HostId>,
 }
 
-/// Building and looking.
+/// Setup and inspection.
 impl World {
     /// An empty world.
     pub fn new(seed: u64) -> Self {
@@ -64,12 +64,12 @@ impl World {
         Address(id)
     }
 
-    /// Makes machines one process: when one of them exits, all end.
+    /// Groups state machines into one process: when one exits, all end.
     pub fn unite(&mut self, machines: &[Address]) {
         self.core.united.push(machines.iter().map(|machine| machine.0).collect());
     }
 
-    /// How long mail between machines takes, in nanoseconds: drawn from `shortest` up to `longest`.
+    /// Sets the range of the random message delay between state machines, in nanoseconds.
     pub fn mail_takes(&mut self, shortest: u64, longest: u64) {
         self.core.mail = (shortest, longest.max(shortest + 1));
     }
@@ -79,12 +79,12 @@ impl World {
         self.core.time
     }
 
-    /// What happened so far.
+    /// Returns the transcript so far.
     pub fn transcript(&self) -> &[Entry] {
         &self.core.transcript
     }
 
-    /// Chance of this world, for scenarios that draw from the same seed.
+    /// Returns the world's RNG.
     pub fn chance(&mut self) -> &mut Chance {
         &mut self.core.chance
     }
@@ -125,9 +125,9 @@ impl World {
     }
 }
 
-/// Letting time pass.
+/// Advancing time.
 impl World {
-    /// Makes the next thing happen; whether there was one.
+    /// Executes the next event. Returns false if there is none.
     pub fn step(&mut self) -> bool {
         let Some((time, what)) = self.core.queue.pop() else { return false };
         self.core.time = time;
@@ -140,19 +140,19 @@ impl World {
         true
     }
 
-    /// Gives a machine a turn, because state that it shares with the caller has changed.
+    /// Wakes a state machine after the caller has changed state that they share.
     pub fn wake(&mut self, machine: Address) {
         self.processes[machine.0 as usize].wake(&mut self.core);
     }
 
-    /// Lets this much time pass.
+    /// Advances time by `span`.
     pub fn run_for(&mut self, span: Span) {
         let until = self.core.time + span.0;
         self.run_until(span, |_| false);
         self.core.time = until;
     }
 
-    /// Lets time pass until `condition` holds, at most `bound`; whether it holds.
+    /// Advances time until `condition` holds, for at most `bound`. Returns whether it holds.
     pub fn run_until(&mut self, bound: Span, mut condition: impl FnMut(&World) -> bool) -> bool {
         let until = self.core.time + bound.0;
         loop {
@@ -167,7 +167,7 @@ impl World {
     }
 }
 
-/// Disturbing processes and hosts.
+/// Process and host faults.
 impl World {
     /// Kills a process at once, as by SIGKILL. Its kernel closes what it had open.
     pub fn kill(&mut self, machine: Address) {
@@ -176,13 +176,13 @@ impl World {
         process.die(&mut self.core);
     }
 
-    /// Kills a process in the middle of a turn: when it has written to streams `writes` times more.
-    /// What it would have written next is lost.
+    /// Kills a process within an event-loop iteration, after `writes` more socket writes. The rest
+    /// of its output is lost.
     pub fn kill_after_writes(&mut self, machine: Address, writes: u64) {
         self.processes[machine.0 as usize].end.after_writes = Some(writes.max(1));
     }
 
-    /// Starts a machine that is not running again, on its host's disk as it is.
+    /// Restarts a dead process on its host's current disk.
     pub fn restart(&mut self, machine: Address) {
         let process = &mut self.processes[machine.0 as usize];
         assert!(process.machine.is_none(), "it still runs");
@@ -198,7 +198,7 @@ impl World {
         process.paused = true;
     }
 
-    /// Lets a paused process go on.
+    /// Resumes a paused process.
     pub fn resume(&mut self, machine: Address) {
         let process = &mut self.processes[machine.0 as usize];
         self.core.record(Some(process.host), format!("machine {} goes on", machine.0));
@@ -211,8 +211,7 @@ impl World {
         process.receive(Incoming::Signal(signal), &mut self.core);
     }
 
-    /// Cuts a host's power: its processes and its kernel are gone without a word, and what was not
-    /// synced may be lost or torn.
+    /// Cuts a host's power. Peers are not notified, and unsynced data may be lost or torn.
     pub fn crash(&mut self, host: HostId) {
         self.core.record(Some(host), "the host crashes".into());
         for stream in self.core.network.streams.values_mut() {
@@ -235,15 +234,15 @@ impl World {
         hosts[host.0].disk.crash(chance);
     }
 
-    /// Cuts the power of these hosts at once, as soon as `machine` has had so many more file
-    /// operations done. It does not hear of the last one.
+    /// Cuts the power of `hosts` once `machine` has completed `operations` more file operations. It
+    /// does not receive the last completion.
     pub fn crash_after_files(&mut self, machine: Address, operations: u64, hosts: &[HostId]) {
         self.processes[machine.0 as usize].filing.doomed_after = Some(operations.max(1));
         self.doomed = hosts.to_vec();
     }
 
-    /// Gives a crashed host power again. Its processes are restarted one by one. Those who kept
-    /// sending to it are told that nobody knows them.
+    /// Powers a crashed host on; the caller restarts its processes. Peers that kept sending to it
+    /// get a reset.
     pub fn power_on(&mut self, host: HostId) {
         self.core.record(Some(host), "the host is up again".into());
         self.core.hosts[host.0].up = true;
@@ -256,7 +255,7 @@ impl World {
                     end.holder = Holder::Closed;
                     self.core.transmit(stream, side, Packet::Unknown);
                 } else if end.host == host && end.holder == Holder::Nobody && end.lost {
-                    // A call that found nobody is repeated.
+                    // Retransmit a SYN that arrived while the host was down.
                     end.lost = false;
                     let packet = Packet::Syn;
                     let call = Flight { stream, from: 1 - side, number: 0, packet };
@@ -299,27 +298,27 @@ impl World {
         self.core.hosts[host.0].disk.room = full.then_some(0);
     }
 
-    /// Leaves room for so many more bytes on a host's disk.
+    /// Limits a host's free disk space to `bytes`.
     pub fn fill_disk_after(&mut self, host: HostId, bytes: u64) {
         self.core.record(Some(host), format!("the disk has room for {bytes} bytes"));
         self.core.hosts[host.0].disk.room = Some(bytes);
     }
 
-    /// Has a host's disk refuse whatever is to reach the medium, or no more.
+    /// Sets whether a host's disk fails fsyncs and other durable operations.
     pub fn fail_disk(&mut self, host: HostId, failing: bool) {
         self.core.record(Some(host), format!("the disk fails: {failing}"));
         self.core.hosts[host.0].disk.failing = failing;
     }
 }
 
-/// Disturbing the network.
+/// Network faults.
 impl World {
     /// How the link from `a` to `b` behaves; may be changed.
     pub fn link(&mut self, a: HostId, b: HostId) -> &mut Link {
         self.core.link(a, b)
     }
 
-    /// Cuts both directions between two hosts: packets get lost without a word.
+    /// Partitions two hosts: packets in both directions are silently dropped.
     pub fn cut(&mut self, a: HostId, b: HostId) {
         self.cut_one_way(a, b);
         self.cut_one_way(b, a);
@@ -353,13 +352,13 @@ impl World {
         }
     }
 
-    /// Puts a door before a host. Streams that stand stay.
+    /// Sets how a host treats inbound connections. Established connections are not affected.
     pub fn set_door(&mut self, host: HostId, door: Door) {
         self.core.record(Some(host), format!("calls from outside meet a door: {door:?}"));
         self.core.hosts[host.0].door = door;
     }
 
-    /// Gives a host on which nobody listens another address.
+    /// Changes a host's IP address. The host must have no listening socket.
     pub fn set_address(&mut self, host: HostId, ip: IpAddr) {
         self.core.record(Some(host), format!("has the address {ip} now"));
         let old = std::mem::replace(&mut self.core.hosts[host.0].ip, ip);

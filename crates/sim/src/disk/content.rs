@@ -1,23 +1,22 @@
-//! What is in a file: as programs read it, and as the medium has it.
+//! File contents, both as visible to processes and as persisted.
 
 use crate::chance::Chance;
 use std::ops::Range;
 
-/// See the module's documentation.
+/// The visible and the persisted bytes of one file.
 #[derive(Default)]
 pub(super) struct Content {
     seen: Vec<u8>,
-    /// What certainly is on the medium.
+    /// The bytes known to be on stable storage.
     kept: Vec<u8>,
     /// `seen` begins with `kept`: nothing but appends has happened since the last sync.
     grows: bool,
-    /// The system has given up writing this. Programs still read it, and a later sync says that all
-    /// is well, as on Linux.
+    /// The range whose writeback failed. As on Linux, it stays readable and a later fsync succeeds.
     given_up: Option<Range<usize>>,
 }
 
 impl Content {
-    /// One that is on the medium as a whole.
+    /// Creates fully persisted contents.
     pub(super) fn durable(bytes: Vec<u8>) -> Self {
         Content { kept: bytes.clone(), seen: bytes, grows: true, given_up: None }
     }
@@ -32,7 +31,7 @@ impl Content {
         self.seen.extend_from_slice(bytes);
     }
 
-    /// Makes it so long.
+    /// Truncates or zero-extends the file.
     pub(super) fn resize(&mut self, len: usize) {
         self.grows &= len >= self.kept.len();
         self.seen.resize(len, 0);
@@ -40,7 +39,7 @@ impl Content {
         self.given_up = self.given_up.take().map(left).filter(|range| !range.is_empty());
     }
 
-    /// The medium has the first `len` bytes of what programs read now.
+    /// Persists the first `len` visible bytes.
     pub(super) fn sync(&mut self, len: usize) {
         let len = len.min(self.seen.len());
         if !self.grows {
@@ -57,7 +56,7 @@ impl Content {
         }
     }
 
-    /// The medium has refused what it did not have.
+    /// Marks all unpersisted bytes as lost by a failed fsync.
     pub(super) fn fail_sync(&mut self) {
         let from = if self.grows { self.kept.len() } else { 0 };
         let from = self.given_up.take().map_or(from, |range| range.start.min(from));

@@ -1,13 +1,13 @@
-//! The names of files: as programs see them, and as the medium has them.
+//! Directory entries, both as visible to processes and as persisted.
 //!
-//! A name that was made or taken away is on the medium for certain when its folder has been synced.
-//! A power cut before that leaves the old state or the new one, of each name by itself, as file
-//! systems may that keep no order between folders' blocks.
+//! Creating or removing an entry is durable only once its directory is synced. An earlier power
+//! failure leaves each entry independently in its old or new state, as on file systems that do not
+//! order directory writes.
 
 use crate::chance::Chance;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What each name stands for, by the numbers of files.
+/// Maps paths to inode numbers.
 #[derive(Default)]
 pub(super) struct Names {
     seen: BTreeMap<String, u64>,
@@ -19,22 +19,22 @@ fn folder(path: &str) -> &str {
 }
 
 impl Names {
-    /// The file that programs find there.
+    /// Looks up a path.
     pub(super) fn get(&self, path: &str) -> Option<u64> {
         self.seen.get(path).copied()
     }
 
-    /// From now on programs find this file there.
+    /// Creates or replaces an entry.
     pub(super) fn put(&mut self, path: &str, file: u64) {
         self.seen.insert(path.into(), file);
     }
 
-    /// Takes a name away; what it stood for.
+    /// Removes an entry and returns its inode number.
     pub(super) fn take(&mut self, path: &str) -> Option<u64> {
         self.seen.remove(path)
     }
 
-    /// The folder that `path` is in is synced.
+    /// Syncs the directory that contains `path`.
     pub(super) fn sync(&mut self, path: &str) {
         let here = |name: &String| folder(name) == folder(path);
         self.kept.retain(|name, _| !here(name));
@@ -42,7 +42,7 @@ impl Names {
         self.kept.extend(seen.map(|(name, file)| (name.clone(), *file)));
     }
 
-    /// Whether programs find a file.
+    /// Whether the file has a visible entry.
     pub(super) fn show(&self, file: u64) -> bool {
         self.seen.values().any(|named| *named == file)
     }
