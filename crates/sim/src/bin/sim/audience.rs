@@ -1,7 +1,7 @@
-//! Clients that listen, speak and cache among the faults of a story.
+//! The pub/sub and client-side caching workload (`--listeners`).
 //!
-//! They draw from generators of their own. Still they take servers' time and send packets, and so
-//! change when everything else happens: stories have them only where they are asked for.
+//! These clients have their own RNGs, but their traffic still shifts the timing of everything else,
+//! so they run only on request.
 
 mod cacher;
 mod line;
@@ -24,15 +24,15 @@ use speaker::Speaker;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// So many plain channels are in use.
+/// Number of non-sharded channels.
 pub(crate) const PLAIN: usize = 4;
-/// How many listen to a shard channel each. To plain ones somebody listens at every server.
+/// Number of shard channel subscribers. Each server also has one subscriber to plain channels.
 const OF_SHARDS: usize = 6;
 const SPEAKERS: usize = 2;
 const CACHERS: usize = 3;
 
 impl Deployment {
-    /// Lets clients listen, speak and cache from now on.
+    /// Starts the subscribers, publishers and caching clients.
     pub(crate) fn invite(&mut self, seed: u64) {
         let record: Rc<RefCell<Record>> = Rc::default();
         let mut chance = Chance::new(seed ^ 0x6c69_7374_656e);

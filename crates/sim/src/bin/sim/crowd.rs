@@ -1,4 +1,5 @@
-//! A large cluster at rest: what its gossip costs, and whether leases and failover stand the size.
+//! `--crowd`: measures the gossip traffic of a large idle cluster, and checks leases and failover
+//! at that size.
 
 use crate::deployment::{Deployment, Outcome, Shape};
 use crate::server::{Settings, Tuning};
@@ -9,7 +10,7 @@ use std::process::ExitCode;
 
 /// `cluster-node-timeout` as Redis has it by default.
 const TIMEOUT: u64 = 15_000;
-/// How often it is looked whether each shard has its writer.
+/// How often each shard is checked for a writable primary.
 const LOOK: Span = Span::millis(500);
 /// How long after a death the slots may be without a writer.
 const BACK: Span = Span::millis(1000);
@@ -17,17 +18,17 @@ const BACK: Span = Span::millis(1000);
 const HEADER: f64 = 2256.0;
 const ENTRY: f64 = 104.0;
 
-/// What was seen of it.
+/// The measurements of one run.
 struct Figures {
     nodes: usize,
     seconds: f64,
-    /// Between hosts, of the node that sent most, and of all.
+    /// Bytes sent to other hosts: by the busiest node, and in total.
     most: u64,
     total: u64,
     back: Span,
 }
 
-/// Lets half as many primaries as `nodes`, each with a replica, rest for so many virtual seconds.
+/// Runs `nodes / 2` primaries, each with a replica, idle for `seconds` of virtual time.
 pub(crate) fn run(nodes: usize, seconds: u64) -> ExitCode {
     let settings = Settings {
         node_timeout: TIMEOUT,
@@ -95,7 +96,7 @@ fn play(d: &mut Deployment, seconds: u64) -> Outcome<Figures> {
 
 fn progress(passed: u64, whole: u64) {
     if std::io::stderr().is_terminal() {
-        // Nobody reads it any more if this fails.
+        // Progress output is best effort.
         let _ = write!(std::io::stderr(), "\r\x1b[K{:3} %", passed * 100 / whole.max(1));
     }
 }

@@ -1,4 +1,4 @@
-//! Servers on hosts of their own, clients, and the eyes that watch them.
+//! A simulated deployment: servers, clients, fault injection and continuous invariant checks.
 
 use crate::audience::Record;
 use crate::mover::Mover;
@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wire::value::Value;
 
-/// What is the matter with a server's process.
+/// The state of a server's process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Health {
     Running,
@@ -40,7 +40,7 @@ pub(crate) struct Server {
     clerks: [Address; 2],
 }
 
-/// What a deployment is made of.
+/// The size, latencies and settings of a deployment.
 #[derive(Clone, Debug)]
 pub(crate) struct Shape {
     pub(crate) primaries: usize,
@@ -53,16 +53,16 @@ pub(crate) struct Shape {
     pub(crate) clients: usize,
     /// The longest latency of a link between hosts.
     pub(crate) latency: Span,
-    /// The longest delay of mail within a process.
+    /// Maximum delay of a message within a process.
     pub(crate) mail: Span,
-    /// The longest rest of a client between two writes.
+    /// Maximum pause of a client between two writes.
     pub(crate) rest: Span,
-    /// Clients also read one another's counters, and ask whether their writes are on disks.
+    /// Clients also read each other's counters and send WAITAOF.
     pub(crate) reads: bool,
     pub(crate) settings: Settings,
 }
 
-/// See the module's documentation.
+/// Servers and clients in a [`World`], with their invariant checkers.
 pub(crate) struct Deployment {
     pub(crate) world: World,
     pub(crate) shape: Shape,
@@ -72,11 +72,11 @@ pub(crate) struct Deployment {
     pub(crate) counters: usize,
     pub(crate) journal: Rc<RefCell<Journal>>,
     pub(crate) promises: Promises,
-    /// Who moves slots, if anybody does.
+    /// The resharding tool, if enabled.
     pub(crate) mover: Option<Mover>,
-    /// Of clients that listen, speak and cache, if there are any.
+    /// The record of the pub/sub and caching clients, if enabled.
     pub(crate) record: Option<Rc<RefCell<Record>>>,
-    /// Of the clients of each stream, if there are any.
+    /// One record per stream, if stream clients are enabled.
     pub(crate) streams: Vec<Rc<RefCell<Account>>>,
     checks: Checks,
     /// When it was formed: the zero of scenarios.
@@ -85,9 +85,9 @@ pub(crate) struct Deployment {
     members: usize,
 }
 
-/// When the checkers look, and what they have found.
+/// The schedule and result of the invariant checks.
 struct Checks {
-    /// Rises with each thing a node is told.
+    /// Counts control plane messages that may change what a node serves.
     told: Rc<Cell<u64>>,
     looked: u64,
     /// The server whose reply [`Deployment::ask`] waits for.
@@ -96,7 +96,7 @@ struct Checks {
     verdict: Outcome<()>,
 }
 
-/// What goes wrong ends a run.
+/// An error describes the failure that ends the run.
 pub(crate) type Outcome<T> = Result<T, String>;
 
 /// How often the servers are asked for INFO.
@@ -215,7 +215,7 @@ impl Deployment {
         self.order(replica, &format!("CLUSTER REPLICATE {id}"))
     }
 
-    /// A command that must be answered with OK.
+    /// Sends a command and fails unless the reply is OK.
     pub(crate) fn order(&mut self, server: usize, words: &str) -> Outcome<()> {
         match self.ask(server, words) {
             Some(reply) if show(&reply) == "OK" => Ok(()),
@@ -224,7 +224,7 @@ impl Deployment {
         }
     }
 
-    /// A command that must be answered, and not with an error.
+    /// Sends a command and fails on an error reply or a timeout.
     pub(crate) fn answer(&mut self, server: usize, words: &str) -> Outcome<Value> {
         match self.ask(server, words) {
             Some(error @ Value::Error(_)) => Err(format!("{words} at {server}: {}", show(&error))),
@@ -232,13 +232,13 @@ impl Deployment {
         }
     }
 
-    /// Gives a command without waiting for what comes of it.
+    /// Sends a command without waiting for the reply.
     pub(crate) fn tell(&mut self, server: usize, words: &str) {
         self.servers[server].desk.borrow_mut().outgoing.push_back(request(words));
         self.world.wake(self.servers[server].clerks[0]);
     }
 
-    /// Asks a server over its host's own network; `None` without an answer within five seconds.
+    /// Sends a command over loopback. Returns `None` if no reply arrives within five seconds.
     pub(crate) fn ask(&mut self, server: usize, words: &str) -> Option<Value> {
         let desk = Rc::clone(&self.servers[server].desk);
         let connected = |_: &Deployment| desk.borrow().connected;
@@ -295,14 +295,14 @@ impl Server {
     }
 }
 
-/// Letting time pass, with the checkers looking on.
+/// Advancing time while checking invariants.
 impl Deployment {
     /// Lets time pass.
     pub(crate) fn run(&mut self, span: Span) -> Outcome<()> {
         self.until(span, |_| false).map(|_| ())
     }
 
-    /// Lets time pass until a condition holds, but no longer than `bound`; whether it holds.
+    /// Advances time until a condition holds, for at most `bound`. Returns whether it holds.
     pub(crate) fn until(
         &mut self,
         bound: Span,
@@ -320,7 +320,7 @@ impl Deployment {
         }
     }
 
-    /// As `until`, but a condition that does not come is a failure. How long it took.
+    /// Like `until`, but a timeout is a failure. Returns the elapsed time.
     pub(crate) fn wait(
         &mut self,
         what: &str,
@@ -359,8 +359,8 @@ impl Deployment {
                     .asking
                     .is_some_and(|server| !asked[server].desk.borrow().replies.is_empty())
         };
-        // As many steps as tell no node anything and as nobody logs anything in: there is nothing
-        // to look at in between.
+        // Batch steps until a node's view changes, a write is acknowledged or a line is logged:
+        // there is nothing to check in between.
         let told = self.checks.told.get();
         let logged = self.world.transcript().len();
         let ack = self.journal.borrow().acks.len();
@@ -390,12 +390,12 @@ impl Deployment {
         Ok(())
     }
 
-    /// From now on nobody asks the servers anything.
+    /// Stops polling the servers with INFO.
     pub(crate) fn rest(&mut self) {
         self.checks.next_watch = u64::MAX;
     }
 
-    /// Asks all servers for their replication state, and has the answers looked at.
+    /// Checks the last INFO replies and polls all servers again.
     fn watch(&mut self) -> Outcome<()> {
         for number in 0..self.servers.len() {
             let server = &self.servers[number];
@@ -417,9 +417,9 @@ impl Deployment {
     }
 }
 
-/// Looking.
+/// Inspection.
 impl Deployment {
-    /// Who may write a slot.
+    /// Returns the server that accepts writes to a slot.
     pub(crate) fn writer(&self, slot: u16) -> Option<usize> {
         let time = self.world.time();
         self.servers.iter().position(|server| server.writes(slot, time))
@@ -431,8 +431,8 @@ impl Deployment {
         (0..self.shape.primaries).map(|n| share(n) as u16).collect()
     }
 
-    /// Whether all servers take the cluster for up, each shard has a writer, and everybody else
-    /// follows one, over a link that stands. Replicas may have migrated.
+    /// Whether all nodes report `cluster_state:ok`, each shard has a writable primary, and every
+    /// other node replicates from one over a live link. Replicas may have migrated.
     pub(crate) fn is_whole(&self) -> bool {
         let ok = |(number, server): (usize, &Server)| {
             let view = server.view.borrow();
@@ -473,7 +473,7 @@ impl Deployment {
         self.servers.iter().position(|server| grown && is_added(server))
     }
 
-    /// The servers that follow this one.
+    /// Returns the replicas of a server.
     pub(crate) fn replicas(&self, of: usize) -> Vec<usize> {
         let id = self.servers[of].view.borrow().id();
         let follows = |n: &usize| id.is_some() && self.servers[*n].view.borrow().primary() == id;
@@ -481,7 +481,7 @@ impl Deployment {
     }
 }
 
-/// Disturbing.
+/// Fault injection.
 impl Deployment {
     /// Kills a process, as by SIGKILL.
     pub(crate) fn kill(&mut self, number: usize) {
@@ -499,7 +499,7 @@ impl Deployment {
             return;
         }
         server.health = Health::Running;
-        // What has come and not been looked at is the former process's.
+        // Unread replies belong to the previous process.
         server.watch.borrow_mut().replies.clear();
         self.promises.offsets.gone(number);
         self.world.restart(server.node);
@@ -556,19 +556,19 @@ impl Deployment {
         self.world.pause(server.bus);
     }
 
-    /// Lets it go on.
+    /// Resumes a paused process.
     pub(crate) fn resume(&mut self, number: usize) {
         let server = &mut self.servers[number];
         if server.health == Health::Paused {
             server.health = Health::Running;
-            // It may write again without being told anything.
+            // It may accept writes again without any control plane message.
             self.checks.told.set(self.checks.told.get() + 1);
             self.world.resume(server.node);
             self.world.resume(server.bus);
         }
     }
 
-    /// Cuts one side off from all other hosts.
+    /// Partitions `side` from all other hosts.
     pub(crate) fn cut(&mut self, side: &[HostId]) {
         let others: Vec<HostId> = self.hosts().filter(|host| !side.contains(host)).collect();
         for &a in side {

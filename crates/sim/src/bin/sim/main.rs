@@ -1,8 +1,8 @@
-//! `sim`: whole clusters on virtual time, under faults drawn from seeds.
+//! `sim`: runs whole clusters on virtual time, with faults generated from seeds.
 //!
-//! A simulated server is what a real process is: a node and a control plane, joined by mail. Each
-//! seed draws a deployment and its faults; checkers look on. A seed that breaks a promise can be
-//! played again, to the byte.
+//! Like a real server, a simulated one is a node and a control plane that exchange messages. Each
+//! seed determines a deployment and its faults, and checkers verify invariants throughout. A
+//! failing seed replays byte for byte.
 
 mod audience;
 mod crowd;
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Plays a scenario and prints what happened.
+/// Runs a scenario file and prints its transcript.
 fn play(file: &str) -> ExitCode {
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,

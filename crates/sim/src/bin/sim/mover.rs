@@ -1,6 +1,5 @@
-//! An operator whose tool moves slots from shard to shard, one after the other, as the tools of
-//! Redis do: by SETSLOT and MIGRATE. It dies now and then in the middle of a slot, and another day
-//! somebody takes up what it left.
+//! A resharding tool that migrates one slot at a time with SETSLOT and MIGRATE, as `redis-cli`
+//! does. It sometimes dies during a migration, which is resumed later.
 
 use crate::deployment::{Deployment, Health, Outcome};
 use crate::raiser::{TAGS, slot_of};
@@ -17,19 +16,19 @@ const PATIENCE: Span = Span::secs(6);
 const REST: Span = Span::millis(400);
 /// Before something that failed is tried again.
 const PAUSE: Span = Span::millis(200);
-/// How long all that was left half done may take in the end.
+/// Time limit for finishing all interrupted migrations at the end of a run.
 const BOUND: Span = Span::secs(60);
 
-/// See the module's documentation.
+/// The state of the resharding tool.
 pub(crate) struct Mover {
     chance: Chance,
     desks: Vec<(Address, Rc<RefCell<Desk>>)>,
     at_hand: Option<Move>,
-    /// Begun, and given up in the middle.
+    /// Interrupted migrations.
     left: Vec<Move>,
     question: Option<Question>,
     next: u64,
-    /// Nothing new is begun any more, and nobody dies.
+    /// No new migration starts, and the tool no longer dies.
     closing: bool,
     /// Slots that have reached their target.
     pub(crate) moved: u64,
@@ -40,9 +39,9 @@ struct Move {
     tag: usize,
     /// Some server of the shard it goes to.
     to: usize,
-    /// Whom it began to take the slot from: tools know no successor.
+    /// The original source. Real tools do not follow a failover of it.
     from: Option<usize>,
-    /// Old tools tell the source first whose the slot is.
+    /// Send SETSLOT NODE to the source first, as old tools do.
     source_first: bool,
     step: Step,
     /// The tool dies after so many steps.
@@ -66,7 +65,7 @@ struct Question {
 }
 
 impl Mover {
-    /// An operator with a client beside each server.
+    /// Creates the tool, with a local client on each server's host.
     pub(crate) fn new(deployment: &mut Deployment, seed: u64) -> Self {
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), crate::server::PORT);
         let hosts: Vec<_> = deployment.servers.iter().map(|server| server.host).collect();
@@ -90,7 +89,7 @@ impl Mover {
         }
     }
 
-    /// The client beside a server, which ends with the host.
+    /// Returns the local client of a server, which dies with its host.
     pub(crate) fn clerk(&self, server: usize) -> (Address, Rc<RefCell<Desk>>) {
         let (address, desk) = &self.desks[server];
         (*address, Rc::clone(desk))
@@ -100,13 +99,13 @@ impl Mover {
         self.at_hand.is_none() && self.left.is_empty()
     }
 
-    /// Whether a reply waits to be looked at.
+    /// Whether an unread reply is waiting.
     pub(crate) fn is_answered(&self) -> bool {
         let asked = self.question.as_ref().map(|question| &self.desks[question.server].1);
         asked.is_some_and(|desk| !desk.borrow().replies.is_empty())
     }
 
-    /// Goes on as far as it can.
+    /// Handles a reply or timeout and sends the next command when due.
     pub(crate) fn look(&mut self, d: &mut Deployment) {
         if let Some(question) = &self.question {
             let mut desk = self.desks[question.server].1.borrow_mut();
@@ -177,7 +176,7 @@ impl Mover {
     fn begin(&mut self, d: &mut Deployment) {
         let again = !self.left.is_empty() && (self.closing || self.chance.one_in(2));
         if again {
-            // A slot without an owner keeps the whole cluster from its work.
+            // An unassigned slot takes the whole cluster down, so fix it first.
             let lost = |left: &Move| owner(d, slot_of(left.tag)).is_none();
             let at = self.left.iter().position(lost).unwrap_or(0);
             let resumed = self.left.remove(at);
@@ -251,7 +250,7 @@ impl Mover {
         };
         let ip = crate::server::ip(target);
         let port = crate::server::PORT;
-        // Whoever takes up a move that was cut short says REPLACE: the source's key counts.
+        // A resumed migration needs REPLACE: the source's copy is authoritative.
         let words = format!("MIGRATE {ip} {port}  0 2000 REPLACE KEYS {keys}");
         self.ask(d, source, &words);
     }
@@ -273,15 +272,15 @@ fn is_running(d: &Deployment, server: usize) -> bool {
     d.servers[server].health == Health::Running
 }
 
-/// Who has a slot. One that is down has it until another one takes over.
+/// Returns a slot's owner. A dead node counts until it is replaced.
 fn owner(d: &Deployment, slot: u16) -> Option<usize> {
     (0..d.servers.len())
         .filter(|n| d.servers[*n].view.borrow().owns(slot))
         .max_by_key(|n| d.servers[*n].view.borrow().epoch())
 }
 
-/// A move that nobody knows to be unfinished: the target said that it had the slot, and was
-/// replaced before others heard of it. As `cluster fix` does, whoever looks at the slots finds it.
+/// Finds an open slot as `cluster fix` does. One remains if the target accepted the slot and failed
+/// over before other nodes learned of it.
 fn left_open(d: &Deployment) -> Option<Move> {
     (0..TAGS).find_map(|tag| {
         let from = owner(d, slot_of(tag))?;
@@ -292,7 +291,7 @@ fn left_open(d: &Deployment) -> Option<Move> {
     })
 }
 
-/// Who has the slot now, if anybody does, and who is to have it.
+/// Returns the slot's current owner, if any, and its target.
 fn ends(d: &Deployment, at_hand: &Move) -> Option<(Option<usize>, usize)> {
     let primary = d.servers[at_hand.to].view.borrow().primary();
     let is = |n: &usize| primary.is_some() && d.servers[*n].view.borrow().id() == primary;
@@ -303,7 +302,7 @@ fn ends(d: &Deployment, at_hand: &Move) -> Option<(Option<usize>, usize)> {
     if source.is_none() && d.servers.iter().any(|server| server.view.borrow().id().is_none()) {
         return None;
     }
-    // What nobody has is given to who has its keys.
+    // An unassigned slot goes to the node that has its keys.
     let keeper = (0..d.servers.len()).find(|n| {
         let view = d.servers[*n].view.borrow();
         source.is_none() && view.imports(slot) && view.primary().is_none()
@@ -327,13 +326,13 @@ fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
 }
 
 impl Deployment {
-    /// Lets an operator move slots from now on.
+    /// Starts continuous resharding.
     pub(crate) fn begin_moves(&mut self, seed: u64) {
         let mover = Mover::new(self, seed);
         self.mover = Some(mover);
     }
 
-    /// Has all that was begun brought to its end.
+    /// Finishes all open migrations.
     pub(crate) fn end_moves(&mut self) -> Outcome<()> {
         let Some(mover) = &mut self.mover else { return Ok(()) };
         mover.closing = true;

@@ -1,4 +1,4 @@
-//! The program's arguments.
+//! Command-line options.
 
 use std::time::Duration;
 
@@ -23,12 +23,12 @@ Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
   --virtual SECS   for so long (3600)
 ";
 
-/// What a seed stands for.
+/// The kind of simulation that each seed generates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mode {
     /// Clusters under faults.
     Usual,
-    /// The same, with listeners.
+    /// Clusters under faults, with pub/sub and caching clients.
     Listeners,
     Outages,
     /// Clusters under faults, with clients behind proxies.
@@ -53,7 +53,7 @@ impl Mode {
     }
 }
 
-/// See [`USAGE`].
+/// The parsed options; see [`USAGE`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) first: u64,
@@ -69,7 +69,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Reads the arguments; `None`: help is wanted.
+    /// Parses the arguments. Returns `None` for `--help`.
     pub(crate) fn parse(arguments: &[String]) -> Result<Option<Self>, String> {
         let mut options = Options {
             first: 0,

@@ -1,5 +1,4 @@
-//! Servers with append-only files lose power, processes and disks, and come back with what they
-//! promised to keep.
+//! `--outages`: checks AOF durability under power failures, kills and disk faults.
 
 mod plan;
 mod story;

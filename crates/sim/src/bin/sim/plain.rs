@@ -1,7 +1,7 @@
-//! Clients that know one address, and the proxies behind it.
+//! `--proxies`: proxies, and cluster-unaware clients that connect to them.
 //!
-//! Such a client raises counters as others do, several requests at a time. It must never be told
-//! where something is, nor get a reply that belongs to another request.
+//! The clients increment counters in pipelines. They must never receive a redirect or the reply to
+//! another request.
 
 use crate::deployment::{Deployment, Outcome};
 use crate::raiser::{Ack, Journal, TAGS, key};
@@ -21,8 +21,7 @@ use wire::value::Value;
 const ENTRY: u16 = 6379;
 /// How many clients each proxy has.
 const CLIENTS: usize = 2;
-/// Whoever asks waits for a server that is cut off, or stopped, as long as nobody replaces it:
-/// longer than any fault lasts.
+/// Longer than any fault: a request waits for a partitioned or paused server until it is replaced.
 const PATIENCE: Span = Span::secs(60);
 /// When all is well again, everything is answered in this time.
 const LAST: Span = Span::secs(6);
@@ -66,7 +65,7 @@ fn relay(nodes: Vec<Target>) -> Relay {
     })
 }
 
-/// What a client has asked.
+/// A request that awaits its reply.
 #[derive(Clone, Copy, Debug)]
 enum Asked {
     Raise {
@@ -79,7 +78,7 @@ enum Asked {
     Several(usize),
 }
 
-/// See the module's documentation.
+/// A cluster-unaware client of the proxy on its host.
 struct Plain {
     number: usize,
     journal: Rc<RefCell<Journal>>,
@@ -88,7 +87,7 @@ struct Plain {
     calls: u64,
     asked: VecDeque<Asked>,
     next: Instant,
-    /// When all is to be answered whatever happens.
+    /// The hard deadline for all pending replies.
     latest: Instant,
     /// It has waited since all was well.
     warned: bool,
@@ -230,7 +229,7 @@ impl Machine for Plain {
     }
 }
 
-/// What plain clients complain of.
+/// Fails with the first violation that a proxy or stream client has reported.
 pub(crate) fn complaint(journal: &Journal) -> Outcome<()> {
     journal.complaint.clone().map_or(Ok(()), Err)
 }

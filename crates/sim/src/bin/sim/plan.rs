@@ -1,4 +1,4 @@
-//! What a seed draws: a deployment, and the faults it has to go through.
+//! Generates a cluster run from a seed: the deployment and its faults.
 
 use crate::deployment::Shape;
 use crate::server::{Settings, Tuning};
@@ -7,17 +7,16 @@ use node::config::Aof;
 use sim::Chance;
 use std::fmt;
 
-/// See the module's documentation.
+/// The deployment, workloads and faults for one seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) shape: Shape,
-    /// Faults come one at a time, each into a whole cluster, and are of those that must lose
-    /// nothing.
+    /// Faults hit a healthy cluster one at a time, and none of them may lose a write.
     pub(crate) single: bool,
     /// An operator moves slots meanwhile.
     pub(crate) moves: bool,
-    /// Clients listen, speak and cache meanwhile.
+    /// Pub/sub and caching clients run.
     pub(crate) audience: bool,
     /// There are clients behind proxies.
     pub(crate) proxies: bool,
@@ -35,7 +34,7 @@ pub(crate) struct Fault {
     pub(crate) lasts: Span,
 }
 
-/// Whom it befalls, as things are when it begins.
+/// The server that a fault hits, resolved when the fault starts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target {
     /// One more than the last of the original shards is the one that was added.
@@ -44,33 +43,33 @@ pub(crate) struct Target {
     pub(crate) replica: Option<usize>,
 }
 
-/// What happens.
+/// The kind of a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
-    /// The process is killed, maybe in the middle of a turn, after so many more writes to streams;
-    /// it starts again with or without its dump.
+    /// The process is killed, optionally after `writes` more socket writes, and restarts with or
+    /// without its RDB file.
     Kill { dump: bool, writes: u64 },
-    /// The process stands still.
+    /// The process is paused.
     Pause,
-    /// The data plane alone stands still.
+    /// Only the data plane is paused.
     Stall,
-    /// The host is cut off, with or without those of its shard, with or without a client.
+    /// The host is partitioned, optionally together with its shard or a client.
     Cut { shard: bool, client: bool },
     /// Packets get lost in one direction.
     HalfOpen { inward: bool },
     /// Packets to and from it take far longer.
     Slow,
-    /// Its streams with all others break.
+    /// All its connections are reset.
     Reset,
     /// The machine loses power.
     Crash,
     /// The disk has no room.
     FullDisk,
-    /// The disk takes its time.
+    /// The disk is slow.
     SlowDisk,
     /// The wall clock steps.
     Clock { forward: bool },
-    /// An operator has a replica of the shard take over.
+    /// An operator runs CLUSTER FAILOVER on a replica of the shard.
     Handover { force: bool },
     /// The same by CLUSTER FAILOVER TAKEOVER.
     Takeover,
@@ -83,14 +82,14 @@ pub(crate) enum Kind {
 }
 
 impl Plan {
-    /// What this seed stands for.
+    /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
         let mut chance = Chance::new(seed ^ 0x686f_6c64_6661_7374);
         let shape = shape(&mut chance);
         let single = shape.replicas > 0 && chance.one_in(3);
         let count = chance.between(2, if single { 5 } else { 12 });
         let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
-        // Drawn apart, so that older seeds meet the faults that they met.
+        // A separate RNG, so that existing seeds keep their faults.
         let moves = Chance::new(seed ^ 0x736c_6f74).one_in(3);
         let (audience, proxies, streams) = (false, false, false);
         let mut plan = Plan { seed, shape, single, moves, audience, proxies, streams, faults };

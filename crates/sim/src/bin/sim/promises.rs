@@ -1,4 +1,4 @@
-//! What must hold whatever happens: a file per promise, each checked from outside.
+//! The invariants of a cluster, one per module, each checked from outside the servers.
 
 mod acknowledged;
 mod caches;
@@ -39,7 +39,7 @@ use seen::Seen;
 use shards::Shards;
 use writers::Writers;
 
-/// The checkers that look on all the time.
+/// The checkers that run continuously.
 #[derive(Default)]
 pub(crate) struct Promises {
     pub(crate) acknowledged: Acknowledged,
@@ -55,13 +55,13 @@ pub(crate) struct Promises {
 }
 
 impl Promises {
-    /// Looks at what the nodes serve by.
+    /// Checks the nodes' slot ownership and leases.
     pub(crate) fn look(&mut self, time: u64, servers: &[Server]) -> Outcome<()> {
         self.owners.look(servers)?;
         self.writers.look(time, servers)
     }
 
-    /// Looks at what clients were answered.
+    /// Checks the new replies in the clients' journal.
     pub(crate) fn read(&mut self, journal: &Journal) -> Outcome<()> {
         for ack in &journal.acks[self.read.0..] {
             self.writers.answered(ack)?;
@@ -81,7 +81,7 @@ impl Promises {
         Ok(())
     }
 
-    /// Looks at what the nodes serve by and at what listeners were told.
+    /// Checks the new push messages against the nodes' cluster views.
     pub(crate) fn listen(
         &mut self,
         time: u64,
@@ -97,7 +97,7 @@ impl Promises {
         Ok(())
     }
 
-    /// A server answered INFO.
+    /// Checks a server's reply to INFO.
     pub(crate) fn heard(&mut self, server: usize, info: &str) -> Outcome<()> {
         self.offsets.heard(server, info)
     }

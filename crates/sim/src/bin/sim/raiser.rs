@@ -1,8 +1,8 @@
-//! A cluster client that raises counters, one request at a time, and remembers what was answered.
+//! A cluster client that increments counters, one request at a time, and records the replies.
 //!
-//! It follows MOVED, asks for the slots again when something fails, and gives a reply half a
-//! second. A request without a reply may have been carried out or not. Where servers lose power it
-//! also asks now and then whether its last write is on all disks.
+//! It follows redirects, reloads the slot map after a failure, and times out after 500 ms. A
+//! request without a reply may or may not have run. In outage runs it also sends WAITAOF
+//! occasionally.
 
 use crate::server::{PORT, View, ip, new_ip, server_at};
 use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
@@ -20,9 +20,9 @@ use wire::value::Value;
 pub(crate) const TAGS: usize = 12;
 /// How long a reply may take.
 const PATIENCE: Span = Span::millis(500);
-/// How long disks may take, some of which are synced once a second, and how long the answer may.
+/// The timeout of WAITAOF, which must allow for `everysec`, and the timeout for its reply.
 const DISKS: (Span, Span) = (Span::millis(1500), Span::secs(2));
-/// Who is sent from one server to the other rests after so many times.
+/// The client backs off after this many redirects.
 const MOST_HOPS: u32 = 5;
 /// How long to rest after something failed.
 const PAUSE: Span = Span::millis(40);
@@ -55,7 +55,7 @@ pub(crate) struct Ack {
     pub(crate) at: u64,
 }
 
-/// What a client read of somebody's counter.
+/// A value that a client read from any client's counter.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Look {
     pub(crate) client: usize,
@@ -65,7 +65,7 @@ pub(crate) struct Look {
     pub(crate) at: u64,
 }
 
-/// A write that was said to be on the disks of everybody who has it.
+/// A write that WAITAOF confirmed on the primary and all replicas.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Kept {
     pub(crate) client: usize,
@@ -73,21 +73,21 @@ pub(crate) struct Kept {
     pub(crate) value: i64,
 }
 
-/// What clients have done, for the checkers.
+/// The clients' requests and replies, for the invariant checkers.
 #[derive(Default)]
 pub(crate) struct Journal {
     pub(crate) acks: Vec<Ack>,
     pub(crate) looks: Vec<Look>,
-    /// What clients behind proxies were answered: nobody knows by whom.
+    /// Acknowledgements received through proxies; the server is unknown.
     pub(crate) plain: Vec<Ack>,
-    /// The first complaint of one of them, or of a client of a stream.
+    /// The first violation reported by a proxy or stream client.
     pub(crate) complaint: Option<String>,
     pub(crate) kept: Vec<Kept>,
-    /// How often each counter may have been raised at most.
+    /// Number of INCRs sent per counter: an upper bound on its value.
     pub(crate) attempts: BTreeMap<(usize, usize), i64>,
     /// The latest reply that was an error, by client and tag.
     pub(crate) refusals: BTreeMap<(usize, usize), String>,
-    /// Nobody raises anything any more.
+    /// Clients pause their writes.
     pub(crate) hush: bool,
     /// Servers that have a new address.
     pub(crate) moved: BTreeSet<usize>,
@@ -117,18 +117,18 @@ enum Asked {
     Disks(Kept),
 }
 
-/// What clients do.
+/// The workload of the counter clients.
 #[derive(Clone, Copy)]
 pub(crate) struct Habits {
     /// The longest rest between two requests.
     pub(crate) rest: Span,
     /// Of how many clients each reads the counters.
     pub(crate) reads: usize,
-    /// They ask for the disks of primaries and of so many replicas of each.
+    /// If set, clients send WAITAOF for the primary and this many replicas.
     pub(crate) disks: Option<usize>,
 }
 
-/// See the module's documentation.
+/// A cluster-aware client that increments its own counters.
 pub(crate) struct Raiser {
     number: usize,
     journal: Rc<RefCell<Journal>>,
@@ -142,7 +142,7 @@ pub(crate) struct Raiser {
     target: usize,
     /// How often it was sent elsewhere.
     hops: u32,
-    /// Numbers attempts to connect, so that late answers are known.
+    /// Counts connection attempts, to recognize stale results.
     calls: u64,
     next: Instant,
 }
@@ -242,13 +242,13 @@ impl Raiser {
         self.next = now.mono + span;
     }
 
-    /// All is well: the next request follows before long.
+    /// Schedules the next request after a success.
     fn go_on(&mut self, now: Now) {
         let rest = self.chance.between(1, self.habits.rest.0);
         self.rest(now, Span(rest));
     }
 
-    /// No reply, or no good one: whoever owns the slots now, it is worth asking again.
+    /// Discards the slot map and backs off after an error or timeout.
     fn fail(&mut self, now: Now) {
         self.owners.clear();
         self.rest(now, PAUSE);
@@ -284,7 +284,7 @@ impl Raiser {
                 let ack = Ack { client, tag, value: *value, server, epoch, asking, sent, at };
                 self.journal.borrow_mut().acks.push(ack);
                 if self.habits.disks.is_some() && self.chance.one_in(30) {
-                    // Over the same connection: it is that which has written.
+                    // WAITAOF must use the connection that wrote.
                     let kept = Kept { client, tag, value: *value };
                     return self.ask(now, server, Asked::Disks(kept), out);
                 }
@@ -386,7 +386,7 @@ fn number(value: &Value) -> Option<i64> {
     }
 }
 
-/// The owners of all slots where there is no cluster to ask; else none.
+/// Returns the fixed slot map of standalone servers; empty for a cluster.
 fn apart(views: &[Rc<RefCell<View>>]) -> Vec<Option<usize>> {
     if views.iter().all(|view| view.borrow().share.is_none()) {
         return Vec::new();

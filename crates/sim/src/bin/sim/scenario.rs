@@ -23,7 +23,7 @@ use std::fmt::Write;
 /// How long a `when` waits.
 const PATIENCE: Span = Span::secs(60);
 
-/// Plays a scenario; its transcript, also when it fails.
+/// Runs a scenario. Returns its transcript, even if it fails, and the outcome.
 pub(crate) fn play(text: &str) -> (String, Outcome<()>) {
     let mut lines = text.lines().map(|line| line.split('#').next().unwrap_or("").trim());
     let first = lines.find(|line| !line.is_empty()).unwrap_or_default();
@@ -289,7 +289,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// The roles, slots and states, as each server takes its own.
+    /// Adds each server's own view of roles, slots and states to the transcript.
     fn show(&mut self) {
         let mut lines = Vec::new();
         for number in 0..self.deployment.servers.len() {

@@ -1,5 +1,4 @@
-//! The second road to high availability: a primary and two replicas without a cluster, watched by
-//! Sentinels, go through faults.
+//! `--sentinels`: a primary and two replicas, monitored by Sentinels, under faults.
 
 mod bounds;
 mod faults;

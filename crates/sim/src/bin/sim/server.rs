@@ -1,4 +1,4 @@
-//! A server's process as it really is: a node and a control plane, joined by mail.
+//! A simulated server: the real node and control plane, with an observer on their messages.
 
 use cluster::message::ToNode;
 use cluster::topology::{Lease, Topology};
@@ -15,20 +15,19 @@ use wire::slot::SLOTS;
 /// Clients' port of every server.
 pub(crate) const PORT: u16 = 7000;
 
-/// What a node was told by its control plane: what it serves by.
+/// The cluster view and lease that a node last received from its control plane.
 #[derive(Default)]
 pub(crate) struct View {
     pub(crate) topology: Option<Arc<Topology>>,
     pub(crate) lease: Lease,
     /// The epoch of its claim when it last had one, in this life or an earlier one.
     epoch: u64,
-    /// Outside a cluster: which part of the slots clients take there, of how many.
+    /// For a standalone server: its index and the number of servers that clients shard over.
     pub(crate) share: Option<(usize, usize)>,
 }
 
 impl View {
-    /// What is known of a server that has not begun; `share`: outside a cluster, its part of the
-    /// slots.
+    /// Creates the view of a server that has not started. `share` is set for standalone servers.
     pub(crate) fn new(share: Option<(usize, usize)>) -> Self {
         View { share, ..View::default() }
     }
@@ -49,23 +48,23 @@ impl View {
         self.topology.as_ref().is_some_and(owner)
     }
 
-    /// Whether `slot` is on its way to another node.
+    /// Whether `slot` is migrating to another node.
     pub(crate) fn gives(&self, slot: u16) -> bool {
         self.receiver(slot).is_some()
     }
 
-    /// The node that `slot` is on its way to.
+    /// The node to which `slot` is migrating.
     pub(crate) fn receiver(&self, slot: u16) -> Option<NodeId> {
         self.topology.as_ref()?.moving.as_ref()?.to.get(&slot).copied()
     }
 
-    /// Whether `slot` is on its way to this node.
+    /// Whether this node is importing `slot`.
     pub(crate) fn imports(&self, slot: u16) -> bool {
         let moving = self.topology.as_ref().and_then(|topology| topology.moving.as_ref());
         moving.is_some_and(|moving| moving.from.contains_key(&slot))
     }
 
-    /// Whether a picture says nothing new about who serves what.
+    /// Whether a new topology leaves slot ownership and serving state unchanged.
     fn is_shown(&self, new: &Arc<Topology>) -> bool {
         let serving = |t: &Topology| (t.ok, t.recovering, t.me().primary, t.me().config_epoch);
         let same = |old: &Arc<Topology>| {
@@ -81,12 +80,12 @@ impl View {
         self.epoch
     }
 
-    /// The node's name.
+    /// The node ID.
     pub(crate) fn id(&self) -> Option<NodeId> {
         Some(self.topology.as_ref()?.me().id)
     }
 
-    /// Whose replica it is.
+    /// The node's primary, if it is a replica.
     pub(crate) fn primary(&self) -> Option<NodeId> {
         self.topology.as_ref()?.me().primary
     }
@@ -103,7 +102,7 @@ pub(crate) struct Settings {
     pub(crate) validity: u64,
     pub(crate) tuning: Tuning,
     pub(crate) aof: Aof,
-    /// There is no cluster: clients know which server has what.
+    /// Cluster mode is off, and clients shard the keys themselves.
     pub(crate) apart: bool,
 }
 
@@ -159,7 +158,7 @@ impl Settings {
         }
     }
 
-    /// The data plane of a server, and an eye on what it is told.
+    /// Builds a server's data plane, which mirrors control plane messages into `view`.
     pub(crate) fn node(
         &self,
         seed: u64,
@@ -206,7 +205,7 @@ pub(crate) fn server_at(ip: &str) -> Option<usize> {
     number.parse::<usize>().ok()?.checked_sub(1)
 }
 
-/// Stands where a server outside a cluster has no control plane.
+/// A no-op in place of a standalone server's control plane.
 struct Nobody;
 
 impl Machine for Nobody {
@@ -217,7 +216,7 @@ impl Machine for Nobody {
     }
 }
 
-/// A node whose mail is read along.
+/// A node whose incoming messages are mirrored into a [`View`].
 struct Watched {
     node: Node,
     view: Rc<RefCell<View>>,

@@ -1,4 +1,4 @@
-//! One seed: a cluster is formed, goes through its faults, and is well again.
+//! Runs one cluster plan: cluster creation, faults, recovery and final checks.
 
 use crate::audience::Tally;
 use crate::deployment::{Deployment, Health, Outcome};
@@ -11,11 +11,11 @@ use crate::promises::{
 use machine::Span;
 use sim::HostId;
 
-/// What came of a seed that kept all promises.
+/// The statistics of a run that violated no invariant.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Figures {
     pub(crate) acknowledged: u64,
-    /// Said to be on all disks.
+    /// Writes that WAITAOF confirmed on all disks.
     pub(crate) kept: u64,
     /// Acknowledged and lost, where that is allowed.
     pub(crate) lost: u64,
@@ -23,14 +23,14 @@ pub(crate) struct Figures {
     pub(crate) healing: Span,
     /// Virtual time of the whole.
     pub(crate) lasted: Span,
-    /// What clients were told without asking.
+    /// Pub/sub and invalidation counters.
     pub(crate) tally: Tally,
     /// Entries that readers of streams were given.
     pub(crate) delivered: u64,
 }
 
 impl Figures {
-    /// Those of a deployment at its end.
+    /// Collects the statistics of a finished deployment.
     pub(crate) fn of(deployment: &Deployment, healing: Span) -> Self {
         Figures {
             acknowledged: {
@@ -50,7 +50,7 @@ impl Figures {
 /// A run in progress.
 pub(crate) struct Story {
     pub(crate) deployment: Deployment,
-    /// What still is wrong, and when it ends.
+    /// The active faults.
     troubles: Vec<Trouble>,
     operator: Operator,
 }
@@ -77,7 +77,7 @@ impl Story {
         Story { deployment, troubles: Vec::new(), operator: Operator::default() }
     }
 
-    /// Plays it to the end.
+    /// Runs the plan and checks the invariants.
     pub(crate) fn play(&mut self, plan: &Plan) -> Outcome<Figures> {
         self.deployment.promises.acknowledged.strict = plan.single;
         self.deployment.form()?;
@@ -140,7 +140,8 @@ impl Story {
         }
     }
 
-    /// Whom a fault befalls now; nobody if its shard has no writer, or the server is ill already.
+    /// Resolves a fault's target. Returns `None` if its shard has no writable primary or the server
+    /// already has a fault.
     fn victim(&self, fault: &Fault) -> Option<usize> {
         let d = &self.deployment;
         let primary = match d.shards().get(fault.target.shard) {
@@ -287,7 +288,7 @@ impl Story {
     }
 }
 
-/// How long a cluster may take to be whole again.
+/// Time limit for the cluster to become healthy again.
 fn bound(plan: &Plan) -> Span {
     Span::millis(60_000 + 10 * plan.shape.settings.node_timeout)
 }

@@ -1,7 +1,6 @@
-//! Clients that add to streams and read them among the faults of a story.
+//! The streams workload (`--streams`): producers, readers and consumer groups.
 //!
-//! As with listeners, their chance is their own, and stories have them only where they are asked
-//! for.
+//! Like the pub/sub clients, these have their own RNGs and run only on request.
 
 mod client;
 mod replies;
@@ -31,7 +30,7 @@ pub(crate) fn key(stream: usize) -> String {
     format!("stream:{{t{stream}}}")
 }
 
-/// What the clients of one stream have done, for the checkers.
+/// The state of one stream's clients, for the invariant checkers.
 #[derive(Default)]
 pub(crate) struct Account {
     pub(crate) deliveries: Deliveries,
@@ -40,7 +39,7 @@ pub(crate) struct Account {
 }
 
 impl Deployment {
-    /// Lets clients add to streams and read them from now on.
+    /// Starts the producers and readers.
     pub(crate) fn open_streams(&mut self, seed: u64) {
         let mut chance = Chance::new(seed ^ 0x7374_7265_616d);
         for stream in 0..STREAMS {

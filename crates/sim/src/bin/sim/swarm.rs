@@ -1,4 +1,4 @@
-//! Playing many seeds, on two threads at most, and saying what came of them.
+//! Runs many seeds on up to two threads, and prints progress and a summary.
 
 use crate::audience::Tally;
 use crate::deployment::Outcome;
@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 thread_local! {
-    /// What this thread plays, for a panic to tell.
+    /// The seed that this thread is running, for the panic hook.
     static PLAYED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
@@ -45,7 +45,7 @@ struct Total {
     delivered: u64,
 }
 
-/// Plays what was asked for.
+/// Runs the seeds that the options select.
 pub(crate) fn run(options: &Options) -> ExitCode {
     let mode = options.mode;
     let usual = std::panic::take_hook();
@@ -113,7 +113,7 @@ fn play(options: &Options, swarm: &Mutex<Swarm>, begun: Instant) {
     }
 }
 
-/// What the seed stands for, and what came of it.
+/// Runs one seed and returns its plan as text, its world and its outcome.
 fn play_seed(seed: u64, mode: Mode) -> (String, World, Outcome<Figures>) {
     if mode == Mode::Outages {
         let plan = outage::Plan::new(seed);
@@ -161,7 +161,7 @@ impl Swarm {
         };
         let line = format!("{:3.0} % {}", (done * 100.0).min(100.0), self.total.line());
         let mut stderr = std::io::stderr().lock();
-        // Nobody reads it any more if this fails.
+        // Progress output is best effort.
         let _ = match terminal {
             true => write!(stderr, "\r\x1b[K{line}"),
             false => writeln!(stderr, "{line}"),

@@ -1,5 +1,4 @@
-//! A client that keeps the counters it has read until it is told that they have changed, or until
-//! its connection ends.
+//! A client that caches counters with CLIENT TRACKING, until invalidation or disconnection.
 
 use super::line::{Line, News};
 use super::record::Record;
@@ -14,13 +13,13 @@ use wire::value::Value;
 /// The longest rest between two requests.
 const REST: Span = Span::millis(30);
 
-/// See the module's documentation.
+/// A client with a tracked cache of counter values.
 pub(super) struct Cacher {
     number: usize,
     servers: usize,
-    /// How many clients raise counters.
+    /// Number of clients that increment counters.
     raisers: usize,
-    /// Where it was sent.
+    /// The target of the last redirect.
     sent: Option<usize>,
     /// The counter it has asked for.
     asked: Option<(usize, usize)>,
@@ -53,7 +52,7 @@ impl Cacher {
     fn wake(&mut self, now: Now, out: &mut Out) {
         self.next = now.mono + Span(self.chance.between(1, REST.0));
         let stays = self.record.borrow().closing;
-        // Where it was sent to it looks in only now and then: what it has here is good as well.
+        // Switch servers only rarely: the values cached from this one are still valid.
         let leaves = !stays && !self.line.is_busy() && self.chance.one_in(200);
         if self.line.is_late(now) || leaves {
             self.line.hang_up(out);
@@ -92,7 +91,7 @@ impl Cacher {
         self.line.answered();
         let Some(counter) = self.asked.take() else { return };
         if let Value::Error(text) = value {
-            // Whoever has no key yet is with a replica, or with a primary without slots.
+            // Nothing is cached yet, so this may be a replica or a primary without slots.
             let none = !self.record.borrow().caches.contains_key(&self.number);
             if none {
                 self.sent = sent_to(text).map(|(server, _)| server);

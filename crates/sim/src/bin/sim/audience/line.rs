@@ -1,4 +1,4 @@
-//! A client's one connection, now to this server and now to that one.
+//! A simulated client's single connection, which can be moved between servers.
 
 use crate::server::{PORT, ip};
 use machine::{Action, ConnId, Event, Instant, Now, Out, Span, Token};
@@ -16,19 +16,19 @@ enum State {
     Up(ConnId),
 }
 
-/// See the module's documentation.
+/// Connection state, pending request count and reply timeout.
 pub(crate) struct Line {
     state: State,
     server: usize,
-    /// Numbers attempts to connect, so that late answers are known.
+    /// Counts connection attempts, to recognize stale results.
     calls: u64,
     /// Requests that have no answer yet.
     pending: usize,
-    /// When patience ends.
+    /// The deadline for the connection or reply.
     due: Instant,
 }
 
-/// What an event means to the client.
+/// An event on the client's connection.
 pub(crate) enum News {
     Up,
     Down,
@@ -40,7 +40,7 @@ impl Line {
         Line { state: State::Down, server: 0, calls: 0, pending: 0, due: Instant(0) }
     }
 
-    /// Whom it leads to, or last did.
+    /// The current or most recent server.
     pub(crate) fn server(&self) -> usize {
         self.server
     }
@@ -54,23 +54,23 @@ impl Line {
         self.state == State::Down
     }
 
-    /// Whether nothing can be asked now: an answer, or the connection, is still to come.
+    /// Whether the connection is not established or a reply is pending.
     pub(crate) fn is_busy(&self) -> bool {
         self.pending > 0 || !matches!(self.state, State::Up(_))
     }
 
-    /// Whether what is to come has taken too long.
+    /// Whether the connection attempt or reply has timed out.
     pub(crate) fn is_late(&self, now: Now) -> bool {
         !self.is_down() && self.is_busy() && now.mono >= self.due
     }
 
-    /// Calls a server, instead of whom it led to.
+    /// Closes the current connection and connects to a server.
     pub(crate) fn call(&mut self, now: Now, server: usize, out: &mut Out) {
         self.server = server;
         self.call_at(now, SocketAddr::new(ip(server), PORT), out);
     }
 
-    /// The same, by address.
+    /// Closes the current connection and connects to an address.
     pub(crate) fn call_at(&mut self, now: Now, to: SocketAddr, out: &mut Out) {
         self.hang_up(out);
         self.calls += 1;
@@ -93,12 +93,12 @@ impl Line {
         }
     }
 
-    /// What came was an answer.
+    /// Records that a reply has arrived.
     pub(crate) fn answered(&mut self) {
         self.pending = self.pending.saturating_sub(1);
     }
 
-    /// Takes in what happened, if it is about this connection.
+    /// Handles an event if it concerns this connection.
     pub(crate) fn take(&mut self, event: &Event<'_>, out: &mut Out) -> Option<News> {
         match event {
             Event::Connected { conn, token, .. } => {

@@ -1,5 +1,5 @@
-//! A client that listens: to plain channels at one server, or to a shard channel wherever its slot
-//! is. Now and then it turns away from a channel, or leaves.
+//! A subscriber, either to plain channels on one server or to a shard channel wherever its slot is.
+//! It occasionally unsubscribes or disconnects.
 
 use super::line::{Line, News};
 use super::record::{Channel, Ear, Record, Sound, What};
@@ -13,18 +13,18 @@ use wire::value::Value;
 /// The longest rest between two requests.
 const REST: Span = Span::millis(300);
 
-/// See the module's documentation.
+/// A client that subscribes and records every push message.
 pub(super) struct Listener {
     number: usize,
     /// The server it stays with.
     home: Option<usize>,
-    /// Where it was sent.
+    /// The target of the last redirect.
     sent: Option<usize>,
     wish: Vec<Channel>,
     servers: usize,
     /// It speaks the newer version of the protocol.
     resp3: bool,
-    /// It has asked to hear no more of a channel.
+    /// An UNSUBSCRIBE is pending.
     turns_away: bool,
     chance: Chance,
     record: Rc<RefCell<Record>>,
@@ -73,7 +73,8 @@ impl Listener {
         }
     }
 
-    /// Asks for what it misses; else it makes sure that somebody is at the other end.
+    /// Subscribes to a missing channel. Otherwise sends PING, or rarely unsubscribes or
+    /// disconnects.
     fn go_on(&mut self, now: Now, out: &mut Out) {
         let record = self.record.borrow();
         let held = record.held.get(&self.number);
@@ -96,7 +97,7 @@ impl Listener {
         self.line.ask(now, &words, out);
     }
 
-    /// The connection has ended, and with it what it listened to.
+    /// Clears the subscriptions after a disconnection.
     fn forget(&mut self) {
         self.turns_away = false;
         let mut record = self.record.borrow_mut();
@@ -154,7 +155,7 @@ impl Listener {
         record.sounds.push(Sound { ear, at: now.mono.0, channel, what });
     }
 
-    /// It goes where it is sent; else it tries elsewhere.
+    /// Follows a redirect, or tries another server.
     fn refused(&mut self, text: &[u8], out: &mut Out) {
         self.sent = sent_to(text).map(|(server, _)| server);
         self.line.hang_up(out);

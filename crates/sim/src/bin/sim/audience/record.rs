@@ -1,10 +1,10 @@
-//! What was said, heard and cached, for the checkers.
+//! The record of published, received and cached values, for the invariant checkers.
 
 use crate::raiser::TAGS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A channel. Plain ones have the same names as those of shards, which must not be taken for them.
+/// A channel. Plain and shard channels share names on purpose: servers must not mix them up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Channel {
     pub(crate) sharded: bool,
@@ -21,13 +21,13 @@ impl Channel {
         format!("news:{{t{}}}", self.tag)
     }
 
-    /// A command about it, named as for plain channels.
+    /// Builds a command for this channel, with the `S` prefix if it is sharded.
     pub(crate) fn command(self, word: &str) -> String {
         format!("{}{word} {}", if self.sharded { "S" } else { "" }, self.name())
     }
 }
 
-/// A listener's connection.
+/// Identifies a subscriber's connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Ear {
     pub(crate) listener: usize,
@@ -35,7 +35,7 @@ pub(crate) struct Ear {
     pub(crate) server: usize,
 }
 
-/// What a listener was told.
+/// A push message that a subscriber received.
 #[derive(Clone, Debug)]
 pub(crate) struct Sound {
     pub(crate) ear: Ear,
@@ -44,24 +44,24 @@ pub(crate) struct Sound {
     pub(crate) what: What,
 }
 
-/// See [`Sound`].
+/// The kind of a push message.
 #[derive(Clone, Debug)]
 pub(crate) enum What {
-    /// From now on it listens.
+    /// The subscription is confirmed.
     Begins,
-    /// It listens no longer, whoever wanted that.
+    /// The client or the server has ended the subscription.
     Ends,
     Message(String),
 }
 
-/// A message, and when it was said.
+/// The channel and time of a published message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Said {
     pub(crate) channel: Channel,
     pub(crate) at: u64,
 }
 
-/// What a client that caches has.
+/// The contents of one client's cache.
 #[derive(Default)]
 pub(crate) struct Cache {
     pub(crate) server: usize,
@@ -69,11 +69,11 @@ pub(crate) struct Cache {
     pub(crate) values: BTreeMap<(usize, usize), String>,
 }
 
-/// How much has happened.
+/// Counters for the run's summary.
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Tally {
     pub(crate) heard: u64,
-    /// Listeners that were told that their slot has another owner.
+    /// Subscriptions ended because the slot changed owner.
     pub(crate) redirected: u64,
     /// Values that were taken from caches.
     pub(crate) invalidated: u64,
@@ -99,39 +99,39 @@ impl fmt::Display for Tally {
     }
 }
 
-/// See the module's documentation.
+/// State shared by the pub/sub clients and their checkers.
 #[derive(Default)]
 pub(crate) struct Record {
-    /// Messages in their order, by the speaker's connection.
+    /// Published messages in order, by publisher connection.
     said: Vec<Vec<Said>>,
-    /// What the checkers have not looked at.
+    /// Push messages not yet checked.
     pub(crate) sounds: Vec<Sound>,
-    /// What each listener listens to now.
+    /// Each subscriber's current channels.
     pub(crate) held: BTreeMap<usize, BTreeSet<Channel>>,
-    /// Listeners that do not listen to all that they want to.
+    /// Subscribers that lack some of their subscriptions.
     pub(crate) unsettled: BTreeSet<usize>,
-    /// Who has still to hear what.
+    /// Outstanding deliveries: subscriber and message.
     pub(crate) awaited: BTreeSet<(usize, String)>,
     pub(crate) caches: BTreeMap<usize, Cache>,
-    /// Nobody speaks any more, and nobody leaves.
+    /// Clients no longer publish, unsubscribe or disconnect.
     pub(crate) closing: bool,
     pub(crate) tally: Tally,
 }
 
 impl Record {
-    /// Somebody is about to speak over a new connection; its number.
+    /// Registers a publisher connection and returns its number.
     pub(crate) fn voice(&mut self) -> usize {
         self.said.push(Vec::new());
         self.said.len() - 1
     }
 
-    /// The text of a connection's next message.
+    /// Records a message and returns its unique payload.
     pub(crate) fn say(&mut self, voice: usize, channel: Channel, at: u64) -> String {
         self.said[voice].push(Said { channel, at });
         format!("{voice}.{}", self.said[voice].len() - 1)
     }
 
-    /// Which message of which connection this is, if it was ever said.
+    /// Looks up a payload's publisher connection and sequence number, if it was published.
     pub(crate) fn find(&self, text: &str) -> Option<(usize, usize, Said)> {
         let (voice, number) = text.split_once('.')?;
         let (voice, number) = (voice.parse().ok()?, number.parse().ok()?);

@@ -1,4 +1,4 @@
-//! A client that speaks: several messages at a time, now at this server and now at that one.
+//! A publisher that sends batches of messages to changing servers.
 
 use super::PLAIN;
 use super::line::{Line, News};
@@ -13,14 +13,14 @@ use wire::value::Value;
 /// The longest rest between two lots of messages.
 const REST: Span = Span::millis(60);
 
-/// See the module's documentation.
+/// A client that publishes to random plain and shard channels.
 pub(super) struct Speaker {
     servers: usize,
     /// The number of its connection.
     voice: usize,
-    /// What is to be said where it was sent.
+    /// The server and channel of a redirected publish.
     sent: Option<(usize, Channel)>,
-    /// What it has said and has no answer to.
+    /// The channels of publishes that await a reply.
     unanswered: Vec<Channel>,
     chance: Chance,
     record: Rc<RefCell<Record>>,

@@ -1,5 +1,4 @@
-//! What a seed of outages draws: servers apart or a cluster, how their files are written, and what
-//! befalls them, one thing after another.
+//! Generates an outage run from a seed: standalone servers or a cluster, AOF settings and faults.
 
 use crate::deployment::Shape;
 use crate::server::{Settings, Tuning};
@@ -8,7 +7,7 @@ use node::config::Aof;
 use sim::Chance;
 use std::fmt;
 
-/// See the module's documentation.
+/// The deployment and the sequence of outages for one seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
@@ -16,7 +15,7 @@ pub(crate) struct Plan {
     pub(crate) outages: Vec<Outage>,
 }
 
-/// What happens once all is well.
+/// One fault, injected into a healthy deployment.
 #[derive(Clone, Debug)]
 pub(crate) struct Outage {
     pub(crate) pause: Span,
@@ -25,14 +24,14 @@ pub(crate) struct Outage {
     /// A rewrite is asked for just before.
     pub(crate) rewrite: bool,
     pub(crate) kind: Kind,
-    /// Whom it befalls; none: all at once.
+    /// The affected server; `None` means all.
     pub(crate) server: Option<usize>,
     pub(crate) lasts: Span,
-    /// Those that come back do so one after another, with this time in between.
+    /// Delay between the restarts of the affected servers.
     pub(crate) gap: Span,
 }
 
-/// See [`Outage`].
+/// The kind of an outage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
     /// Power fails when a server has had so many more file operations done.
@@ -43,16 +42,16 @@ pub(crate) enum Kind {
     Terminate,
     /// Disks have room for so many more bytes; processes may be killed meanwhile, and start again.
     Full { room: u64, killed: bool },
-    /// Disks refuse to write, and the same.
+    /// Disks return I/O errors; processes may be killed and restarted meanwhile.
     Failing { killed: bool },
-    /// Disks take their time.
+    /// Disks are slow.
     Slow,
-    /// The file is switched off and on again, and when it is whole the power fails.
+    /// AOF is turned off and on again, and power fails after the rewrite.
     Switch,
 }
 
 impl Plan {
-    /// What this seed stands for.
+    /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
         let mut chance = Chance::new(seed ^ 0x6f75_7461_6765);
         let shape = deployment(&mut chance);

@@ -1,5 +1,5 @@
-//! One seed of outages: after each of them everything is there that was promised, and writes are
-//! taken again without anybody's help.
+//! Runs one outage plan. After each outage, all durable writes must be present and writes must
+//! resume without an operator.
 
 use super::plan::{Kind, Outage, Plan};
 use crate::deployment::{Deployment, Outcome};
@@ -16,13 +16,13 @@ pub(crate) struct Story {
     pub(crate) deployment: Deployment,
 }
 
-/// Power fails after this long, whatever has become of files.
+/// Power fails after this long even if too few file operations have completed.
 const SOON: Span = Span::millis(100);
 /// How many times longer a slow disk takes.
 const SLOWER: u64 = 50;
-/// So long after it was switched on the file has everything.
+/// Time allowed for the rewrite after AOF is turned on.
 const JOINED: Span = Span::secs(3);
-/// Within this all is well again.
+/// Time limit for recovery.
 const BOUND: Span = Span::secs(60);
 
 impl Story {
@@ -31,7 +31,7 @@ impl Story {
         Story { deployment: Deployment::new(plan.seed, plan.shape.clone()) }
     }
 
-    /// Plays it to the end.
+    /// Runs the plan and checks the invariants.
     pub(crate) fn play(&mut self, plan: &Plan) -> Outcome<Figures> {
         self.deployment.promises.seen.strict = plan.is_strict();
         self.deployment.form()?;
@@ -52,7 +52,7 @@ impl Story {
         Ok(Figures::of(&self.deployment, healing))
     }
 
-    /// Whom it befalls.
+    /// Returns the affected servers.
     fn victims(&self, outage: &Outage) -> Vec<usize> {
         match outage.server {
             Some(server) => vec![server],
@@ -60,7 +60,7 @@ impl Story {
         }
     }
 
-    /// What makes files change just before.
+    /// Starts the large write or AOF rewrite that precedes an outage.
     fn prepare(&mut self, outage: &Outage) {
         let d = &mut self.deployment;
         if outage.value > 0
@@ -73,7 +73,7 @@ impl Story {
         }
     }
 
-    /// It begins, and ends.
+    /// Injects an outage and ends it.
     fn suffer(&mut self, outage: &Outage) -> Outcome<()> {
         let victims = self.victims(outage);
         let d = &mut self.deployment;
@@ -146,8 +146,7 @@ impl Story {
         Ok(())
     }
 
-    /// Looks at all counters while nobody writes. What is gone is gone: from here on nothing more
-    /// may be lost.
+    /// Pauses writes and checks all counters. Their values become the new baseline.
     fn count(&mut self) -> Outcome<()> {
         let d = &mut self.deployment;
         d.journal.borrow_mut().hush = true;

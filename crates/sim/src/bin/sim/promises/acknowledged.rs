@@ -1,18 +1,18 @@
-//! What was acknowledged stays: counters never fall below what a client was answered.
+//! Invariant: a counter never falls below its acknowledged value.
 //!
-//! Asynchronous replication may lose writes when a primary is cut off or its machine crashes; that
-//! is counted. Where nothing may be lost, a lost write is a failure; so it is anywhere when WAITAOF
-//! has said that the write is on all disks.
+//! Asynchronous replication may lose writes when a primary is partitioned or its host crashes; such
+//! losses are counted. A loss is a failure in strict mode, and always if WAITAOF confirmed the
+//! write on all disks.
 
 use crate::deployment::Outcome;
 use crate::raiser::{Ack, Journal};
 use std::collections::BTreeMap;
 
-/// What each counter must hold.
+/// The minimum value of each counter.
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     held: BTreeMap<(usize, usize), i64>,
-    /// What it must hold whatever happens.
+    /// The values confirmed by WAITAOF, which must survive any fault.
     kept: BTreeMap<(usize, usize), i64>,
     /// Acknowledged and gone.
     pub(crate) lost: u64,
@@ -21,7 +21,7 @@ pub(crate) struct Acknowledged {
 }
 
 impl Acknowledged {
-    /// A write was answered.
+    /// Checks and records an acknowledged write.
     pub(crate) fn answered(&mut self, ack: &Ack, journal: &Journal) -> Outcome<()> {
         let counter = (ack.client, ack.tag);
         let tries = journal.attempts.get(&counter).copied().unwrap_or(0);
@@ -38,13 +38,13 @@ impl Acknowledged {
         self.held.clear();
     }
 
-    /// A counter was said to be on all disks when it held this.
+    /// Records that WAITAOF confirmed this value on all disks.
     pub(crate) fn kept(&mut self, counter: (usize, usize), value: i64) {
         let kept = self.kept.entry(counter).or_default();
         *kept = value.max(*kept);
     }
 
-    /// A counter was found to hold this.
+    /// Checks an observed value against the counter's minimum.
     pub(crate) fn found(&mut self, counter: (usize, usize), value: i64) -> Outcome<()> {
         let kept = self.kept.get(&counter).copied().unwrap_or(0);
         if value < kept {

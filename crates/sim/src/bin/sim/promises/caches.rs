@@ -1,14 +1,13 @@
-//! When the faults are over and all is quiet, no client's cache holds a value that differs from
-//! what its server answers.
+//! Invariant: once faults and writes have stopped, every cached value matches the server's.
 
 use crate::deployment::{Deployment, Outcome};
 use crate::raiser::key;
 use sim::desk::show;
 
-/// What a counter is that nobody has raised.
+/// The value of a counter that does not exist.
 const NOTHING: &str = "(null)";
 
-/// Asks the servers for all that clients have cached.
+/// Compares every cached value with its server's.
 pub(crate) fn caches_are_right(deployment: &mut Deployment) -> Outcome<()> {
     let Some(record) = deployment.record.clone() else { return Ok(()) };
     let caches = std::mem::take(&mut record.borrow_mut().caches);

@@ -1,10 +1,10 @@
-//! Nobody hears on a channel what was not said on it, or without listening to it.
+//! Invariant: a client receives only messages published to a channel that it subscribes to.
 
 use crate::audience::{Channel, Record, Sound, What};
 use crate::deployment::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What each listener listens to, as it was told.
+/// Each subscriber's confirmed subscriptions.
 #[derive(Default)]
 pub(crate) struct Channels {
     /// By listener: its connection, and the channels.
@@ -12,7 +12,7 @@ pub(crate) struct Channels {
 }
 
 impl Channels {
-    /// Somebody was told something.
+    /// Checks one push message.
     pub(crate) fn heard(&mut self, sound: &Sound, record: &Record) -> Outcome<()> {
         let (ear, channel) = (sound.ear, sound.channel);
         let (connection, held) = self.held.entry(ear.listener).or_default();

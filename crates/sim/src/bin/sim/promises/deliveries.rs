@@ -1,11 +1,11 @@
-//! A reader of a stream sees ascending IDs. Where nothing may be lost it sees every acknowledged
-//! entry, a group is given none as new twice, and no group is ever missing, however slots move.
+//! Invariant: a stream reader sees ascending IDs. In strict mode it also sees every acknowledged
+//! entry, no entry is delivered to a group as new twice, and no group disappears during resharding.
 
 use crate::deployment::Outcome;
 use crate::streams::Id;
 use std::collections::BTreeSet;
 
-/// What became of the entries of one stream.
+/// The added and delivered entries of one stream.
 #[derive(Default)]
 pub(crate) struct Deliveries {
     /// Nothing may be lost.
@@ -23,7 +23,7 @@ impl Deliveries {
         self.added.insert(id);
     }
 
-    /// How far the reader has come.
+    /// The last ID that the reader received.
     pub(crate) fn last_read(&self) -> Id {
         self.read.last().copied().unwrap_or_default()
     }
@@ -51,7 +51,7 @@ impl Deliveries {
         Ok(())
     }
 
-    /// Who had made sure of its group was answered NOGROUP.
+    /// Checks a NOGROUP reply to a consumer that had created its group.
     pub(crate) fn missed(&self, group: &str) -> Outcome<()> {
         match self.strict {
             true => Err(format!("NOGROUP, though nobody has removed '{group}'")),
@@ -59,7 +59,7 @@ impl Deliveries {
         }
     }
 
-    /// The reader has come to the end.
+    /// Checks that the reader has received every acknowledged entry.
     pub(crate) fn all_read(&self) -> Outcome<()> {
         match self.added.difference(&self.read).next() {
             Some(id) if self.strict => Err(format!("{id} was acknowledged and never read")),

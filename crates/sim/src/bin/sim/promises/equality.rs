@@ -1,4 +1,4 @@
-//! Replicas are equal to their primary after quiet; and what clients were answered is there.
+//! Invariant: once writes stop, replicas match their primary and acknowledged writes are present.
 
 use crate::deployment::{Deployment, Outcome};
 use crate::raiser::{TAGS, key, slot_of};
@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 /// How long replicas may take to catch up with a primary that nobody writes to.
 const BOUND: Span = Span::secs(30);
 
-/// Compares all counters, once nobody writes.
+/// Pauses writes and compares all counters.
 pub(crate) fn replicas_are_equal(deployment: &mut Deployment) -> Outcome<()> {
     deployment.journal.borrow_mut().hush = true;
     deployment.run(Span::secs(1))?;
-    // Word of an earlier fault may have been on its way when it was first whole.
+    // A failure report may still have been in flight when the cluster first looked healthy.
     deployment.wait("it is whole in quiet", BOUND, Deployment::is_whole)?;
     for server in 0..deployment.servers.len() {
-        // Replicas answer only those who do not mind old data.
+        // Replicas serve reads only after READONLY.
         deployment.ask(server, "READONLY");
     }
     let mut quiet = BTreeSet::new();
@@ -67,7 +67,7 @@ fn compare(
     deployment.promises.acknowledged.found((client, tag), value)
 }
 
-/// Nobody has keys that the others do not have, but for a replica that has just moved.
+/// Compares DBSIZE, with retries because a replica may have just migrated.
 fn sizes(deployment: &mut Deployment) -> Outcome<()> {
     for _ in 0..10 {
         if same_sizes(deployment).is_ok() {

@@ -1,4 +1,4 @@
-//! A server at rest has no more files open than it works with, whatever its disk did to it.
+//! Invariant: a server does not leak file descriptors, even after disk faults.
 
 use crate::deployment::{Deployment, Outcome};
 use machine::Span;
@@ -6,7 +6,7 @@ use machine::Span;
 /// The append-only file, and a few that are read now and then.
 const MOST: usize = 4;
 
-/// Looks at all servers, once nobody writes.
+/// Checks the number of open files of each idle server.
 pub(crate) fn files_are_closed(deployment: &mut Deployment) -> Outcome<()> {
     let open = |d: &Deployment, n: usize| d.world.open_files(d.servers[n].node);
     let closed = |d: &Deployment| (0..d.servers.len()).all(|n| open(d, n) <= MOST);

@@ -1,4 +1,5 @@
-//! After quiet, replicas equal their primary in a stream's entries, groups and pending entries.
+//! Invariant: once writes stop, replicas have their primary's stream entries, groups and pending
+//! entries.
 
 use super::readers::soon;
 use crate::deployment::{Deployment, Outcome};

@@ -1,12 +1,12 @@
-//! Offsets never go back within a history, while a process lives.
+//! Invariant: within one process and replication ID, the replication offset never decreases.
 
 use crate::deployment::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What each server has said of its replication.
+/// The replication state that each server has reported in INFO.
 #[derive(Default)]
 pub(crate) struct Offsets {
-    /// The highest offset by process and history.
+    /// The highest offset by run ID and replication ID.
     highest: BTreeMap<(String, String), u64>,
     /// What each server said last.
     latest: BTreeMap<usize, Said>,
@@ -54,12 +54,12 @@ impl Offsets {
         self.ended.extend(self.latest.remove(&server).map(|said| said.process));
     }
 
-    /// Whether a server's link to its primary stood when it was last heard.
+    /// Whether the server last reported `master_link_status:up`.
     pub(crate) fn is_linked(&self, server: usize) -> bool {
         self.latest.get(&server).is_some_and(|said| said.linked)
     }
 
-    /// The offset a server last told.
+    /// The replication offset that the server last reported.
     pub(crate) fn offset(&self, server: usize) -> Option<u64> {
         self.latest.get(&server).map(|said| said.offset)
     }

@@ -1,18 +1,18 @@
-//! A connection hears the messages of one speaker's connection in their order, and none twice.
+//! Invariant: a subscriber receives each publisher connection's messages in order, at most once.
 
 use crate::audience::{Record, Sound, What};
 use crate::deployment::Outcome;
 use std::collections::BTreeMap;
 
-/// What each listener heard last.
+/// The last message that each subscriber received.
 #[derive(Default)]
 pub(crate) struct Order {
-    /// By listener: its connection, and the latest message of each speaker's connection.
+    /// By subscriber: its connection, and the last message from each publisher connection.
     latest: BTreeMap<usize, (u64, BTreeMap<usize, usize>)>,
 }
 
 impl Order {
-    /// Somebody was told something.
+    /// Checks one push message.
     pub(crate) fn heard(&mut self, sound: &Sound, record: &Record) -> Outcome<()> {
         let What::Message(text) = &sound.what else { return Ok(()) };
         let Some((voice, number, _)) = record.find(text) else { return Ok(()) };

@@ -1,24 +1,25 @@
-//! At most one owner per slot and epoch.
+//! Invariant: a slot has at most one owner per config epoch.
 //!
-//! An owner that gives a slot away sends clients to the other end for all that it has not: that
-//! one may claim the slot before it has heard of an election with the same number. So may a primary
-//! that is given a slot just as its replica is elected: who was elected wins then.
+//! There are two exceptions. A migration source redirects clients to the target for keys that it
+//! lacks, and the target may claim the slot before it learns of an election with the same epoch. A
+//! primary may also be assigned a slot just as its replica is elected; the elected replica then
+//! wins.
 
 use crate::deployment::{Health, Outcome, Server};
 use crate::raiser::{TAGS, slot_of};
 use cluster::NodeId;
 use std::collections::BTreeMap;
 
-/// Who has claimed what.
+/// The node that claimed each slot in each epoch.
 #[derive(Default)]
 pub(crate) struct Owners {
     claims: BTreeMap<(u16, u64), NodeId>,
-    /// Whom each node followed last.
+    /// The last primary of each node.
     followed: BTreeMap<NodeId, NodeId>,
 }
 
 impl Owners {
-    /// Looks at the claims of all nodes for themselves.
+    /// Checks the slots that each node claims for itself.
     pub(crate) fn look(&mut self, servers: &[Server]) -> Outcome<()> {
         for server in servers.iter().filter(|server| server.health != Health::Dead) {
             let view = server.view.borrow();
@@ -30,7 +31,8 @@ impl Owners {
             for slot in (0..TAGS).map(slot_of).filter(owned) {
                 let owner = *self.claims.entry((slot, epoch)).or_insert(id);
                 let replaces = |new, old| self.followed.get(new) == Some(old);
-                // One that gives the slot away, or has, claims it no more, with whatever number.
+                // A node that is migrating the slot, or has done so, no longer claims it in any
+                // epoch.
                 let gave_up = servers.iter().any(|other| {
                     let view = other.view.borrow();
                     view.id() == Some(owner) && (!view.owns(slot) || view.gives(slot))

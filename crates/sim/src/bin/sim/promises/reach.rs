@@ -1,5 +1,5 @@
-//! When the faults are over, a message published at any node reaches all who listen to its channel,
-//! at all nodes, within a bounded time.
+//! Invariant: after the faults end, a message published on any node reaches all subscribers of its
+//! channel within a bounded time.
 
 use crate::audience::{Channel, PLAIN};
 use crate::deployment::{Deployment, Outcome};
@@ -7,16 +7,16 @@ use crate::raiser::{TAGS, slot_of};
 use machine::Span;
 use std::rc::Rc;
 
-/// How long listeners may take to find the nodes where they can listen.
+/// Time limit for subscribers to resubscribe.
 const SETTLED: Span = Span::secs(10);
 /// How long messages may take.
 const BOUND: Span = Span::secs(1);
 
-/// Speaks at each node on each channel that may be used there.
+/// Publishes on every node to every channel that it serves, and waits for delivery.
 pub(crate) fn everybody_hears(deployment: &mut Deployment) -> Outcome<()> {
     let Some(record) = deployment.record.clone() else { return Ok(()) };
     record.borrow_mut().closing = true;
-    // Until then a connection may end of which a client does not know that it is dead.
+    // Let clients detect dead connections first.
     deployment.run(Span::secs(2))?;
     let settled = |_: &Deployment| record.borrow().unsettled.is_empty();
     if !deployment.until(SETTLED, settled)? {
@@ -51,7 +51,7 @@ pub(crate) fn everybody_hears(deployment: &mut Deployment) -> Outcome<()> {
     Ok(())
 }
 
-/// The channels on which one may speak at a server: plain ones, and those of its shard.
+/// The channels that a server accepts publishes for: plain ones, and those of its shard.
 fn channels(deployment: &Deployment, server: usize) -> Vec<Channel> {
     let view = deployment.servers[server].view.borrow();
     let mine = |tag: &usize| view.topology.as_ref().is_some_and(|t| t.is_mine(slot_of(*tag)));

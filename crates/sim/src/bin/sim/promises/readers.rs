@@ -1,5 +1,5 @@
-//! In quiet, readers of a stream wait at its primary and nowhere else, and none stays blocked while
-//! there is an entry for it.
+//! Invariant: once writes stop, stream readers block only on the primary, and never while an entry
+//! is available.
 
 use crate::deployment::{Deployment, Outcome};
 use crate::plain::complaint;
@@ -14,7 +14,7 @@ const STEP: Span = Span::millis(200);
 /// Later than all that was read, also of entries that were lost with a clock that was ahead.
 const LAST: &str = "9999999999999-0";
 
-/// Looks at all readers as the faults have left them, and again after one more entry.
+/// Checks all readers after the faults, and again after one more XADD.
 pub(crate) fn readers_are_served(deployment: &mut Deployment) -> Outcome<()> {
     for stream in 0..deployment.streams.len() {
         let primary = soon(deployment, stream, caught_up)?;
@@ -25,7 +25,7 @@ pub(crate) fn readers_are_served(deployment: &mut Deployment) -> Outcome<()> {
     complaint(&deployment.journal.borrow())
 }
 
-/// Waits until a check of a stream at its primary passes; which server that is.
+/// Retries a check on a stream's primary until it passes, and returns that server.
 pub(super) fn soon(
     deployment: &mut Deployment,
     stream: usize,

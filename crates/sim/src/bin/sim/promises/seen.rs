@@ -1,17 +1,17 @@
-//! With `appendfsync always`, what any client has read or been answered is there for whoever asks
-//! later, also after a power cut.
+//! Invariant: with `appendfsync always`, a value that any client has observed is visible to all
+//! later requests, even after a power failure.
 
 use crate::deployment::Outcome;
 use crate::raiser::{Ack, Look};
 use std::collections::BTreeMap;
 
-/// What clients knew of each counter, and since when.
+/// The observed values of each counter, with their times.
 #[derive(Default)]
 pub(crate) struct Seen {
     known: BTreeMap<(usize, usize), Vec<(u64, i64)>>,
     /// How much of the journal has been read: answers, and what was read.
     read: (usize, usize),
-    /// It is promised.
+    /// Whether the invariant applies to this run.
     pub(crate) strict: bool,
 }
 
@@ -25,7 +25,7 @@ struct Sight {
 }
 
 impl Seen {
-    /// Looks at what is new in the journal.
+    /// Checks the new entries of the journal.
     pub(crate) fn look(&mut self, acks: &[Ack], looks: &[Look]) -> Outcome<()> {
         let answered = acks[self.read.0..].iter().map(|ack| Sight {
             counter: (ack.client, ack.tag),

@@ -1,12 +1,12 @@
-//! After the faults stop, every slot is served again within a bounded time.
+//! Invariant: after the faults end, every slot is served again within a bounded time.
 
 use crate::deployment::{Deployment, Outcome};
 use crate::raiser::TAGS;
 use machine::Span;
 use std::collections::BTreeSet;
 
-/// Waits until the cluster is whole and each client has written to all its counters; how long it
-/// took.
+/// Waits until the cluster is healthy and each client has written all its counters. Returns the
+/// elapsed time.
 pub(crate) fn every_slot_is_served(deployment: &mut Deployment, bound: Span) -> Outcome<Span> {
     let begun = deployment.world.time();
     deployment.wait("every shard has its writer and replicas", bound, Deployment::is_whole)?;

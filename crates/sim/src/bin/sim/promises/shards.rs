@@ -1,5 +1,5 @@
-//! Whoever listens to a shard channel is sent away when its slot gets another owner: what is said
-//! after its server has learnt of that does not reach it, unless it has begun to listen anew.
+//! Invariant: when a slot changes owner, its shard channel subscribers are unsubscribed. They
+//! receive nothing published after their server learned of the change, unless they resubscribe.
 
 use crate::audience::{Channel, Record, Sound, What};
 use crate::deployment::{Outcome, Server};
@@ -7,17 +7,17 @@ use crate::raiser::{TAGS, slot_of};
 use cluster::NodeId;
 use std::collections::BTreeMap;
 
-/// What servers were told of slots, and who listens since when.
+/// Each server's view of slot owners, and the start time of each subscription.
 #[derive(Default)]
 pub(crate) struct Shards {
     /// By server and tag: the owner, and since when.
     owners: BTreeMap<(usize, usize), (Option<NodeId>, u64)>,
-    /// By listener and channel: its connection, and when it was told that it listens.
+    /// By subscriber and channel: the connection, and when the subscription was confirmed.
     begun: BTreeMap<(usize, Channel), (u64, u64)>,
 }
 
 impl Shards {
-    /// Looks at what servers take for the owners of slots.
+    /// Records changes of slot owners in each server's view.
     pub(crate) fn look(&mut self, time: u64, servers: &[Server]) {
         for (number, server) in servers.iter().enumerate() {
             let view = server.view.borrow();
@@ -32,7 +32,7 @@ impl Shards {
         }
     }
 
-    /// Somebody was told something.
+    /// Checks one push message.
     pub(crate) fn heard(&mut self, sound: &Sound, record: &Record) -> Outcome<()> {
         let (ear, channel) = (sound.ear, sound.channel);
         if !channel.sharded {

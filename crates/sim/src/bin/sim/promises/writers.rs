@@ -1,23 +1,23 @@
-//! No two nodes accept writes to a slot at once.
+//! Invariant: no two nodes accept writes to a slot at the same time.
 //!
-//! Seen in two ways: by what the nodes were told (owner, state, lease), and by what clients were
-//! answered, which does not believe that a node heeds what it is told.
+//! This is checked on the nodes' views (owner, cluster state, lease) and on the clients' replies.
+//! The second check does not assume that a node acts on its view.
 
 use crate::deployment::{Outcome, Server};
 use crate::raiser::{Ack, TAGS, slot_of};
 use std::collections::BTreeMap;
 
-/// What was answered under the newest claim to each tag's slot.
+/// For each tag's slot, the first acknowledgement in the highest epoch.
 #[derive(Default)]
 pub(crate) struct Writers {
     newest: BTreeMap<usize, Ack>,
 }
 
 impl Writers {
-    /// Looks at who may write.
+    /// Checks that at most one node may write each slot.
     pub(crate) fn look(&self, time: u64, servers: &[Server]) -> Outcome<()> {
         for slot in (0..TAGS).map(slot_of) {
-            // Who gives a slot away writes the keys that it still has, and no others.
+            // A migration source writes only the keys that it still has.
             let gives = |server: &Server| server.view.borrow().gives(slot);
             let writes =
                 |number: &usize| servers[*number].writes(slot, time) && !gives(&servers[*number]);
@@ -29,7 +29,8 @@ impl Writers {
         Ok(())
     }
 
-    /// Whoever answers a write that was sent after a newer owner had answered one is too late.
+    /// Fails if an old owner acknowledges a write that was sent after a newer owner acknowledged
+    /// one.
     pub(crate) fn answered(&mut self, ack: &Ack) -> Outcome<()> {
         if ack.asking {
             // That says nothing of the slot's other keys.

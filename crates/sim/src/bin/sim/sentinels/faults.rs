@@ -1,4 +1,4 @@
-//! Faults as they begin and end, several at once if need be.
+//! Starts and ends the faults of a Sentinel run, which may overlap.
 
 use super::plan::{Fault, Kind, SERVERS, Whom};
 use super::programs::GROUP;
@@ -11,7 +11,7 @@ use sim::HostId;
 /// How many times longer packets of a slow host take.
 const SLOWER: u64 = 50;
 
-/// See the module's documentation.
+/// The active faults and the partitions that they cause.
 #[derive(Default)]
 pub(super) struct Faults {
     pub(super) reach: Reach,
@@ -20,7 +20,7 @@ pub(super) struct Faults {
     all: Vec<Trouble>,
 }
 
-/// What is wrong, and until when.
+/// An active fault and its end time.
 struct Trouble {
     until: u64,
     kind: Kind,
@@ -40,7 +40,7 @@ impl Faults {
         self.all.iter().map(|trouble| trouble.until).max()
     }
 
-    /// Whether nothing is half wrong: everybody hears another or does not, without delay.
+    /// Whether no one-way partition or slow link is active.
     pub(super) fn are_plain(&self) -> bool {
         let is_half = |kind| matches!(kind, Kind::HalfOpen { .. } | Kind::Slow);
         !self.all.iter().any(|trouble| is_half(trouble.kind))
@@ -51,7 +51,7 @@ impl Faults {
         self.all.is_empty()
     }
 
-    /// Begins one, unless whom it is for is ill already.
+    /// Starts a fault, unless its target already has one.
     pub(super) fn begin(&mut self, fault: &Fault, site: &mut Site) {
         let program = match fault.whom {
             Whom::Primary => site.written().unwrap_or(0),
@@ -74,7 +74,7 @@ impl Faults {
         let mut cuts = Vec::new();
         match fault.kind {
             Kind::Kill { wiped } => {
-                // Only one may be without data at a time: else nobody has it.
+                // Only one server may lose its data at a time, or no copy would remain.
                 let wiped = wiped && DISKS_ARE_LOST && is_whole;
                 site.kill(program);
                 if wiped {
@@ -133,7 +133,7 @@ impl Faults {
         self.reach.set(wanted, &mut site.world);
     }
 
-    /// Ends those whose time has come; whether there were any.
+    /// Ends the faults that are due, and returns whether there were any.
     pub(super) fn end_due(&mut self, site: &mut Site) -> bool {
         let now = site.world.time();
         let due: Vec<Trouble> = self.all.extract_if(.., |trouble| trouble.until <= now).collect();

@@ -1,4 +1,4 @@
-//! What a seed of Sentinels draws: how they are set up, and what they have to go through.
+//! Generates a Sentinel run from a seed: the deployment and its faults.
 
 use super::bounds;
 use machine::Span;
@@ -10,7 +10,7 @@ pub(super) const SERVERS: usize = 3;
 /// How many clients write. The first one is never cut off alone.
 pub(super) const CLIENTS: usize = 3;
 
-/// See the module's documentation.
+/// The deployment and faults for one seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(super) seed: u64,
@@ -20,15 +20,15 @@ pub(crate) struct Plan {
     pub(super) faults: Vec<Fault>,
 }
 
-/// How all is set up.
+/// The size, latencies and settings of a Sentinel deployment.
 #[derive(Clone, Debug)]
 pub(super) struct Shape {
     pub(super) sentinels: usize,
     pub(super) quorum: usize,
     /// Sentinels run on the servers' hosts, as far as there are any.
     pub(super) beside: bool,
-    /// Servers start with a file, which CONFIG REWRITE keeps. Else a script asks a Sentinel whom
-    /// they are to follow.
+    /// Servers have a configuration file that CONFIG REWRITE updates. Otherwise a start script asks
+    /// a Sentinel for the primary.
     pub(super) files: bool,
     pub(super) save: &'static str,
     pub(super) down_after: Span,
@@ -48,7 +48,7 @@ pub(super) struct Fault {
     pub(super) lasts: Span,
 }
 
-/// Whom it befalls.
+/// The process that a fault hits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Whom {
     /// The server that clients write to when it begins.
@@ -57,14 +57,14 @@ pub(super) enum Whom {
     Sentinel(usize),
 }
 
-/// What happens.
+/// The kind of a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     /// The process is killed and starts again; a server may have lost its disk by then.
     Kill { wiped: bool },
     /// The process is killed and starts again within 200 ms, in the middle of its failover.
     Restart,
-    /// The process stands still.
+    /// The process is paused.
     Pause,
     /// The host loses power.
     Power,
@@ -74,7 +74,7 @@ pub(super) enum Kind {
     HalfOpen { inward: bool },
     /// Packets to and from it take far longer.
     Slow,
-    /// Its streams with all others break.
+    /// All its connections are reset.
     Reset,
     /// An operator types SENTINEL FAILOVER at a Sentinel.
     Failover,
@@ -85,7 +85,7 @@ pub(super) enum Kind {
 }
 
 impl Plan {
-    /// What this seed stands for.
+    /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
         let mut chance = Chance::new(seed ^ 0x7365_6e74_696e_656c);
         let mut shape = shape(&mut chance);

@@ -1,4 +1,4 @@
-//! The machines of the processes, made from the settings files that they find on their disks.
+//! Builds the server and Sentinel state machines from their configuration files.
 
 use super::plan::{SERVERS, Shape};
 use crate::server::{PORT, ip};
@@ -12,11 +12,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 pub(super) const SENTINEL_PORT: u16 = 26379;
 /// What the Sentinels call the group.
 pub(super) const GROUP: &str = "g";
-/// Where a server has its settings, and a Sentinel.
+/// The names of the configuration files.
 pub(super) const SERVER_FILE: &str = "redis.conf";
 pub(super) const SENTINEL_FILE: &str = "sentinel.conf";
 
-/// What a server's settings say, and whom they have it follow.
+/// Returns a server's configuration, with `replicaof` if `primary` is given.
 pub(super) fn server_text(shape: &Shape, primary: Option<usize>) -> String {
     let mut text = format!(
         "port {PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"{}\"\nrepl-diskless-sync-delay 0\n\
@@ -29,7 +29,7 @@ pub(super) fn server_text(shape: &Shape, primary: Option<usize>) -> String {
     text
 }
 
-/// The same of a Sentinel.
+/// Returns a Sentinel's configuration.
 pub(super) fn sentinel_text(shape: &Shape) -> String {
     let (down, timeout) = (shape.down_after.as_millis(), shape.failover_timeout.as_millis());
     format!(
@@ -41,7 +41,7 @@ pub(super) fn sentinel_text(shape: &Shape) -> String {
     )
 }
 
-/// A server with these settings. `file`: they are from a file that it may write.
+/// Builds a server from a configuration. With `file`, CONFIG REWRITE can update it.
 pub(super) fn server(text: &[u8], file: bool, seed: u64) -> Box<dyn Machine> {
     let mut config = config::read(text, &mut nothing_included).expect("settings that hold");
     if file {

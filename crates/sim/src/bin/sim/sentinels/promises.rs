@@ -1,5 +1,4 @@
-//! What Sentinels promise: a file for each, checked by what all programs log, answer and say in
-//! INFO.
+//! The invariants of Sentinel, one per module, checked through logs, replies and INFO.
 
 mod agreement;
 mod data;

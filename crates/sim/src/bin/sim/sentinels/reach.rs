@@ -1,5 +1,4 @@
-//! Whose packets reach whom: every fault cuts some hosts off from others, and what several have cut
-//! stays cut until the last of them is over.
+//! Overlapping network partitions: a link stays cut until the last fault that cuts it ends.
 
 use sim::{HostId, World};
 use std::collections::BTreeSet;
@@ -7,14 +6,14 @@ use std::collections::BTreeSet;
 /// Packets from the first host to the second get lost.
 pub(super) type Cut = (HostId, HostId);
 
-/// See the module's documentation.
+/// The links that are currently cut.
 #[derive(Default)]
 pub(super) struct Reach {
     cuts: BTreeSet<Cut>,
 }
 
 impl Reach {
-    /// These are the cuts from now on.
+    /// Cuts exactly these links and heals all others.
     pub(super) fn set(&mut self, wanted: BTreeSet<Cut>, world: &mut World) {
         for (from, to) in self.cuts.difference(&wanted) {
             // Healing is for both directions.
@@ -29,7 +28,7 @@ impl Reach {
         self.cuts = wanted;
     }
 
-    /// Whether two hosts hear each other.
+    /// Whether packets pass in both directions.
     pub(super) fn joins(&self, a: HostId, b: HostId) -> bool {
         !self.cuts.contains(&(a, b)) && !self.cuts.contains(&(b, a))
     }

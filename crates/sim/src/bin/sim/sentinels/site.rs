@@ -1,4 +1,4 @@
-//! Servers, Sentinels and clients on their hosts, and what the programs say of themselves.
+//! A simulated Sentinel deployment: servers, Sentinels and clients, polled with INFO.
 
 use super::plan::{CLIENTS, SERVERS, Shape};
 use super::programs::{self, SENTINEL_FILE, SENTINEL_PORT, SERVER_FILE};
@@ -41,19 +41,19 @@ impl Program {
         lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
 
-    /// The server that a Sentinel takes for the primary.
+    /// The primary that this Sentinel reports.
     pub(super) fn names(&self) -> Option<usize> {
         let mut group = self.field("master0")?.split(',');
         programs::server_at(group.find_map(|field| field.strip_prefix("address="))?)
     }
 
-    /// When it last said something.
+    /// The time of its last INFO reply.
     pub(super) fn heard(&self) -> u64 {
         self.said.as_ref().map_or(0, |(at, _)| *at)
     }
 }
 
-/// See the module's documentation.
+/// The hosts and processes of a Sentinel run.
 pub(super) struct Site {
     pub(super) world: World,
     pub(super) shape: Shape,
@@ -158,14 +158,14 @@ impl Site {
     }
 }
 
-/// Letting time pass, and asking.
+/// Advancing time and sending commands.
 impl Site {
     /// Lets time pass.
     pub(super) fn run(&mut self, span: Span) -> Outcome<()> {
         self.until(span, |_| false).map(|_| ())
     }
 
-    /// Lets time pass until a condition holds, but no longer than `bound`; whether it holds.
+    /// Advances time until a condition holds, for at most `bound`. Returns whether it holds.
     pub(super) fn until(&mut self, bound: Span, fits: impl Fn(&Site) -> bool) -> Outcome<bool> {
         let end = self.world.time() + bound.0;
         loop {
@@ -183,7 +183,7 @@ impl Site {
         }
     }
 
-    /// Takes in what the programs have said, and asks them again.
+    /// Stores the last INFO replies and polls again.
     fn look(&mut self) -> Outcome<()> {
         let now = self.world.time();
         for (number, program) in self.programs.iter_mut().enumerate() {
@@ -206,13 +206,13 @@ impl Site {
         Ok(())
     }
 
-    /// Gives a command without waiting for what comes of it.
+    /// Sends a command without waiting for the reply.
     pub(super) fn tell(&mut self, program: usize, words: &str) {
         self.programs[program].desk.borrow_mut().outgoing.push_back(request(words));
         self.world.wake(self.programs[program].clerk);
     }
 
-    /// Asks a program over its host's own network.
+    /// Sends a command over loopback and waits for the reply.
     pub(super) fn ask(&mut self, program: usize, words: &str) -> Outcome<Value> {
         // What was asked before is answered first.
         self.world.run_for(ANSWER);
@@ -225,7 +225,7 @@ impl Site {
     }
 }
 
-/// Disturbing.
+/// Fault injection.
 impl Site {
     /// Kills a process, as by SIGKILL.
     pub(super) fn kill(&mut self, number: usize) {
@@ -245,15 +245,15 @@ impl Site {
         }
     }
 
-    /// Gives a dead server another disk, on which there are its settings alone.
+    /// Removes a dead server's data files and keeps its configuration.
     pub(super) fn lose_data(&mut self, number: usize) {
         for file in ["dump.rdb", "replicas-7000.conf"] {
             self.world.remove_file(self.programs[number].host, file);
         }
     }
 
-    /// Starts a dead process again, with the settings that are on its disk; or a script asks a
-    /// Sentinel whom the server is to follow.
+    /// Restarts a dead process. A server without a configuration file replicates from the primary
+    /// that a Sentinel reports.
     pub(super) fn restart(&mut self, number: usize) {
         self.restart_as(number, self.named().filter(|primary| *primary != number));
     }
@@ -265,7 +265,7 @@ impl Site {
             return;
         }
         program.health = Health::Running;
-        // What has come and not been looked at is the former process's.
+        // Unread replies belong to the previous process.
         program.desk.borrow_mut().replies.clear();
         program.said = None;
         if number < SERVERS && !self.shape.files {
@@ -282,7 +282,7 @@ impl Site {
         self.world.pause(self.programs[number].process);
     }
 
-    /// Lets it go on.
+    /// Resumes a paused process.
     pub(super) fn resume(&mut self, number: usize) {
         self.programs[number].health = Health::Running;
         self.world.resume(self.programs[number].process);
@@ -312,7 +312,7 @@ impl Site {
     }
 }
 
-/// Looking.
+/// Inspection.
 impl Site {
     /// The server that a client has written to last.
     pub(super) fn written(&self) -> Option<usize> {

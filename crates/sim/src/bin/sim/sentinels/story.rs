@@ -1,4 +1,4 @@
-//! One seed: Sentinels find each other, everything goes through its faults, and is well again.
+//! Runs one Sentinel plan: discovery, faults, recovery and final checks.
 
 use super::bounds;
 use super::faults::Faults;
@@ -15,7 +15,7 @@ use sim::World;
 use sim::desk::show;
 use wire::value::Value;
 
-/// How long it takes until all know all others.
+/// Time limit for Sentinels to discover each other and the replicas.
 const MEETING: Span = Span::secs(30);
 /// They agree when they have agreed for so long: a failover may have just begun.
 const STEADY: Span = Span::secs(2);
@@ -33,7 +33,7 @@ pub(crate) struct Story {
 }
 
 impl Story {
-    /// All of a plan's programs, which do not know one another.
+    /// Starts the plan's processes, which have not discovered each other yet.
     pub(crate) fn new(plan: &Plan) -> Self {
         Story {
             site: Site::new(plan.seed, &plan.shape),
@@ -44,12 +44,12 @@ impl Story {
         }
     }
 
-    /// Everything that happened.
+    /// Returns the world, for its transcript.
     pub(crate) fn into_world(self) -> World {
         self.site.world
     }
 
-    /// Plays it to the end.
+    /// Runs the plan and checks the invariants.
     pub(crate) fn play(&mut self, plan: &Plan) -> Outcome<Figures> {
         let outcome = self.go_through(plan);
         // Whatever else went wrong may have come from that.
@@ -199,7 +199,7 @@ impl Story {
         Ok(())
     }
 
-    /// All servers have the same, once nobody writes.
+    /// Pauses writes and checks that all servers have the same data.
     fn compare(&mut self) -> Outcome<()> {
         self.site.journal.borrow_mut().hush = true;
         self.site.run(Span::secs(1))?;

@@ -1,5 +1,5 @@
-//! A client as libraries make them: it asks a Sentinel where the primary is, makes sure by ROLE,
-//! and raises its counter there until something goes wrong. Then it asks the next Sentinel.
+//! A Sentinel-aware client. Like client libraries, it asks a Sentinel for the primary and verifies
+//! it with ROLE. It increments its counter there until an error, then asks the next Sentinel.
 
 use super::programs::{GROUP, server_at};
 use crate::audience::{Line, News};
@@ -24,7 +24,7 @@ enum Step {
     Write,
 }
 
-/// See the module's documentation.
+/// A client that increments one counter on the current primary.
 pub(super) struct Writer {
     number: usize,
     journal: Rc<RefCell<Journal>>,

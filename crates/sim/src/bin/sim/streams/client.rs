@@ -1,4 +1,4 @@
-//! A client that carries the requests of its role to the server that has the stream.
+//! A cluster client that sends a [`Role`]'s requests to the owner of its stream.
 
 use super::role::Role;
 use crate::audience::{Line, News};
@@ -12,10 +12,10 @@ use wire::value::Value;
 /// The longest rest between two requests; producers rest longer, so that readers mostly wait.
 const REST: Span = Span::millis(30);
 const PRODUCERS_REST: Span = Span::millis(150);
-/// Refusals that faults explain.
+/// Errors that are expected during faults.
 const PASSING: [&str; 5] = ["CLUSTERDOWN", "LOADING", "MISCONF", "TRYAGAIN", "UNBLOCKED"];
 
-/// See the module's documentation.
+/// The connection and redirect state of one stream client.
 pub(super) struct Client {
     role: Role,
     servers: usize,

@@ -1,4 +1,4 @@
-//! What replies about streams say.
+//! Parses the replies of stream commands.
 
 use sim::desk::show;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What a client of a stream asks next, and what it makes of the answer.
+//! The request sequence of a stream producer, reader or consumer, and the checks on its replies.
 
 use super::{Account, Id, id, ids, items};
 use crate::deployment::Outcome;
@@ -13,7 +13,7 @@ const KEPT: usize = 200;
 /// What has been pending for so long is taken from its consumer.
 const IDLE_MS: u64 = 500;
 
-/// What a client is there for.
+/// The kind of a stream client.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Producer,
@@ -22,7 +22,7 @@ pub(super) enum Kind {
     Consumer(&'static str),
 }
 
-/// What is asked until it has an answer; consumers name their group.
+/// The request that is retried until it gets a reply. Consumer steps carry the group.
 #[derive(Clone, Copy)]
 enum Step {
     Add,
@@ -33,7 +33,7 @@ enum Step {
     Acknowledge(&'static str),
 }
 
-/// See the module's documentation.
+/// The protocol state of one stream client.
 pub(super) struct Role {
     key: String,
     number: usize,

@@ -1,5 +1,5 @@
-//! Once nothing is wrong any more there is one primary, all others follow it, and all Sentinels
-//! name it.
+//! Invariant: after the faults end there is one primary, all other servers replicate from it, and
+//! all Sentinels report it.
 
 use crate::deployment::Outcome;
 use crate::sentinels::plan::SERVERS;
@@ -7,13 +7,13 @@ use crate::sentinels::site::Site;
 use crate::server::{PORT, ip};
 use machine::Span;
 
-/// What was said longer ago does not count.
+/// Maximum age of an INFO reply.
 const NEWS: Span = Span::secs(1);
 
-/// Whether it is so, by what all programs have said last.
+/// Checks the invariant on the last INFO of every process.
 ///
 /// # Errors
-/// What is not.
+/// Describes the first disagreement.
 pub(in crate::sentinels) fn all_agree(site: &Site) -> Outcome<()> {
     let now = site.world.time();
     if let Some(number) = site.programs.iter().position(|one| one.heard() + NEWS.0 < now) {

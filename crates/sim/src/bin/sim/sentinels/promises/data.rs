@@ -1,5 +1,4 @@
-//! The data of a group is never wiped: whoever comes back with an empty disk is not followed by
-//! those who have data.
+//! Invariant: a server that restarts with an empty disk never wipes the servers that have data.
 
 use crate::deployment::Outcome;
 use crate::sentinels::site::Site;
@@ -14,14 +13,14 @@ pub(in crate::sentinels) const KEPT: &str = "kept";
 /// All replicas have a write by then.
 const SPREADING: Span = Span::millis(500);
 
-/// Writes what must stay, and waits until all have it.
+/// Writes the marker key and waits for it to replicate.
 pub(in crate::sentinels) fn keep(site: &mut Site) -> Outcome<()> {
     let primary = site.written().ok_or("nobody has written")?;
     site.ask(primary, &format!("SET {KEPT} 1"))?;
     site.run(SPREADING)
 }
 
-/// Looks for it when all is well again.
+/// Checks that the primary still has the marker key.
 pub(in crate::sentinels) fn nobody_is_wiped(site: &mut Site) -> Outcome<()> {
     has_it(site, site.written().unwrap_or(0))
 }

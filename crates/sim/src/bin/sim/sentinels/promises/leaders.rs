@@ -1,13 +1,13 @@
-//! No epoch has two leaders, and no Sentinel votes for two in one, also when it has started again
-//! in between: by what the Sentinels log.
+//! Invariant: each epoch has at most one leader, and a Sentinel votes once per epoch, even across
+//! restarts. Checked on the Sentinels' logs.
 //!
-//! A vote that nobody has heard of may be forgotten in a crash.
+//! A vote that no peer has received may be lost in a crash.
 
 use crate::deployment::Outcome;
 use sim::Entry;
 use std::collections::BTreeMap;
 
-/// Looks at everything that was logged. So many Sentinels there are.
+/// Checks the whole transcript of a run with this number of Sentinels.
 pub(in crate::sentinels) fn one_leader_an_epoch(lines: &[Entry], sentinels: usize) -> Outcome<()> {
     let mut election = Election { majority: sentinels / 2 + 1, ..Election::default() };
     for line in lines {
@@ -100,7 +100,7 @@ impl Election {
     fn leads(&mut self, machine: &str) -> Outcome<()> {
         let log = &self.logs[machine];
         let (id, (epoch, is_asked)) = (log.id.clone(), log.tries);
-        // Who leads since an operator wants it has asked nobody.
+        // SENTINEL FAILOVER needs no votes.
         if is_asked {
             return Ok(());
         }

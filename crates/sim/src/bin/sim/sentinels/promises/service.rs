@@ -1,5 +1,5 @@
-//! There is a primary that takes writes whenever things have been for long as they are, and a
-//! majority of Sentinels and a good replica reach each other.
+//! Invariant: a primary accepts writes once the faults have been stable for long enough and a
+//! majority of Sentinels can reach a good replica.
 
 use crate::deployment::{Health, Outcome};
 use crate::sentinels::bounds;
@@ -10,7 +10,7 @@ use machine::Span;
 /// A client that finds no primary notices so within this time, and one that does has written.
 const PATIENCE: Span = Span::secs(5);
 
-/// Since when it can be served.
+/// The time since which a failover has been possible.
 #[derive(Default)]
 pub(in crate::sentinels) struct Served {
     since: Option<u64>,
@@ -23,7 +23,7 @@ impl Served {
         self.since = can.then(|| site.world.time());
     }
 
-    /// Things are about to change: was it served?
+    /// Checks for a recent write if the time limit has passed. Call before the faults change.
     pub(in crate::sentinels) fn look(&self, site: &Site) -> Outcome<()> {
         let now = site.world.time();
         let bound = bounds::serves(&site.shape);
@@ -43,8 +43,8 @@ impl Served {
     }
 }
 
-/// Whether a majority of Sentinels, a good replica and the first client reach each other. Cuts part
-/// hosts into sides: whoever hears the first client hears all others that do.
+/// Whether a majority of Sentinels, a good replica and the first client are connected. Partitions
+/// are transitive, so it is enough to test the links to that client.
 fn can_be_served(site: &Site, faults: &Faults) -> bool {
     let client = site.clients[0];
     let is_here = |number: &usize| {
