@@ -25,7 +25,7 @@ pub fn cluster_nodes(connection: &mut Connection) -> Result<Vec<Node>> {
     lines.lines().map(node).collect()
 }
 
-/// See the module's documentation.
+/// A blocking client that routes each request to the owner of its key's slot.
 pub struct ClusterClient {
     connector: Connector,
     /// The nodes to ask for the slot map.

@@ -12,30 +12,29 @@ use wire::number;
 use wire::reply_scanner::ReplyScanner;
 use wire::value::{Value, decode};
 
-/// See the module's documentation.
+/// A blocking connection to one server, over TCP or a Unix socket.
 pub struct Connection {
     endpoint: Endpoint,
     stream: Stream,
     input: Vec<u8>,
-    /// How far the reply at the front of the input has been looked through: a long one comes in
-    /// many pieces, and is decoded once.
+    /// Scan progress in the first buffered reply, so that a long reply is decoded only once.
     extent: ReplyScanner,
 }
 
-/// How long a silent server is believed to be there.
+/// Idle time before the first TCP keepalive probe.
 const PROBE: Duration = Duration::from_secs(15);
 
-/// From this length on a string is not held whole where it can be helped.
+/// Strings of at least this length are streamed rather than buffered, where possible.
 const LONG: usize = 1 << 20;
 
-/// A long string that is about to come.
+/// The header of a long string reply whose body has not been read yet.
 pub struct Long {
     len: usize,
-    /// Text, not data.
+    /// Whether it is a RESP3 verbatim string.
     pub verbatim: bool,
 }
 
-/// What a connection goes over.
+/// The underlying socket.
 enum Stream {
     Tcp(TcpStream),
     Unix(UnixStream),
@@ -85,7 +84,7 @@ impl Stream {
                 Stream::Tcp(stream) => stream.read(buffer),
                 Stream::Unix(stream) => stream.read(buffer),
             };
-            // Where there is a time limit, a machine that was suspended interrupts.
+            // With a timeout set, a read is interrupted after a suspend.
             if !read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
                 return read;
             }
@@ -132,7 +131,7 @@ impl Connection {
     }
 }
 
-/// The stream itself.
+/// Socket-level I/O.
 impl Connection {
     /// Connects within `timeout`, which also bounds each later reply.
     pub(crate) fn open(endpoint: &Endpoint, timeout: Duration) -> io::Result<Self> {
@@ -154,7 +153,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The socket once more: to write while another thread reads, or to shut it down from there.
+    /// Duplicates the socket, to write or shut it down while another thread reads.
     pub fn socket(&self) -> io::Result<File> {
         let socket = match &self.stream {
             Stream::Tcp(stream) => stream.as_fd(),
@@ -163,8 +162,7 @@ impl Connection {
         socket.try_clone_to_owned().map(File::from)
     }
 
-    /// The socket, for one who goes on without this, between two replies. It reads and writes as a
-    /// file does: of which kind it is does not matter.
+    /// Returns the raw socket, TCP or Unix, as a file. Call only between replies.
     pub fn into_socket(self) -> File {
         File::from(match self.stream {
             Stream::Tcp(stream) => OwnedFd::from(stream),
@@ -172,7 +170,7 @@ impl Connection {
         })
     }
 
-    /// Bounds each later reply by another time.
+    /// Sets the read timeout for later replies.
     pub fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
         self.stream.set_read_timeout(Some(timeout))
     }
@@ -221,8 +219,8 @@ impl Connection {
         }
     }
 
-    /// Waits for whatever the server says next; whether it is a string so long that it is better
-    /// taken in pieces, by [`Connection::pour`].
+    /// Waits for the next reply's header. Returns it if the reply is a long string, which should be
+    /// read with [`Connection::pour`].
     pub fn is_long(&mut self) -> io::Result<Option<Long>> {
         while !self.input.contains(&b'\n') {
             self.read_more()?;
@@ -236,7 +234,7 @@ impl Connection {
         Ok(len.map(|len| Long { len, verbatim: *kind == b'=' }))
     }
 
-    /// Hands over the string that comes next as its bytes arrive.
+    /// Passes the body of a long string to `out` in chunks, as it arrives.
     pub fn pour(
         &mut self,
         long: &Long,
@@ -244,7 +242,7 @@ impl Connection {
     ) -> io::Result<()> {
         let header = self.input.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         self.input.drain(..header);
-        // Before a verbatim string stands its format, as in `txt:`.
+        // A verbatim string starts with its format, such as `txt:`.
         let mut skip = if long.verbatim { 4 } else { 0 };
         let mut left = long.len;
         while left > 0 {
@@ -269,7 +267,7 @@ impl Connection {
         self.receive_counted().map(|(value, _)| value)
     }
 
-    /// The same, and how many bytes it took.
+    /// Waits for a reply or a push, and also returns its encoded length.
     pub fn receive_counted(&mut self) -> io::Result<(Value, usize)> {
         loop {
             if let Ok(None) = self.extent.find(&self.input) {
@@ -307,7 +305,7 @@ impl Connection {
     }
 }
 
-/// The bytes themselves, for one who goes on without replies, between two of them.
+/// Raw access to the byte stream. Use only between replies.
 impl Read for Connection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.input.is_empty() {

@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 use std::{env, io};
 
-/// See the module's documentation.
+/// The parsed authentication and URI options.
 #[derive(clap::Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Connection options", about = None, long_about = None)]
 pub struct ConnectionOptions {

@@ -1,16 +1,16 @@
-//! Snapshots fetched as a replica fetches them.
+//! Fetches an RDB snapshot with SYNC or PSYNC, as a replica does.
 
 use std::io::{self, Read, Write};
 
-/// How a server says where its snapshot ends.
+/// How the end of a snapshot is indicated.
 pub enum Size {
     /// Its length in bytes.
     Known(u64),
-    /// It does not know itself yet: these bytes stand behind it.
+    /// A diskless transfer, which ends with this EOF marker.
     Marked(Vec<u8>),
 }
 
-/// No server says more before its snapshot begins.
+/// Maximum length of a line before the snapshot.
 const LONGEST_LINE: usize = 1024;
 
 /// Asks for a snapshot, and waits until it begins.
@@ -19,7 +19,7 @@ pub fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
     size(server)
 }
 
-/// The same for one who will count the bytes behind it: also how many came before.
+/// Requests a snapshot with PSYNC, and also returns its replication offset.
 pub fn request_counted(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
     server.write_all(b"PSYNC ? -1\r\n")?;
     let text = line(server)?;
@@ -31,7 +31,7 @@ pub fn request_counted(server: &mut (impl Read + Write)) -> io::Result<(Size, u6
 
 fn line(server: &mut impl Read) -> io::Result<String> {
     let mut line = Vec::new();
-    // Line feeds come alone while the snapshot is made.
+    // The server sends bare newlines as keepalives while it creates the snapshot.
     while line.is_empty() {
         let mut byte = [0];
         while server.read_exact(&mut byte).map(|()| byte[0] != b'\n')? {
@@ -58,7 +58,7 @@ fn wrong(text: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text.to_string())
 }
 
-/// Copies the snapshot; how long it was.
+/// Copies the snapshot to `out` and returns its length.
 pub fn receive(server: &mut impl Read, size: &Size, out: &mut impl Write) -> io::Result<u64> {
     let size = match size {
         Size::Known(size) => *size,

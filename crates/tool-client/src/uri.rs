@@ -85,7 +85,7 @@ fn strip_scheme<'a>(text: &'a [u8], scheme: &[u8]) -> Option<&'a [u8]> {
     start.eq_ignore_ascii_case(scheme).then_some(rest)
 }
 
-/// What is before the first such byte, and what is behind it.
+/// Splits at the first occurrence of `byte`.
 fn split_at_byte(text: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
     let at = text.iter().position(|other| *other == byte)?;
     Some((&text[..at], &text[at + 1..]))
@@ -101,7 +101,7 @@ fn split_address(address: &[u8]) -> (&[u8], &[u8]) {
     split_at_byte(address, b':').unwrap_or((address, b""))
 }
 
-/// Puts the bytes in place for which `%` and two hexadecimal digits stand.
+/// Decodes percent escapes.
 fn decode(text: &[u8]) -> Result<Vec<u8>, UriError> {
     let mut decoded = Vec::with_capacity(text.len());
     let mut rest = text;

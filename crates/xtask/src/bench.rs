@@ -1,8 +1,7 @@
-//! `cargo xtask bench`: our server beside Valkey and Redis, in interleaved rounds.
+//! `cargo xtask bench`: compares Holdfast with Valkey and Redis, in interleaved rounds.
 //!
-//! The server under test has core 0 to itself and the load generator core 1. What ranks servers is
-//! the CPU time they spend per command: at high depths the generator, not the server, sets the
-//! throughput.
+//! The server under test runs on core 0 and the load generator on core 1. Servers are ranked by CPU
+//! time per command, because with deep pipelines the generator limits the throughput.
 
 mod batch;
 mod cluster;

@@ -1,8 +1,8 @@
-//! `cargo xtask conformance`: Redis 7.0.15's own test suite against our server, and of Valkey's
-//! what that does not have.
+//! `cargo xtask conformance`: runs the test suite of Redis 7.0.15, and some of Valkey's tests,
+//! against Holdfast.
 //!
-//! The suite starts the servers itself. A test that fails must be on the list of exceptions with
-//! its reason, and one on the list that passes must leave it: the list only shrinks.
+//! The suite starts the servers itself. A failing test must be on the exception list with a reason,
+//! and a listed test that passes must be removed: the list only shrinks.
 
 mod exceptions;
 mod suite;
@@ -16,26 +16,25 @@ use std::thread;
 use exceptions::Exceptions;
 use suite::{Make, Outcome, Report, Suite};
 
-/// What to run.
+/// The options of `cargo xtask conformance`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Files of the suite, such as `unit/type/string`, `cluster/00-base` for those of
-    /// `runtest-cluster`, `sentinel/00-base` for those of `runtest-sentinel`, or `valkey/unit/wait`
-    /// for Valkey's; without any, all that must pass
+    /// Test files, such as `unit/type/string`, `cluster/00-base`, `sentinel/00-base` or
+    /// `valkey/unit/wait`. Default: all files that must pass
     files: Vec<String>,
     /// Only the files that `cargo xtask test` runs
     #[arg(long, conflicts_with = "files")]
     fast: bool,
-    /// How many files run at a time
+    /// Number of files to run in parallel
     #[arg(long, short, default_value_t = 1)]
     jobs: usize,
-    /// A built `holdfast`
+    /// The `holdfast` binary to test
     #[arg(long, value_name = "PATH", default_value = "target/release/holdfast")]
     ours: PathBuf,
-    /// Take tests that pass off the list of exceptions
+    /// Remove passing tests from the exception list
     #[arg(long)]
     shrink: bool,
-    /// Print what the suite prints
+    /// Print the suite's output
     #[arg(long)]
     verbose: bool,
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask docs`: writes the pages that are made from tables.
+//! `cargo xtask docs`: regenerates the configuration reference.
 
 use anyhow::{Result, ensure};
 use std::process::Command;

@@ -1,6 +1,6 @@
-//! Developers' tasks: what is run on Holdfast, never what is shipped with it.
+//! Development tasks, which are not shipped with Holdfast.
 //!
-//! `cargo xtask --help` lists them; each lives in its own module.
+//! `cargo xtask --help` lists them; each has its own module.
 #![forbid(unsafe_code)]
 
 mod bench;
@@ -22,15 +22,15 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Measure our server beside Valkey and Redis on this machine
+    /// Benchmark Holdfast against Valkey and Redis on this machine
     Bench(Box<bench::Options>),
-    /// Run Redis's own test suite against our server
+    /// Run Redis's test suite against Holdfast
     Conformance(conformance::Options),
-    /// Write the pages that are made from tables
+    /// Regenerate docs/reference/configuration.md
     Docs,
-    /// Run everything a change must pass, up to the first red
+    /// Run all checks that a change must pass, stopping at the first failure
     Test,
-    /// Check the house rules: edges, budgets, bans, words
+    /// Check crate dependencies, size limits, banned code and documentation links
     Tidy(tidy::Options),
 }
 

@@ -1,6 +1,6 @@
-//! `cargo xtask test`: everything a change must pass, in order, up to the first red.
+//! `cargo xtask test`: runs all checks that a change must pass, and stops at the first failure.
 //!
-//! Each step has a heading, a time of its own and a limit.
+//! Each step is timed and has a time limit.
 
 mod prerequisites;
 
@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::tree;
 
-/// Why a step ended that nobody wanted any more.
+/// The error of a step that was cancelled because another failed.
 const GIVEN_UP: &str = "given up";
 
 struct Step {
@@ -39,7 +39,7 @@ impl Step {
         Ok(Self { name, command, limit: Duration::from_secs(minutes * 60) })
     }
 
-    /// Runs it to its end, unless that takes too long or `stop` says that nobody wants it any more.
+    /// Runs the step until it exits, times out or is cancelled through `stop`.
     fn run(&mut self, stop: &AtomicBool) -> Result<()> {
         let begun = Instant::now();
         let outcome = bounded(&mut self.command, self.limit, stop);
@@ -70,7 +70,7 @@ pub(crate) fn run() -> Result<()> {
     let mut steps = steps.iter_mut().enumerate();
     steps.by_ref().take(count - 3).try_for_each(&mut run)?;
     thread::scope(|scope| {
-        // Whichever is red first gives up the other.
+        // The first side to fail cancels the other.
         let beside = scope.spawn(|| {
             let played = simulations.iter_mut().try_for_each(|seeds| seeds.run(&stop));
             if played.is_err() && !stop.swap(true, Relaxed) {
@@ -87,7 +87,7 @@ pub(crate) fn run() -> Result<()> {
     Ok(())
 }
 
-/// Of two that may have given each other up, the one that is to blame.
+/// Returns the original failure rather than the cancellation that it caused.
 fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
     match (&others, &beside) {
         (Err(why), Err(_)) if why.root_cause().to_string() == GIVEN_UP => beside,
@@ -95,8 +95,8 @@ fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
     }
 }
 
-/// Takes what processor time the others leave, and so disturbs no test of a real server: its own
-/// time is virtual. Also where its output goes.
+/// Returns the simulation steps and their output file. They use virtual time, so they run at the
+/// lowest priority and do not disturb tests of real servers.
 fn simulations() -> Result<([Step; 6], PathBuf)> {
     let path = tree::target_dir().join("simulation.txt");
     let output = File::create(&path).with_context(|| format!("{}", path.display()))?;
@@ -157,7 +157,7 @@ fn fuzz_targets() -> Result<Step> {
     Ok(step)
 }
 
-/// Waits for a command, but no longer than this; then it is stopped, with all that it started.
+/// Runs a command. On timeout or cancellation, kills it and its descendants.
 fn bounded(command: &mut Command, limit: Duration, give_up: &AtomicBool) -> Result<ExitStatus> {
     let mut child = command.spawn().context("starting it")?;
     let deadline = Instant::now() + limit;

@@ -1,6 +1,6 @@
-//! `cargo xtask tidy`: the house rules that a program can check.
+//! `cargo xtask tidy`: checks the project's conventions.
 //!
-//! What the rules forgive is listed in `tidy-exceptions.txt`, which may only shrink.
+//! Tolerated violations are listed in `tidy-exceptions.txt`, which may only shrink.
 
 mod bans;
 mod built;
@@ -20,15 +20,15 @@ use anyhow::{Context, Result, bail};
 
 use self::source::Source;
 
-/// How `cargo xtask tidy` is run.
+/// The options of `cargo xtask tidy`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Lower and remove exceptions that are no longer needed, in the list itself
+    /// Lower or remove entries of tidy-exceptions.txt that are no longer needed
     #[arg(long)]
     shrink: bool,
 }
 
-/// Something a rule does not like.
+/// A violation of a rule.
 pub(crate) struct Finding {
     path: String,
     rule: &'static str,
@@ -79,7 +79,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The text files of the tree: those that Git has or would take.
+/// Reads all text files that Git tracks or does not ignore.
 fn sources() -> Result<Vec<Source>> {
     let root = testkit::tree::root();
     let output = Command::new("git")

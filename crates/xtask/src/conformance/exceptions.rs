@@ -1,7 +1,7 @@
-//! The list of tests that may fail: `file | test | reason`, one a line, sorted.
+//! The list of tests that may fail: sorted lines of `file | test | reason`.
 //!
-//! A test `*` stands for the end of a file: it may be left early. A reason that begins with `skip:`
-//! keeps the test from being run at all, because it would hang or take the rest with it.
+//! The test name `*` allows the file to abort early. A reason that begins with `skip:` skips the
+//! test, because it would hang or break later tests.
 
 use super::suite::Excused;
 use anyhow::{Context, Result, bail};
@@ -10,7 +10,7 @@ use std::fs;
 use std::path::PathBuf;
 use testkit::tree;
 
-/// The list.
+/// The reasons, by file and test name.
 pub(crate) struct Exceptions {
     reasons: BTreeMap<(String, String), String>,
 }
@@ -50,7 +50,7 @@ impl Exceptions {
         Excused { may_fail: names(may_fail), left_out: names(left_out) }
     }
 
-    /// Takes one off.
+    /// Removes an exception.
     pub(crate) fn remove(&mut self, file: &str, test: &str) {
         self.reasons.remove(&(file.to_string(), test.to_string()));
     }

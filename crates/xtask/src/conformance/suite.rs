@@ -1,4 +1,4 @@
-//! The suite itself: where it comes from, how a file of it is run, and what it reports.
+//! Downloads an upstream test suite, runs its files and parses their output.
 
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
@@ -17,20 +17,20 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use testkit::ports;
 
 const OBTAIN: &str = include_str!("suite.sh");
-/// What becomes of a test of [`DEPLOYMENTS`].
+/// The test wrapper for the suites in [`DEPLOYMENTS`].
 const DEPLOYMENT_TEST: &str = include_str!("deployment.tcl");
-/// What is read behind the suite's own assertions.
+/// Appended to the suite's assertion helpers.
 const ENCODING: &str = include_str!("encoding.tcl");
 /// Files in these folders are those of `runtest-cluster` and `runtest-sentinel`.
 const DEPLOYMENTS: [&str; 2] = ["cluster", "sentinel"];
 /// Files with this in front of their names are Valkey's.
 const VALKEY: &str = "valkey/";
-/// No file may take longer.
+/// Time limit for one test file.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// Nor may it be silent for longer.
+/// Time limit without any output.
 const SILENCE: Duration = Duration::from_secs(240);
 
-/// Whose suite it is.
+/// The project that a suite comes from.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Make {
     Redis,
@@ -38,7 +38,7 @@ pub(crate) enum Make {
 }
 
 impl Make {
-    /// That of a file.
+    /// Returns the suite that a test file belongs to.
     pub(crate) fn of(file: &str) -> Self {
         if file.starts_with(VALKEY) { Make::Valkey } else { Make::Redis }
     }
@@ -51,7 +51,7 @@ impl Make {
     }
 }
 
-/// The suite's folder: a copy, since each run cleans up behind all others of its folder.
+/// A private copy of a suite, because a run cleans up the files of all runs in its directory.
 pub(crate) struct Suite {
     folder: PathBuf,
     /// The first of [`ports::BLOCK`] ports.
@@ -60,35 +60,35 @@ pub(crate) struct Suite {
 
 impl Drop for Suite {
     fn drop(&mut self) {
-        // Nobody looks for it any more.
+        // Cleanup is best effort.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
 /// Tests of a file that are not expected to pass.
 pub(crate) struct Excused {
-    /// The file goes on behind them, where the suite would leave it.
+    /// The file continues after these fail, even where the suite would abort.
     pub(crate) may_fail: BTreeSet<String>,
     /// They are not run.
     pub(crate) left_out: BTreeSet<String>,
 }
 
-/// What became of one test.
+/// The result of one test.
 pub(crate) enum Outcome {
     Passed,
     Failed(String),
 }
 
-/// What became of one file.
+/// The results of one test file.
 pub(crate) struct Report {
     pub(crate) tests: Vec<(String, Outcome)>,
-    /// Why it was left before its end, if it was.
+    /// Why the file aborted, if it did.
     pub(crate) aborted: Option<String>,
     pub(crate) took: Duration,
 }
 
 impl Suite {
-    /// Downloads it unless it is there, and puts our binary under the names it expects.
+    /// Downloads the suite unless cached, copies it, and links Holdfast under the expected names.
     pub(crate) fn obtain(make: Make, ours: &Path) -> Result<Self> {
         let ours = ours.canonicalize().with_context(|| format!("{}", ours.display()))?;
         let home = std::env::var_os("HOME").context("HOME is not set")?;
@@ -127,7 +127,7 @@ impl Suite {
         Ok(Self { folder, first_port })
     }
 
-    /// Runs one file, all of whose processes are a group of their own.
+    /// Runs one test file in its own process group.
     pub(crate) fn run(&self, file: &str, excused: &Excused, loud: bool) -> Result<Report> {
         let began = Instant::now();
         let mut command = match file.split_once('/') {
@@ -195,14 +195,14 @@ impl Suite {
     }
 }
 
-/// Puts a program under another name, though it goes by the one that it has.
+/// Writes a wrapper script, so that the program keeps its own `argv[0]`.
 fn wrap(program: &Path, name: &Path) -> Result<()> {
     let script = format!("#!/bin/sh\nexec '{}' \"$@\"\n", program.display());
     fs::write(name, script).with_context(|| format!("{}", name.display()))?;
     Ok(fs::set_permissions(name, fs::Permissions::from_mode(0o755))?)
 }
 
-/// Changes what keeps tests from being run at all.
+/// Patches the parts of the suite that would prevent tests from running.
 fn adapt(folder: &Path) -> Result<()> {
     let change = |file: &str, change: &dyn Fn(String) -> String| -> Result<()> {
         let path = folder.join("tests").join(file);
@@ -216,7 +216,7 @@ fn adapt(folder: &Path) -> Result<()> {
     change("integration/corrupt-dump.tcl", &|text| text.replace("use-exit-on-panic yes", ""))
 }
 
-/// Hands over a child's lines until its end; why it was not waited for, if it was not.
+/// Passes each line of a child's output to `each`. Returns the reason if it timed out.
 fn follow(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
     let stdout = child.stdout.take()?;
     let (sender, lines) = mpsc::channel();
@@ -243,14 +243,14 @@ fn follow(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
     Some(format!("not done within {PATIENCE:.0?}"))
 }
 
-/// How a line begins that tells why a file is left.
+/// Prefixes of lines that report an aborted file.
 const ENDS: &[&str] =
     &["[exception]: ", "FAILED: caught an error in the test", ">>>>>>>> Problems starting"];
 /// What the last line holds, in either program.
 const DONE: &[&str] =
     &["All tests passed", "following tests failed", "GOOD! No errors.", "test(s) failed."];
 
-/// What has been read of a file's output.
+/// The parser state for one file's output.
 #[derive(Default)]
 struct Reading {
     tests: Vec<(String, Outcome)>,

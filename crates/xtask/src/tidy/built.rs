@@ -1,22 +1,22 @@
-//! How many commands have a row but no handler yet.
+//! Counts the commands that are in the command table but not implemented.
 //!
-//! The number is a ratchet too: a command that was built stays built.
+//! The number may only decrease.
 
 use super::Finding;
 use wire::command::{Command, flag};
 
-/// Under which path and rule the number stands in the list of exceptions.
+/// The path under which the count appears in the exception list.
 pub(crate) const PATH: &str = "crates/wire/src/command/table.rs";
 /// See [`PATH`].
 pub(crate) const RULE: &str = "unbuilt";
 
-/// Rows of the command table that are not built. What only Sentinels have is none of the servers'.
+/// Counts the unimplemented commands, excluding Sentinel-only ones.
 pub(crate) fn unbuilt() -> usize {
     let of_servers = |command: &&Command| !command.flags.has(flag::ONLY_SENTINEL);
     wire::command::all().iter().filter(of_servers).filter(|command| !command.implemented).count()
 }
 
-/// What the ratchet weighs.
+/// Returns the count as a finding, to compare with the exception list.
 pub(crate) fn finding(unbuilt: usize) -> Option<Finding> {
     let message = format!("{unbuilt} commands without a handler");
     let (path, line, size) = (PATH.to_string(), 0, Some(unbuilt));

@@ -1,6 +1,6 @@
-//! Every file says what it is for, a crate's first file in two lines at least.
+//! Requires a module comment in every file, of at least two lines in a crate root.
 //!
-//! That the public items are documented is the compiler's to check.
+//! The compiler checks that public items are documented.
 
 use super::Finding;
 use super::source::Source;

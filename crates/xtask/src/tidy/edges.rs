@@ -51,7 +51,7 @@ const MAY_KNOW: &[(&str, &[&str])] = &[
     ("xtask", &["wire", "testkit"]),
 ];
 
-/// The command line composes; it may know every crate.
+/// The binary crate, which may depend on every other crate.
 const FREE: &str = "holdfast";
 
 /// Checks the dependencies of all crates of the workspace.

@@ -1,7 +1,8 @@
-//! The house of crate `node`: parts that own their state, and who may know the whole.
+//! Checks the layering of crate `node`: components own their state, and only the upper layers may
+//! use `Node`.
 //!
-//! Calls run from the node through its flows, requests and commands to the parts, and never back:
-//! that is what lets a part be read, tested and replaced alone.
+//! Calls go from the node through requests and commands to the components, never back, so that each
+//! component can be read, tested and replaced alone.
 
 use super::Finding;
 use super::size::item;
@@ -9,11 +10,11 @@ use super::source::{Source, closing, words_in};
 
 const HOUSE: &str = "crates/node/src/";
 
-/// Who may name `Node`: these files and folders.
+/// The files and directories that may use `Node`.
 const UPSTAIRS: &[&str] = &["lib.rs", "node.rs", "changes/", "request/", "command/"];
 
-/// Fields of the node that are no parts: settings, counters, and the data, which commands borrow
-/// piece by piece.
+/// Field types of `Node` that are not components: configuration, statistics and the dataset, whose
+/// fields commands borrow separately.
 const OPEN: &[&str] = &["Config", "Stages", "Spec", "Statistics", "Slowlog", "Store", "Switches"];
 
 /// Checks the crate.
@@ -43,7 +44,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     let Some((_, fields)) = body(node, "Node") else { return };
     let types: Vec<&str> = fields.split(|c: char| !c.is_alphanumeric()).collect();
     for name in types.into_iter().filter(|name| !OPEN.contains(name)) {
-        // Settings are open, and some are named as the part that obeys them.
+        // Configuration structs have public fields, and some share a component's name.
         let mut parts = house.iter().filter(|source| !source.path.contains("/config/"));
         let found = parts.find_map(|source| Some((source, body(source, name)?)));
         let Some((source, (at, fields))) = found.filter(|_| !name.is_empty()) else { continue };

@@ -1,5 +1,5 @@
-//! Pages name functions as `file::function` and link to each other: both must be there. Where two
-//! files could be meant, the folder or crate stands before the file.
+//! Checks that links and `file::function` references in Markdown files resolve. An ambiguous file
+//! name must be prefixed with its directory or crate.
 
 use super::Finding;
 use super::source::{Source, words_in};
@@ -39,7 +39,7 @@ fn places(sources: &[Source], file: &str, name: &str) -> usize {
         path.ends_with(&format!("/{name}.rs")) || path.ends_with(&format!("/{name}/mod.rs"))
     };
     let is_place = |source: &&Source| {
-        // Pages tell of the product.
+        // References are to product code only.
         if !source.path.contains("/src/")
             || matches!(source.crate_name(), Some("xtask" | "systest"))
         {

@@ -1,7 +1,7 @@
-//! The list of exceptions: what a file may still exceed, and by how much exactly.
+//! The exception list: which file may violate which rule, and by exactly how much.
 //!
-//! It may only shrink. An exception that forgives more than there is, is an error as well, so a
-//! gain is kept; `--shrink` writes it down.
+//! It may only shrink. An exception larger than needed is also an error, so that improvements are
+//! kept; `--shrink` updates the list.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,8 +15,8 @@ const LIST: &str = "crates/xtask/tidy-exceptions.txt";
 
 type Rule = (String, String);
 
-/// The complaints that remain once the exceptions are taken off. With `shrink`, the list is first
-/// brought down to what is needed.
+/// Returns the violations that no exception covers. With `shrink`, first lowers the exceptions to
+/// what is needed.
 pub(crate) fn judge(findings: &[Finding], shrink: bool) -> Result<Vec<String>> {
     let file = testkit::tree::root().join(LIST);
     let text = fs::read_to_string(&file).with_context(|| LIST.to_string())?;
@@ -52,7 +52,7 @@ fn complaints(exceptions: &BTreeMap<Rule, usize>, findings: &[Finding]) -> Vec<S
     }
     for (rule, &allowed) in exceptions {
         let amount = found.get(rule).copied().unwrap_or(0);
-        // Commands are built in many places at once: their number is checked from one side.
+        // Commands are implemented on many branches at once, so only an increase is an error.
         if amount < allowed && rule.1 != built::RULE {
             let (path, rule) = rule;
             lines.push(format!("{LIST}: {path} {rule} needs {amount}, not {allowed}"));

@@ -1,6 +1,4 @@
-//! Budgets: lines of a file, fields of a struct, columns of a line. Clippy checks functions.
-//!
-//! Short comes naturally; where it does not, something wants a name of its own.
+//! Size limits: lines per file, fields per struct and columns per line. Clippy checks functions.
 
 use super::Finding;
 use super::source::{Source, closing};
@@ -9,9 +7,9 @@ const FILE_LINES: usize = 800;
 const STRUCT_FIELDS: usize = 15;
 const COLUMNS: usize = 100;
 
-/// Flat lists: long, but there is nothing in them to understand twice.
+/// Flat tables, which are exempt from the file length limit.
 const LISTS: &str = "crates/wire/src/command/table/";
-/// A list of parts; [`super::house`] sees to it that they are such.
+/// Exempt from the field limit: its fields are components, as [`super::house`] checks.
 const PARTS: &str = "crates/node/src/node.rs";
 
 /// Checks the budgets.

@@ -1,6 +1,6 @@
-//! Words that have no place in the tree: promises for later, and paths of one machine.
+//! Bans to-do markers and machine-specific paths.
 //!
-//! They are put together here so that this file does not contain them.
+//! The words are concatenated so that this file does not contain them.
 
 use super::Finding;
 use super::source::{Source, words_in};
