@@ -97,9 +97,9 @@ impl Plan {
         for (node, _) in self.replicas.iter().filter(|(_, index)| *index == primary) {
             *hosts.entry(&node.0).or_default() += 1;
         }
-        let beside = hosts.get(self.primaries[primary].0.0.as_str()).copied().unwrap_or(0);
+        let on_same_host = hosts.get(self.primaries[primary].0.0.as_str()).copied().unwrap_or(0);
         let siblings: usize = hosts.values().map(|n| n - 1).sum();
-        beside * SAME_HOST_COST + siblings
+        on_same_host * SAME_HOST_COST + siblings
     }
 
     /// Warnings about the layout, to show before the operator confirms it.

@@ -15,7 +15,7 @@ fn count(keys: &KeyCounts, node: &Node) -> u64 {
 /// uncovered, or hold migrated keys that clients would recreate. A replaced primary owns and holds
 /// nothing, so it does not count.
 pub fn unreachable_warning(
-    picture: &Topology,
+    topology: &Topology,
     what: &str,
     keys: &BTreeMap<u16, KeyCounts>,
 ) -> Option<String> {
@@ -23,12 +23,12 @@ pub fn unreachable_warning(
         keys.get(slot).is_some_and(|keys| keys.iter().any(|(id, n)| *id != owner.id && *n > 0))
     };
     let receives = |gone: &Node| {
-        picture.nodes().any(|node| {
+        topology.nodes().any(|node| {
             let mut open = node.migrating.iter();
             open.any(|(slot, id)| *id == gone.id && !brought(node, slot))
         })
     };
-    let silent = picture.unreachable_nodes.iter().filter(|node| node.is_primary());
+    let silent = topology.unreachable_nodes.iter().filter(|node| node.is_primary());
     let silent = silent.filter(|node| !node.slots.is_empty() || receives(node)).count();
     (silent > 0).then(|| {
         format!(
@@ -44,9 +44,9 @@ pub fn unreachable_warning(
 /// Plans closing an open slot while clients write to it. A migration in progress is completed;
 /// otherwise keys move to the owner. Without a single owner, the node with the most keys becomes
 /// it.
-pub fn open_slot(picture: &Topology, slot: u16, keys: &KeyCounts) -> Result<Vec<Step>, String> {
+pub fn open_slot(topology: &Topology, slot: u16, keys: &KeyCounts) -> Result<Vec<Step>, String> {
     let mut steps = vec![Step::Print(format!(">>> Fixing open slot {slot}"))];
-    let primaries: Vec<&Node> = picture.primaries().collect();
+    let primaries: Vec<&Node> = topology.primaries().collect();
     let owners: Vec<&Node> =
         primaries.iter().copied().filter(|node| node.slots.contains(slot)).collect();
     for node in &primaries {
@@ -246,8 +246,8 @@ pub struct Uncovered {
 }
 
 /// Groups the slots without an owner. `keys` has the key counts of each slot.
-pub fn uncovered(picture: &Topology, keys: &BTreeMap<u16, KeyCounts>) -> Uncovered {
-    let slots = Slots::all().without(&picture.covered());
+pub fn uncovered(topology: &Topology, keys: &BTreeMap<u16, KeyCounts>) -> Uncovered {
+    let slots = Slots::all().without(&topology.covered());
     let holders = |slot: u16| {
         keys.get(&slot).map_or(0, |keys| keys.values().filter(|count| **count > 0).count())
     };
@@ -261,11 +261,11 @@ pub fn uncovered(picture: &Topology, keys: &BTreeMap<u16, KeyCounts>) -> Uncover
 /// Plans covering slots without an owner. Each goes to the node with the most keys in it; empty
 /// ones go in ranges to the nodes with the fewest slots. A node takes all its slots at once.
 pub fn cover(
-    picture: &Topology,
+    topology: &Topology,
     slots: &Slots,
     keys: &BTreeMap<u16, KeyCounts>,
 ) -> Result<Vec<Step>, String> {
-    let primaries: Vec<&Node> = picture.primaries().collect();
+    let primaries: Vec<&Node> = topology.primaries().collect();
     if primaries.is_empty() {
         return Err(String::from("[ERR] There is no master to cover the slots."));
     }
@@ -316,10 +316,10 @@ fn even_shares(nodes: &[&Node], slots: usize) -> Vec<usize> {
 
 /// The slots that more than one node owns or has keys in.
 pub fn multiple_owners<'p>(
-    picture: &'p Topology,
+    topology: &'p Topology,
     keys: &BTreeMap<u16, KeyCounts>,
 ) -> BTreeMap<u16, Vec<&'p Node>> {
-    let primaries: Vec<&Node> = picture.primaries().collect();
+    let primaries: Vec<&Node> = topology.primaries().collect();
     let mut out = BTreeMap::new();
     for slot in Slots::all().iter() {
         let keys = keys.get(&slot);
@@ -337,11 +337,11 @@ pub fn multiple_owners<'p>(
 /// Plans reducing a slot to one owner: the only node that claims it, or else the one with the most
 /// keys.
 pub fn reduce_to_one_owner(
-    picture: &Topology,
+    topology: &Topology,
     slot: u16,
     keys: &KeyCounts,
 ) -> Result<Vec<Step>, String> {
-    let primaries: Vec<&Node> = picture.primaries().collect();
+    let primaries: Vec<&Node> = topology.primaries().collect();
     let mut steps = vec![Step::Print(format!(">>> Fixing multiple owners for slot {slot}..."))];
     let mut claims = primaries.iter().copied().filter(|node| node.slots.contains(slot));
     match (claims.next(), claims.next()) {
@@ -362,24 +362,24 @@ mod tests {
 
     const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
-    fn id(picture: &Topology, i: usize) -> String {
-        picture.members[i].node.id.clone()
+    fn id(topology: &Topology, i: usize) -> String {
+        topology.members[i].node.id.clone()
     }
 
-    fn keys(picture: &Topology, counts: [u64; 3]) -> KeyCounts {
-        (0..3).map(|i| (id(picture, i), counts[i])).collect()
+    fn keys(topology: &Topology, counts: [u64; 3]) -> KeyCounts {
+        (0..3).map(|i| (id(topology, i), counts[i])).collect()
     }
 
     fn opened(from: Option<usize>, to: Option<usize>) -> Topology {
-        let mut picture = cluster(&SLOTS);
-        let (a, b) = (id(&picture, from.unwrap_or(0)), id(&picture, to.unwrap_or(1)));
+        let mut topology = cluster(&SLOTS);
+        let (a, b) = (id(&topology, from.unwrap_or(0)), id(&topology, to.unwrap_or(1)));
         if let Some(from) = from {
-            picture.members[from].node.migrating.insert(7, b);
+            topology.members[from].node.migrating.insert(7, b);
         }
         if let Some(to) = to {
-            picture.members[to].node.importing.insert(7, a);
+            topology.members[to].node.importing.insert(7, a);
         }
-        picture
+        topology
     }
 
     /// The steps in short: the port and what it is told, or whose keys go where.
@@ -413,8 +413,8 @@ mod tests {
 
     #[test]
     fn a_move_under_way_is_completed() {
-        let picture = opened(Some(0), Some(1));
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 4, 0])).unwrap();
+        let topology = opened(Some(0), Some(1));
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap();
         assert!(told(&steps, "Case 1: Moving slot 7 from h:7000 to h:7001"));
         assert_eq!(
             short(&steps),
@@ -431,8 +431,8 @@ mod tests {
 
     #[test]
     fn who_has_received_keys_gets_the_rest_although_the_owner_has_forgotten_the_move() {
-        let picture = opened(None, Some(1));
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 4, 0])).unwrap();
+        let topology = opened(None, Some(1));
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap();
         assert!(told(&steps, "Case 1"));
         let moved = [
             "7001 SETSLOT 7 IMPORTING a",
@@ -443,53 +443,53 @@ mod tests {
             "7002 SETSLOT 7 NODE b",
         ];
         assert_eq!(short(&steps), moved, "clients miss no key meanwhile");
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 0, 0])).unwrap();
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 0, 0])).unwrap();
         assert_eq!(short(&steps), ["7001 SETSLOT 7 NODE a", "7001 SETSLOT 7 STABLE"]);
 
         // The target was restarted without knowing of the move; or its successor has the keys.
-        let picture = opened(Some(0), None);
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 4, 0])).unwrap();
+        let topology = opened(Some(0), None);
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap();
         assert_eq!(short(&steps), moved);
-        let mut picture = opened(Some(0), None);
-        picture.members[1].node.primary = Some(id(&picture, 2));
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 0, 4])).unwrap();
+        let mut topology = opened(Some(0), None);
+        topology.members[1].node.primary = Some(id(&topology, 2));
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 0, 4])).unwrap();
         assert!(short(&steps).contains(&String::from("7000 SETSLOT 7 MIGRATING c")));
     }
 
     #[test]
     fn who_gives_what_nobody_takes_keeps_it() {
-        let picture = opened(Some(0), None);
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 0, 0])).unwrap();
+        let topology = opened(Some(0), None);
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 0, 0])).unwrap();
         assert!(told(&steps, "Case 4: Closing slot 7 on h:7000"));
         assert_eq!(short(&steps), ["7000 SETSLOT 7 STABLE"]);
     }
 
     #[test]
     fn of_two_owners_the_one_with_more_keys_stays() {
-        let mut picture = opened(Some(0), None);
-        picture.members[1].node.slots = (7..=7).chain(5461..=10922).collect();
-        let steps = open_slot(&picture, 7, &keys(&picture, [0, 4, 0])).unwrap();
+        let mut topology = opened(Some(0), None);
+        topology.members[1].node.slots = (7..=7).chain(5461..=10922).collect();
+        let steps = open_slot(&topology, 7, &keys(&topology, [0, 4, 0])).unwrap();
         assert!(told(&steps, "Configuring h:7001 as the slot owner"));
         assert_eq!(
             short(&steps),
             ["7001 BUMPEPOCH", "7000 DELSLOTS 7", "7000 SETSLOT 7 NODE b", "7000 SETSLOT 7 STABLE"]
         );
         // If both have keys, one goes on serving what the other has not yet.
-        let steps = short(&open_slot(&picture, 7, &keys(&picture, [3, 4, 0])).unwrap());
+        let steps = short(&open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap());
         let begin = ["7000 SETSLOT 7 MIGRATING b", "7001 DELSLOTS 7", "7001 SETSLOT 7 NODE a"];
         assert_eq!(steps[..3], begin);
         assert!(steps.contains(&String::from("7000 keys to 7001, Source counts")), "{steps:?}");
         // Without keys, who claims it with the greater epoch.
-        let steps = open_slot(&picture, 7, &KeyCounts::new()).unwrap();
+        let steps = open_slot(&topology, 7, &KeyCounts::new()).unwrap();
         assert!(told(&steps, "Configuring h:7001 as the slot owner"));
     }
 
     #[test]
     fn a_third_that_imports_is_closed_as_well() {
-        let mut picture = opened(Some(0), Some(1));
-        let source = id(&picture, 0);
-        picture.members[2].node.importing.insert(7, source);
-        let steps = open_slot(&picture, 7, &keys(&picture, [3, 0, 1])).unwrap();
+        let mut topology = opened(Some(0), Some(1));
+        let source = id(&topology, 0);
+        topology.members[2].node.importing.insert(7, source);
+        let steps = open_slot(&topology, 7, &keys(&topology, [3, 0, 1])).unwrap();
         assert!(told(&steps, "Case 3"));
         let end = [
             "7002 SETSLOT 7 IMPORTING b",
@@ -501,21 +501,21 @@ mod tests {
 
     #[test]
     fn slots_of_nobody_go_to_who_has_their_keys() {
-        let mut picture = cluster(&["0-5459", "5461-10922", "10923-16380"]);
+        let mut topology = cluster(&["0-5459", "5461-10922", "10923-16380"]);
         let per_slot: BTreeMap<u16, KeyCounts> = [
-            (5460, keys(&picture, [0, 0, 2])),
-            (16381, keys(&picture, [1, 2, 0])),
-            (16382, keys(&picture, [0, 0, 0])),
+            (5460, keys(&topology, [0, 0, 2])),
+            (16381, keys(&topology, [1, 2, 0])),
+            (16382, keys(&topology, [0, 0, 0])),
         ]
         .into();
-        let found = uncovered(&picture, &per_slot);
+        let found = uncovered(&topology, &per_slot);
         assert_eq!(found.none.plain(), "16382-16383");
         assert_eq!((found.single.plain(), found.multiple.plain()), ("5460".into(), "16381".into()));
-        let steps = cover(&picture, &found.none, &per_slot).unwrap();
+        let steps = cover(&topology, &found.none, &per_slot).unwrap();
         assert!(told(&steps, "Covering slot 16382 with h:7002"), "it has the fewest slots");
-        let steps = short(&cover(&picture, &found.single, &per_slot).unwrap());
+        let steps = short(&cover(&topology, &found.single, &per_slot).unwrap());
         assert!(steps.contains(&String::from("7002 ADDSLOTS 5460")), "{steps:?}");
-        let steps = short(&cover(&picture, &found.multiple, &per_slot).unwrap());
+        let steps = short(&cover(&topology, &found.multiple, &per_slot).unwrap());
         let brought = [
             "7001 SETSLOT 16381 IMPORTING a",
             "7000 DELSLOTS 16381",
@@ -527,28 +527,28 @@ mod tests {
         ];
         assert_eq!(steps[..7], brought, "it is served only where no key is missed");
         let gone = Node { id: "gone".into(), flags: vec!["master".into()], ..Node::default() };
-        picture.unreachable_nodes.push(gone);
+        topology.unreachable_nodes.push(gone);
         assert_eq!(
-            unreachable_warning(&picture, "slots coverage", &per_slot),
+            unreachable_warning(&topology, "slots coverage", &per_slot),
             None,
             "it was replaced"
         );
-        picture.unreachable_nodes[0].slots = [16381].into_iter().collect();
-        let why = unreachable_warning(&picture, "slots coverage", &per_slot).unwrap();
+        topology.unreachable_nodes[0].slots = [16381].into_iter().collect();
+        let why = unreachable_warning(&topology, "slots coverage", &per_slot).unwrap();
         assert!(why.contains("slots coverage with 1 unreachable masters is dangerous"));
         // What it has received is missing, unless its successor has it.
-        picture.unreachable_nodes[0].slots = Slots::default();
-        picture.members[0].node.migrating.insert(5, "gone".into());
-        assert!(unreachable_warning(&picture, "open slots", &per_slot).is_some());
-        let per_slot = [(5, keys(&picture, [3, 0, 2]))].into();
-        assert_eq!(unreachable_warning(&picture, "open slots", &per_slot), None);
+        topology.unreachable_nodes[0].slots = Slots::default();
+        topology.members[0].node.migrating.insert(5, "gone".into());
+        assert!(unreachable_warning(&topology, "open slots", &per_slot).is_some());
+        let per_slot = [(5, keys(&topology, [3, 0, 2]))].into();
+        assert_eq!(unreachable_warning(&topology, "open slots", &per_slot), None);
     }
 
     #[test]
     fn a_lost_shard_is_covered_at_once_and_in_runs() {
-        let picture = cluster(&["0-5460", "5461-10922", ""]);
+        let topology = cluster(&["0-5460", "5461-10922", ""]);
         let lost: Slots = (10923..16384).collect();
-        let steps = cover(&picture, &lost, &BTreeMap::new()).unwrap();
+        let steps = cover(&topology, &lost, &BTreeMap::new()).unwrap();
         let taken: Vec<(u16, usize, &String)> = steps
             .iter()
             .filter_map(|step| match step {
@@ -560,19 +560,19 @@ mod tests {
             .collect();
         assert_eq!(taken, [(7002, 5463, &String::from("10923"))]);
         assert!(told(&steps, ">>> Covering slot 16383 with h:7002"));
-        let mut load: Vec<&Node> = picture.primaries().collect();
+        let mut load: Vec<&Node> = topology.primaries().collect();
         load.truncate(2);
         assert_eq!(even_shares(&load, 5), [3, 2]);
     }
 
     #[test]
     fn keys_with_somebody_else_make_a_second_owner() {
-        let picture = cluster(&SLOTS);
-        let per_slot: BTreeMap<u16, KeyCounts> = [(9, keys(&picture, [5, 0, 1]))].into();
-        let owners = multiple_owners(&picture, &per_slot);
+        let topology = cluster(&SLOTS);
+        let per_slot: BTreeMap<u16, KeyCounts> = [(9, keys(&topology, [5, 0, 1]))].into();
+        let owners = multiple_owners(&topology, &per_slot);
         let ports: Vec<u16> = owners[&9].iter().map(|node| node.port).collect();
         assert_eq!((owners.len(), ports), (1, vec![7000, 7002]));
-        let steps = reduce_to_one_owner(&picture, 9, &per_slot[&9]).unwrap();
+        let steps = reduce_to_one_owner(&topology, 9, &per_slot[&9]).unwrap();
         assert!(short(&steps).contains(&String::from("7002 keys to 7000, Target counts")));
     }
 }

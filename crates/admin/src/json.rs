@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The nodes.json of a backup, in redis-cli's layout: scripts read it line by line.
-pub fn backup(picture: &Topology, problems: usize) -> String {
+pub fn backup(topology: &Topology, problems: usize) -> String {
     let run = |(first, last): &(u16, u16)| match first == last {
         true => json!([first]),
         false => json!([first, last]),
@@ -32,7 +32,7 @@ pub fn backup(picture: &Topology, problems: usize) -> String {
             fields.iter().map(|(name, value)| format!("    \"{name}\": {value}")).collect();
         format!("  {{\n{}\n  }}", lines.join(",\n"))
     };
-    let nodes: Vec<String> = picture.nodes().map(one).collect();
+    let nodes: Vec<String> = topology.nodes().map(one).collect();
     format!("[\n{}\n]\n", nodes.join(",\n"))
 }
 

@@ -1,12 +1,12 @@
 //! Planning for cluster administration: takes a topology, returns steps.
 //!
-//! A [`Topology`] holds each node's own view of the cluster. A plan turns it into an ordered list of
-//! [`Step`]s: commands to nodes, keys to migrate, and messages for the operator. Steps use only
+//! A [`Topology`] holds each node's own view of the cluster. A plan turns it into an ordered list
+//! of [`Step`]s: commands to nodes, keys to migrate, and messages for the operator. Steps use only
 //! standard cluster commands, so they work on Redis, Valkey and Holdfast nodes.
 //!
 //! Every plan keeps two invariants. A step that may lose data is refused or needs confirmation.
-//! Wherever execution is interrupted, at most [`MAX_BATCH_SLOTS`] slots are open, and [`fix`] closes them
-//! with every key on exactly one node.
+//! Wherever execution is interrupted, at most [`MAX_BATCH_SLOTS`] slots are open, and [`fix`]
+//! closes them with every key on exactly one node.
 //!
 //! This crate does no I/O; `cluster-manager` executes the plans.
 #![forbid(unsafe_code)]

@@ -14,15 +14,15 @@ pub enum Role {
 }
 
 /// The primary that a new node will replicate from, if any.
-pub fn primary_for<'p>(picture: &'p Topology, role: &Role) -> Result<Option<&'p Node>, String> {
+pub fn primary_for<'p>(topology: &'p Topology, role: &Role) -> Result<Option<&'p Node>, String> {
     match role {
         Role::Primary => Ok(None),
         Role::Replica => {
-            let node = picture.fewest_replicas("");
+            let node = topology.fewest_replicas("");
             node.map(Some).ok_or_else(|| String::from("[ERR] There is no master to replicate."))
         }
         Role::ReplicaOf(id) => {
-            let node = picture.find(id).filter(|node| node.is_primary());
+            let node = topology.find(id).filter(|node| node.is_primary());
             node.map(Some).ok_or_else(|| format!("[ERR] No such master ID {id}"))
         }
     }
@@ -30,10 +30,10 @@ pub fn primary_for<'p>(picture: &'p Topology, role: &Role) -> Result<Option<&'p 
 
 /// Plans removing a node: its replicas move to other primaries, all nodes forget it, and it is
 /// reset.
-pub fn remove(picture: &Topology, id: &str) -> Result<Vec<Step>, String> {
+pub fn remove(topology: &Topology, id: &str) -> Result<Vec<Step>, String> {
     // An unreachable node can be forgotten too; it just cannot be reset.
-    let silent = || picture.unreachable_nodes.iter().find(|node| node.id.eq_ignore_ascii_case(id));
-    let node = picture.find(id).or_else(silent);
+    let silent = || topology.unreachable_nodes.iter().find(|node| node.id.eq_ignore_ascii_case(id));
+    let node = topology.find(id).or_else(silent);
     let node = node.ok_or_else(|| format!("[ERR] No such node ID {id}"))?;
     if !node.slots.is_empty() {
         return Err(format!(
@@ -41,29 +41,29 @@ pub fn remove(picture: &Topology, id: &str) -> Result<Vec<Step>, String> {
             text(&node.address())
         ));
     }
-    if picture.members.len() == 1 && picture.find(id).is_some() {
+    if topology.members.len() == 1 && topology.find(id).is_some() {
         return Err(String::from("[ERR] Cannot remove the only node that can be reached."));
     }
     let mut steps =
         vec![Step::Print(">>> Sending CLUSTER FORGET messages to the cluster...".into())];
-    let others = || picture.nodes().filter(|other| other.id != node.id);
+    let others = || topology.nodes().filter(|other| other.id != node.id);
     // Track each reassignment, so that the replicas are spread over the primaries.
-    let mut picture = picture.clone();
+    let mut topology = topology.clone();
     let orphans: Vec<Node> =
         others().filter(|other| other.primary.as_deref() == Some(&node.id)).cloned().collect();
     for orphan in orphans {
-        let next = picture.fewest_replicas(&node.id).cloned();
+        let next = topology.fewest_replicas(&node.id).cloned();
         let next = next.ok_or("[ERR] No other master is left to take its replicas.")?;
         let (from, to) = (text(&orphan.address()), text(&next.address()));
         steps.push(Step::Print(format!(">>> {from} as replica of {to}")));
         steps.push(Step::command(&orphan, &format!("CLUSTER REPLICATE {}", next.id)));
-        for member in picture.members.iter_mut().filter(|member| member.node.id == orphan.id) {
+        for member in topology.members.iter_mut().filter(|member| member.node.id == orphan.id) {
             member.node.primary = Some(next.id.clone());
         }
     }
     steps
         .extend(others().map(|other| Step::command(other, &format!("CLUSTER FORGET {}", node.id))));
-    if picture.find(id).is_none() {
+    if topology.find(id).is_none() {
         steps.push(Step::Print(
             "*** The node does not answer: if it comes back, send it CLUSTER RESET.".into(),
         ));
@@ -81,28 +81,28 @@ mod tests {
 
     #[test]
     fn a_node_with_slots_stays() {
-        let picture = cluster(&["0-8000", "8001-16383", ""]);
-        let id = |i: usize| picture.members[i].node.id.clone();
-        let error = remove(&picture, &id(1)).unwrap_err();
+        let topology = cluster(&["0-8000", "8001-16383", ""]);
+        let id = |i: usize| topology.members[i].node.id.clone();
+        let error = remove(&topology, &id(1)).unwrap_err();
         assert_eq!(error, "[ERR] Node h:7001 is not empty! Reshard data away and try again.");
-        assert_eq!(remove(&picture, "x").unwrap_err(), "[ERR] No such node ID x");
-        let steps = remove(&picture, &id(2)).unwrap();
+        assert_eq!(remove(&topology, "x").unwrap_err(), "[ERR] No such node ID x");
+        let steps = remove(&topology, &id(2)).unwrap();
         let forget = format!("CLUSTER FORGET {}", id(2));
         for at in [0, 1] {
-            assert!(steps.contains(&Step::command(&picture.members[at].node, &forget)));
+            assert!(steps.contains(&Step::command(&topology.members[at].node, &forget)));
         }
-        assert!(!steps.contains(&Step::command(&picture.members[2].node, &forget)));
-        let reset = Step::command(&picture.members[2].node, "CLUSTER RESET SOFT");
+        assert!(!steps.contains(&Step::command(&topology.members[2].node, &forget)));
+        let reset = Step::command(&topology.members[2].node, "CLUSTER RESET SOFT");
         assert_eq!(steps.last(), Some(&reset));
     }
 
     #[test]
     fn its_replicas_follow_whoever_has_the_fewest() {
-        let mut picture = cluster(&["0-8000", "8001-16383", "", "", ""]);
+        let mut topology = cluster(&["0-8000", "8001-16383", "", "", ""]);
         for replica in [3, 4] {
-            picture.members[replica].node.primary = Some(picture.members[2].node.id.clone());
+            topology.members[replica].node.primary = Some(topology.members[2].node.id.clone());
         }
-        let steps = remove(&picture, &picture.members[2].node.id).unwrap();
+        let steps = remove(&topology, &topology.members[2].node.id).unwrap();
         let told: Vec<&str> = steps
             .iter()
             .filter_map(|step| match step {
@@ -115,24 +115,24 @@ mod tests {
 
     #[test]
     fn a_node_that_does_not_answer_is_forgotten_all_the_same() {
-        let mut picture = cluster(&["0-8000", "8001-16383", ""]);
-        let gone = picture.members.pop().unwrap().node;
-        picture.unreachable_nodes.push(gone.clone());
-        let steps = remove(&picture, &gone.id).unwrap();
+        let mut topology = cluster(&["0-8000", "8001-16383", ""]);
+        let gone = topology.members.pop().unwrap().node;
+        topology.unreachable_nodes.push(gone.clone());
+        let steps = remove(&topology, &gone.id).unwrap();
         let told = |step: &&Step| matches!(step, Step::Command((_, port), _) if *port == gone.port);
         assert!(steps.len() > 2 && steps.iter().find(told).is_none(), "{steps:?}");
     }
 
     #[test]
     fn whom_to_follow() {
-        let mut picture = cluster(&["0-8000", "8001-16383", ""]);
-        picture.members[2].node.primary = Some(picture.members[0].node.id.clone());
-        let port = |role| primary_for(&picture, &role).map(|node| node.map(|node| node.port));
+        let mut topology = cluster(&["0-8000", "8001-16383", ""]);
+        topology.members[2].node.primary = Some(topology.members[0].node.id.clone());
+        let port = |role| primary_for(&topology, &role).map(|node| node.map(|node| node.port));
         assert_eq!(port(Role::Primary), Ok(None));
         assert_eq!(port(Role::Replica), Ok(Some(7001)));
-        let id = picture.members[0].node.id.clone();
+        let id = topology.members[0].node.id.clone();
         assert_eq!(port(Role::ReplicaOf(id)), Ok(Some(7000)));
-        let replica = picture.members[2].node.id.clone();
+        let replica = topology.members[2].node.id.clone();
         let wrong = port(Role::ReplicaOf(replica.clone())).unwrap_err();
         assert_eq!(wrong, format!("[ERR] No such master ID {replica}"));
     }

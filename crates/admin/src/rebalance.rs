@@ -38,11 +38,11 @@ pub struct Plan<'n> {
 }
 
 /// Plans transfers from primaries with a surplus to those with a deficit.
-pub fn plan<'p>(picture: &'p Topology, wish: &RebalanceOptions) -> Result<Plan<'p>, String> {
+pub fn plan<'p>(topology: &'p Topology, options: &RebalanceOptions) -> Result<Plan<'p>, String> {
     let mut weights: BTreeMap<&str, f32> = BTreeMap::new();
-    for (begin, weight) in &wish.weights {
+    for (begin, weight) in &options.weights {
         // A replica's weight is accepted and ignored, as in redis-cli.
-        let node = picture.find_prefix(begin);
+        let node = topology.find_prefix(begin);
         let node = node.ok_or_else(|| format!("*** No such master node {begin}"))?;
         if !weight.is_finite() || *weight < 0.0 {
             return Err(format!("*** invalid input {begin}={weight}"));
@@ -50,7 +50,7 @@ pub fn plan<'p>(picture: &'p Topology, wish: &RebalanceOptions) -> Result<Plan<'
         weights.insert(&node.id, *weight);
     }
     let involved: Vec<&Node> =
-        picture.primaries().filter(|node| wish.use_empty || !node.slots.is_empty()).collect();
+        topology.primaries().filter(|node| options.use_empty || !node.slots.is_empty()).collect();
     let weight = |node: &Node| weights.get(&node.id[..]).copied().unwrap_or(1.0);
     let total: f32 = involved.iter().map(|node| weight(node)).sum();
     if total <= 0.0 {
@@ -61,9 +61,9 @@ pub fn plan<'p>(picture: &'p Topology, wish: &RebalanceOptions) -> Result<Plan<'
         involved.iter().map(|node| (*node, node.slots.len() as i64 - expected(node))).collect();
     // With a threshold of zero nothing moves, as in redis-cli.
     let off = |node: &Node| match node.slots.len() {
-        _ if wish.threshold <= 0.0 => false,
+        _ if options.threshold <= 0.0 => false,
         0 => expected(node) > 1,
-        n => (100.0 - 100.0 * expected(node) as f32 / n as f32).abs() > wish.threshold,
+        n => (100.0 - 100.0 * expected(node) as f32 / n as f32).abs() > options.threshold,
     };
     if !involved.iter().any(|node| off(node)) {
         return Ok(Plan { transfers: Vec::new(), balances, total });
@@ -131,11 +131,11 @@ mod tests {
     }
 
     /// How many slots each has afterwards.
-    fn after(slots: &[&str], wish: &RebalanceOptions) -> Vec<usize> {
-        let picture = cluster(slots);
-        let plan = plan(&picture, wish).unwrap();
+    fn after(slots: &[&str], options: &RebalanceOptions) -> Vec<usize> {
+        let topology = cluster(slots);
+        let plan = plan(&topology, options).unwrap();
         let mut counts: BTreeMap<u16, usize> =
-            picture.nodes().map(|node| (node.port, node.slots.len())).collect();
+            topology.nodes().map(|node| (node.port, node.slots.len())).collect();
         let mut seen = std::collections::BTreeSet::new();
         for transfer in &plan.transfers {
             for slot in &transfer.slots {
@@ -151,8 +151,8 @@ mod tests {
     fn shares_become_equal() {
         let slots = ["0-6460", "6461-10922", "10923-16383"];
         assert_eq!(after(&slots, &wish()), [5461, 5462, 5461]);
-        let picture = cluster(&slots);
-        let plan = plan(&picture, &wish()).unwrap();
+        let topology = cluster(&slots);
+        let plan = plan(&topology, &wish()).unwrap();
         let first = &plan.transfers[0];
         assert_eq!((first.from.port, first.to.port, first.slots.len()), (7000, 7001, 1000));
     }
@@ -161,8 +161,8 @@ mod tests {
     fn empty_primaries_take_part_when_told_to() {
         let slots = ["0-8191", "8192-16383", ""];
         assert_eq!(after(&slots, &wish()), [8192, 8192, 0]);
-        let wish = RebalanceOptions { use_empty: true, ..wish() };
-        assert_eq!(after(&slots, &wish), [5461, 5461, 5462]);
+        let options = RebalanceOptions { use_empty: true, ..wish() };
+        assert_eq!(after(&slots, &options), [5461, 5461, 5462]);
     }
 
     #[test]

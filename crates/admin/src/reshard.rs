@@ -33,15 +33,15 @@ pub fn plan<'n>(sources: &[&'n Node], count: usize) -> Vec<Move<'n>> {
 }
 
 /// Looks up the primary with this ID, as a source or target.
-pub fn primary<'p>(picture: &'p Topology, id: &str) -> Result<&'p Node, String> {
-    picture.find(id).filter(|node| node.is_primary()).ok_or_else(|| {
+pub fn primary<'p>(topology: &'p Topology, id: &str) -> Result<&'p Node, String> {
+    topology.find(id).filter(|node| node.is_primary()).ok_or_else(|| {
         format!("*** The specified node ({id}) is not known or not a master, please retry.")
     })
 }
 
 /// A source: any primary but the target.
-pub fn source<'p>(picture: &'p Topology, id: &str, target: &Node) -> Result<&'p Node, String> {
-    let node = primary(picture, id)?;
+pub fn source<'p>(topology: &'p Topology, id: &str, target: &Node) -> Result<&'p Node, String> {
+    let node = primary(topology, id)?;
     if node.id == target.id {
         let why = "*** It is not possible to use the target node as source node.";
         return Err(String::from(why));
@@ -55,8 +55,8 @@ mod tests {
     use crate::topology::tests::cluster;
 
     fn shares(slots: &[&str], count: usize) -> Vec<(u16, usize)> {
-        let picture = cluster(slots);
-        let sources: Vec<&Node> = picture.nodes().collect();
+        let topology = cluster(slots);
+        let sources: Vec<&Node> = topology.nodes().collect();
         let moves = plan(&sources, count);
         let given = |port| moves.iter().filter(|(_, node)| node.port == port).count();
         sources.iter().map(|node| (node.port, given(node.port))).collect()
@@ -80,18 +80,18 @@ mod tests {
 
     #[test]
     fn the_lowest_slots_go_first() {
-        let picture = cluster(&["9-12 100", "13-99"]);
-        let nodes: Vec<&Node> = picture.nodes().collect();
+        let topology = cluster(&["9-12 100", "13-99"]);
+        let nodes: Vec<&Node> = topology.nodes().collect();
         let slots: Vec<u16> = plan(&nodes[..1], 3).iter().map(|(slot, _)| *slot).collect();
         assert_eq!(slots, [9, 10, 11]);
     }
 
     #[test]
     fn wrong_ids_are_refused() {
-        let picture = cluster(&["0-8000", "8001-16383"]);
-        let nodes: Vec<&Node> = picture.nodes().collect();
-        assert!(primary(&picture, "x").unwrap_err().contains("(x) is not known or not a master"));
-        assert_eq!(primary(&picture, &nodes[1].id.to_uppercase()).unwrap().port, 7001);
-        assert!(source(&picture, &nodes[1].id, nodes[1]).unwrap_err().contains("the target node"));
+        let topology = cluster(&["0-8000", "8001-16383"]);
+        let nodes: Vec<&Node> = topology.nodes().collect();
+        assert!(primary(&topology, "x").unwrap_err().contains("(x) is not known or not a master"));
+        assert_eq!(primary(&topology, &nodes[1].id.to_uppercase()).unwrap().port, 7001);
+        assert!(source(&topology, &nodes[1].id, nodes[1]).unwrap_err().contains("the target node"));
     }
 }

@@ -161,9 +161,9 @@ mod tests {
 
     #[test]
     fn the_target_hears_first() {
-        let picture = cluster(&["0-8000", "8001-16383", ""]);
-        let nodes: Vec<&Node> = picture.nodes().collect();
-        let steps = move_slot(7, nodes[0], nodes[2], KeyConflict::Compare, picture.nodes());
+        let topology = cluster(&["0-8000", "8001-16383", ""]);
+        let nodes: Vec<&Node> = topology.nodes().collect();
+        let steps = move_slot(7, nodes[0], nodes[2], KeyConflict::Compare, topology.nodes());
         let at = |step: &Step| match step {
             Step::Command((_, port), words) | Step::Try((_, port), words) => {
                 (*port, words[3].clone())
@@ -187,9 +187,9 @@ mod tests {
     }
     #[test]
     fn several_slots_go_abreast() {
-        let picture = cluster(&["0-8000", "8001-16383", ""]);
-        let nodes: Vec<&Node> = picture.nodes().collect();
-        let plan = |slot, to| move_slot(slot, nodes[0], to, KeyConflict::Compare, picture.nodes());
+        let topology = cluster(&["0-8000", "8001-16383", ""]);
+        let nodes: Vec<&Node> = topology.nodes().collect();
+        let plan = |slot, to| move_slot(slot, nodes[0], to, KeyConflict::Compare, topology.nodes());
         let (one, other) = (plan(7, nodes[2]), plan(9, nodes[2]));
         assert!(same_shape(&one, &other) && !same_shape(&one, &plan(9, nodes[1])));
         let steps = merge_plans(&[one.clone(), other]);

@@ -184,36 +184,36 @@ pub(crate) mod tests {
 
     #[test]
     fn a_whole_cluster_has_no_problem() {
-        let picture = cluster(&["0-5460", "5461-10922", "10923-16383"]);
-        assert!(picture.agrees() && picture.joined() && picture.open().is_empty());
-        assert_eq!(picture.covered(), Slots::all());
-        assert!(picture.shared_epochs().is_empty() && picture.unreachable().is_empty());
-        assert_eq!(picture.find_prefix("BB").map(|node| node.port), Some(7001));
-        assert!(picture.find("bb").is_none() && picture.find_prefix("").is_none());
+        let topology = cluster(&["0-5460", "5461-10922", "10923-16383"]);
+        assert!(topology.agrees() && topology.joined() && topology.open().is_empty());
+        assert_eq!(topology.covered(), Slots::all());
+        assert!(topology.shared_epochs().is_empty() && topology.unreachable().is_empty());
+        assert_eq!(topology.find_prefix("BB").map(|node| node.port), Some(7001));
+        assert!(topology.find("bb").is_none() && topology.find_prefix("").is_none());
     }
 
     #[test]
     fn differences_between_views_are_found() {
-        let mut picture = cluster(&["0-5460", "5461-10922", "10923-16383"]);
-        picture.members[2].view.push('x');
-        picture.members[2].known.pop_first();
-        picture.members[1].node.epoch = 1;
-        picture.members[0].node.migrating.insert(7, String::from("b"));
-        assert!(!picture.agrees() && !picture.joined());
-        assert_eq!(picture.agreeing_groups(), [vec!["h:7000", "h:7001"], vec!["h:7002"]]);
-        assert_eq!(picture.shared_epochs(), [(1, vec!["h:7000".into(), "h:7001".into()])]);
-        assert_eq!(picture.open().into_iter().collect::<Vec<_>>(), [7]);
-        let missed: Vec<_> = picture.unreachable().into_iter().collect();
+        let mut topology = cluster(&["0-5460", "5461-10922", "10923-16383"]);
+        topology.members[2].view.push('x');
+        topology.members[2].known.pop_first();
+        topology.members[1].node.epoch = 1;
+        topology.members[0].node.migrating.insert(7, String::from("b"));
+        assert!(!topology.agrees() && !topology.joined());
+        assert_eq!(topology.agreeing_groups(), [vec!["h:7000", "h:7001"], vec!["h:7002"]]);
+        assert_eq!(topology.shared_epochs(), [(1, vec!["h:7000".into(), "h:7001".into()])]);
+        assert_eq!(topology.open().into_iter().collect::<Vec<_>>(), [7]);
+        let missed: Vec<_> = topology.unreachable().into_iter().collect();
         assert_eq!(missed, [((("h".into(), 7000), 17000), vec![String::from("h:7002")])]);
     }
 
     #[test]
     fn the_primary_with_the_fewest_replicas_has_slots() {
-        let mut picture = cluster(&["0-5460", "5461-10922", "10923-16383", "", "", ""]);
+        let mut topology = cluster(&["0-5460", "5461-10922", "10923-16383", "", "", ""]);
         let id = |i: usize| char::from(b'a' + i as u8).to_string().repeat(40);
-        picture.members[4].node.primary = Some(id(0));
-        picture.members[5].node.primary = Some(id(1));
-        assert_eq!(picture.fewest_replicas("").map(|node| node.port), Some(7002));
-        assert_eq!(picture.fewest_replicas(&id(2)).map(|node| node.port), Some(7000));
+        topology.members[4].node.primary = Some(id(0));
+        topology.members[5].node.primary = Some(id(1));
+        assert_eq!(topology.fewest_replicas("").map(|node| node.port), Some(7002));
+        assert_eq!(topology.fewest_replicas(&id(2)).map(|node| node.port), Some(7000));
     }
 }

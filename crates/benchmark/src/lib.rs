@@ -89,10 +89,10 @@ fn run(mut options: Options) -> Result<(), Error> {
             if requests == 0 && stop.load(Relaxed) {
                 return Err(Error::Interrupted);
             }
-            let row =
+            let result =
                 TestResult { title: job.title.clone(), payload: job.payload, requests, outcome };
-            report.row(&row);
-            rows.push(row);
+            report.row(&result);
+            rows.push(result);
         }
         if !options.endless || stop.load(Relaxed) {
             report.tail(&rows);

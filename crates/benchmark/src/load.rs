@@ -97,7 +97,7 @@ struct Generator<'a> {
     /// Requests not sent yet.
     left: u64,
     done: u64,
-    chance: u64,
+    rng_state: u64,
     outcome: Outcome,
     last_reply: Instant,
     /// The slot map is out of date.
@@ -115,7 +115,7 @@ impl<'a> Generator<'a> {
             links: Vec::new(),
             left: work.requests,
             done: 0,
-            chance: u64::from_le_bytes(seed) | 1,
+            rng_state: u64::from_le_bytes(seed) | 1,
             outcome: Outcome::new(work.digits),
             last_reply: Instant::now(),
             stale: false,
@@ -179,12 +179,12 @@ impl<'a> Generator<'a> {
         link.written = 0;
         link.awaited = count as usize;
         let Node { tags, .. } = &self.spread.nodes[link.node];
-        let chance = &mut self.chance;
+        let rng_state = &mut self.rng_state;
         for _ in 0..count {
-            let tag = (!tags.is_empty()).then(|| tags[random(chance) as usize % tags.len()]);
+            let tag = (!tags.is_empty()).then(|| tags[random(rng_state) as usize % tags.len()]);
             let range = self.work.load.range.map(|range| range.max(1));
-            let chance = &mut *chance;
-            let draw = range.map(|range| move || random(chance) % range);
+            let rng_state = &mut *rng_state;
+            let draw = range.map(|range| move || random(rng_state) % range);
             self.work.template.append(&mut link.out, tag.as_ref(), draw);
         }
         link.sent_at = Instant::now();

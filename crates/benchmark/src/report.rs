@@ -62,48 +62,52 @@ impl Report<'_> {
     }
 
     /// One row, as soon as it is known.
-    pub(crate) fn row(&self, row: &TestResult) {
+    pub(crate) fn row(&self, result: &TestResult) {
         match self.style {
             Style::Quiet => {
-                let p50 = row.latencies()[2];
-                let rate = row.rate();
-                println!("{}: {rate:.2} requests per second, p50={p50:.3} msec", row.title);
+                let p50 = result.latencies()[2];
+                let rate = result.rate();
+                println!("{}: {rate:.2} requests per second, p50={p50:.3} msec", result.title);
             }
             Style::Csv => {
-                let figures = row.latencies().map(|ms| format!(",\"{ms:.3}\"")).concat();
-                println!("\"{}\",\"{:.2}\"{figures}", row.title.replace('"', "\"\""), row.rate());
+                let latencies = result.latencies().map(|ms| format!(",\"{ms:.3}\"")).concat();
+                println!(
+                    "\"{}\",\"{:.2}\"{latencies}",
+                    result.title.replace('"', "\"\""),
+                    result.rate()
+                );
             }
             Style::Json => {}
-            Style::Full => self.full(row),
+            Style::Full => self.full(result),
         }
-        if row.outcome.repeated > 0 && self.style != Style::Json {
-            eprintln!("{}: {} requests were sent again", row.title, row.outcome.repeated);
+        if result.outcome.repeated > 0 && self.style != Style::Json {
+            eprintln!("{}: {} requests were sent again", result.title, result.outcome.repeated);
         }
     }
 
-    fn full(&self, row: &TestResult) {
+    fn full(&self, result: &TestResult) {
         let load = self.load;
-        println!("====== {} ======", row.title);
-        let seconds = row.outcome.took.as_secs_f64();
-        println!("  {} requests completed in {seconds:.2} seconds", row.requests);
+        println!("====== {} ======", result.title);
+        let seconds = result.outcome.took.as_secs_f64();
+        println!("  {} requests completed in {seconds:.2} seconds", result.requests);
         println!("  {} parallel clients", load.clients);
-        println!("  {} bytes payload", row.payload);
+        println!("  {} bytes payload", result.payload);
         println!("  keep alive: {}", u8::from(load.keep_alive));
         self.settings();
         println!("  multi-thread: {}", if load.threads > 0 { "yes" } else { "no" });
         if load.threads > 0 {
             println!("  threads: {}", load.threads);
         }
-        distribution(row);
+        distribution(result);
         println!("\nSummary:");
-        println!("  throughput summary: {:.2} requests per second", row.rate());
+        println!("  throughput summary: {:.2} requests per second", result.rate());
         println!("  latency summary (msec):");
         println!(
             "    {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
             "avg", "min", "p50", "p95", "p99", "max"
         );
-        let figures = row.latencies().map(|ms| format!(" {ms:>9.3}")).concat();
-        println!("   {figures}");
+        let latencies = result.latencies().map(|ms| format!(" {ms:>9.3}")).concat();
+        println!("   {latencies}");
     }
 
     fn settings(&self) {
@@ -135,8 +139,8 @@ impl Report<'_> {
 }
 
 /// Prints the percentile and cumulative latency distributions.
-fn distribution(row: &TestResult) {
-    let h = &row.outcome.latencies;
+fn distribution(result: &TestResult) {
+    let h = &result.outcome.latencies;
     let line = |percent: f64, micros: u64, count: u64| {
         let ms = micros as f64 / 1e3;
         println!("{percent:.3}% <= {ms:.3} milliseconds (cumulative count {count})");
@@ -157,7 +161,7 @@ fn distribution(row: &TestResult) {
         let last = micros >= h.max();
         // Skip empty buckets.
         if before != Some(count) || last {
-            line(count as f64 * 100.0 / row.requests.max(1) as f64, micros, count);
+            line(count as f64 * 100.0 / result.requests.max(1) as f64, micros, count);
         }
         if last {
             break;
@@ -168,18 +172,18 @@ fn distribution(row: &TestResult) {
 }
 
 fn to_json(rows: &[TestResult]) -> Value {
-    let rounded = |figure: f64, digits: i32| {
+    let rounded = |value: f64, digits: i32| {
         let scale = 10f64.powi(digits);
-        (figure * scale).round() / scale
+        (value * scale).round() / scale
     };
-    let one = |row: &TestResult| {
-        let [avg, min, p50, p95, p99, max] = row.latencies().map(|ms| rounded(ms, 3));
+    let one = |result: &TestResult| {
+        let [avg, min, p50, p95, p99, max] = result.latencies().map(|ms| rounded(ms, 3));
         json!({
-            "test": row.title,
-            "requests": row.requests,
-            "seconds": rounded(row.outcome.took.as_secs_f64(), 6),
-            "rps": rounded(row.rate(), 2),
-            "repeated": row.outcome.repeated,
+            "test": result.title,
+            "requests": result.requests,
+            "seconds": rounded(result.outcome.took.as_secs_f64(), 6),
+            "rps": rounded(result.rate(), 2),
+            "repeated": result.outcome.repeated,
             "latency_ms": {
                 "avg": avg, "min": min, "p50": p50, "p95": p95, "p99": p99, "max": max
             },

@@ -105,8 +105,8 @@ fn tags() -> Vec<[u8; TAG]> {
             rest /= DIGITS.len();
             digit
         });
-        let place = &mut found[usize::from(slot(&tag))];
-        if place.replace(tag).is_none() {
+        let entry = &mut found[usize::from(slot(&tag))];
+        if entry.replace(tag).is_none() {
             left -= 1;
         }
         if left == 0 {

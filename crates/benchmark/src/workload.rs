@@ -117,9 +117,9 @@ impl Template {
         let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
         let mut tags = Vec::new();
         for word in words {
-            let (filled, places) = fill_tags(word.as_ref());
+            let (filled, tag_offsets) = fill_tags(word.as_ref());
             bytes.extend_from_slice(format!("${}\r\n", filled.len()).as_bytes());
-            tags.extend(places.iter().map(|at| bytes.len() + at));
+            tags.extend(tag_offsets.iter().map(|at| bytes.len() + at));
             bytes.extend_from_slice(&filled);
             bytes.extend_from_slice(b"\r\n");
         }
@@ -157,11 +157,11 @@ impl Template {
 /// Expands the `{tag}` placeholders in a word and returns their offsets.
 fn fill_tags(word: &[u8]) -> (Vec<u8>, Vec<usize>) {
     const NAME: &[u8] = b"{tag}";
-    let (mut filled, mut places) = (Vec::with_capacity(word.len()), Vec::new());
+    let (mut filled, mut tag_offsets) = (Vec::with_capacity(word.len()), Vec::new());
     let mut rest = word;
     while let Some((first, behind)) = rest.split_first() {
         if let Some(behind) = rest.strip_prefix(NAME) {
-            places.push(filled.len() + 1);
+            tag_offsets.push(filled.len() + 1);
             filled.extend_from_slice(b"{");
             filled.extend_from_slice(&[b'0'; TAG]);
             filled.extend_from_slice(b"}");
@@ -171,7 +171,7 @@ fn fill_tags(word: &[u8]) -> (Vec<u8>, Vec<usize>) {
             rest = behind;
         }
     }
-    (filled, places)
+    (filled, tag_offsets)
 }
 
 #[cfg(test)]

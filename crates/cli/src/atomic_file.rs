@@ -39,22 +39,22 @@ impl AtomicFile {
     pub(super) fn commit(self) -> io::Result<()> {
         let Some(path) = self.path else { return Ok(()) };
         self.file.sync_all()?;
-        let mut beside = path.clone().into_os_string();
-        beside.push(format!(".{}.part", std::process::id()));
+        let mut temp_path = path.clone().into_os_string();
+        temp_path.push(format!(".{}.part", std::process::id()));
         let own = format!("/proc/self/fd/{}", self.file.as_raw_fd());
-        linkat(CWD, own, CWD, &beside, AtFlags::SYMLINK_FOLLOW)?;
-        fs::rename(&beside, &path).inspect_err(|_| {
-            let _ = fs::remove_file(&beside);
+        linkat(CWD, own, CWD, &temp_path, AtFlags::SYMLINK_FOLLOW)?;
+        fs::rename(&temp_path, &path).inspect_err(|_| {
+            let _ = fs::remove_file(&temp_path);
         })
     }
 }
 
 /// Creates an unnamed file in the directory of `path`; it disappears if the process exits.
 fn nameless(path: &Path) -> io::Result<File> {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let mode = Mode::from_raw_mode(0o644);
-    Ok(File::from(openat(CWD, folder.unwrap_or(Path::new(".")), flags, mode)?))
+    Ok(File::from(openat(CWD, dir.unwrap_or(Path::new(".")), flags, mode)?))
 }
 
 impl Write for AtomicFile {

@@ -116,12 +116,12 @@ impl Sender<'_> {
         if asking {
             self.session.call(&[b"ASKING"])?;
         }
-        let manner = ReplyMode::of(words);
-        if manner != ReplyMode::Sync {
+        let reply_mode = ReplyMode::of(words);
+        if reply_mode != ReplyMode::Sync {
             self.session.connection()?.send(words)?;
         }
-        match manner {
-            ReplyMode::Plain | ReplyMode::Text => self.reply(manner == ReplyMode::Text),
+        match reply_mode {
+            ReplyMode::Plain | ReplyMode::Text => self.reply(reply_mode == ReplyMode::Text),
             ReplyMode::Monitor => self.stream(false),
             ReplyMode::Subscription => {
                 if self.options.format.style != Style::Raw {
@@ -144,7 +144,7 @@ impl Sender<'_> {
         let mut out = Screen::new(self.session.interrupt.clone());
         loop {
             let connection = self.session.connection()?;
-            if let Some(long) = connection.is_long()? {
+            if let Some(long) = connection.peek_long_string()? {
                 let raw = Format { style: Style::Raw, after: Vec::new(), ..format.clone() };
                 let format = if text { &raw } else { format };
                 format.long(&long, connection, &mut out)?;

@@ -78,24 +78,24 @@ pub(super) fn watch(session: &mut Session, options: &Options, history: bool) -> 
     let once = options.interval.unwrap_or(Duration::from_secs(1));
     let range = options.interval.unwrap_or(Duration::from_secs(15));
     let mut began = Instant::now();
-    let mut figures = LatencyStats::default();
+    let mut stats = LatencyStats::default();
     loop {
         let asked = Instant::now();
         call_with_reconnect(session, &[b"PING"]);
-        figures.add(asked.elapsed());
+        stats.add(asked.elapsed());
         let passed = began.elapsed();
         if style == Style::Typed {
             print!("\x1b[0G\x1b[2K");
-            figures.print(style);
+            stats.print(style);
         } else if history {
-            figures.print(style);
+            stats.print(style);
         } else if passed > once {
-            figures.print(style);
+            stats.print(style);
             return Ok(());
         }
         if history && passed > range {
             println!(" -- {:.2} seconds range", passed.as_secs_f64());
-            (began, figures) = (Instant::now(), LatencyStats::default());
+            (began, stats) = (Instant::now(), LatencyStats::default());
         }
         sleep(PAUSE);
     }

@@ -15,15 +15,15 @@ const POWER: f64 = 7.2;
 /// Writes and reads until interrupted, printing the hit rate every second.
 pub(super) fn load(session: &mut Session, keys: u64, options: &Options) -> Result<(), String> {
     let lost = |error: io::Error| format!("Error: {}", reason(&error));
-    let mut chance = Rng::new().map_err(|error| error.to_string())?;
+    let mut rng = Rng::new().map_err(|error| error.to_string())?;
     loop {
         let began = Instant::now();
         let (mut hits, mut misses) = (0u64, 0u64);
         while began.elapsed() < options.interval.unwrap_or(Duration::from_secs(1)) {
             for write in [true, false] {
                 let connection = session.connection().map_err(lost)?;
-                let names: Vec<String> = (0..BATCH).map(|_| chance.key(keys)).collect();
-                let value = [(); 5].map(|()| b'A' + (chance.next() * 57.0) as u8);
+                let names: Vec<String> = (0..BATCH).map(|_| rng.key(keys)).collect();
+                let value = [(); 5].map(|()| b'A' + (rng.next() * 57.0) as u8);
                 let requests = names.iter().map(|key| match write {
                     true => vec![&b"SET"[..], key.as_bytes(), &value],
                     false => vec![&b"GET"[..], key.as_bytes()],
@@ -69,7 +69,7 @@ impl Rng {
     /// A key, the low numbers more often than the high ones.
     fn key(&mut self, keys: u64) -> String {
         let most = keys as f64 + 1.0;
-        let place = ((most.powf(POWER) - 1.0) * self.next() + 1.0).powf(1.0 / POWER);
-        format!("lru:{}", (keys + 1).saturating_sub(place as u64))
+        let rank = ((most.powf(POWER) - 1.0) * self.next() + 1.0).powf(1.0 / POWER);
+        format!("lru:{}", (keys + 1).saturating_sub(rank as u64))
     }
 }

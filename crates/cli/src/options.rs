@@ -176,7 +176,7 @@ pub(super) fn cluster(args: &[Vec<u8>]) -> Option<usize> {
 pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
     let mut options = Options::new();
     let mut tasks = Vec::new();
-    let mut said = Vec::new();
+    let mut messages = Vec::new();
     let mut rest = args;
     while let Some((arg, after)) = rest.split_first() {
         if !arg.starts_with(b"-") {
@@ -195,7 +195,7 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
             ));
         }
         rest = after;
-        said.push(name.clone());
+        messages.push(name.clone());
         if options.switch(&name, &mut tasks) {
             continue;
         }
@@ -213,7 +213,7 @@ pub(super) fn parse(args: &[Vec<u8>]) -> Result<(Options, &[Vec<u8>]), String> {
     }
     options.task = tasks.into_iter().min().unwrap_or(Task::Command);
     let together = |one: &str, other: &str| {
-        [one, other].iter().all(|option| said.iter().any(|name| name == option))
+        [one, other].iter().all(|option| messages.iter().any(|name| name == option))
     };
     options.connection.warn_of_password();
     for (one, other) in [("-c", "-s"), ("-2", "-3"), ("-x", "-X"), ("--functions-rdb", "--rdb")] {

@@ -12,9 +12,9 @@ use wire::value::Value;
 /// How often the reader checks its timeout.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Sends all input. Returns whether no reply was an error. `patience` is the reply timeout after
+/// Sends all input. Returns whether no reply was an error. `timeout` is the reply timeout after
 /// the end of the input; 0 disables it.
-pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, String> {
+pub(super) fn run(session: &mut Session, timeout: Duration) -> Result<bool, String> {
     let mut mark = [0; 20];
     getrandom::fill(&mut mark).map_err(|error| error.to_string())?;
     let connection = session.connection().map_err(|error| reason(&error))?;
@@ -34,7 +34,7 @@ pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, Str
     let named = thread::Builder::new().name(String::from("sender"));
     named.spawn(sender).map_err(|error| reason(&error))?;
     let (mut errors, mut replies) = (0u64, 0u64);
-    let mut heard = Instant::now();
+    let mut last_received = Instant::now();
     loop {
         match connection.receive() {
             Ok(Value::Error(text)) => {
@@ -47,9 +47,9 @@ pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, Str
             }
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                let late = |since: &Instant| heard.max(*since).elapsed() > patience;
-                if !patience.is_zero() && ended.get().is_some_and(late) {
-                    warn!("No replies for {} seconds: exiting.", patience.as_secs());
+                let late = |since: &Instant| last_received.max(*since).elapsed() > timeout;
+                if !timeout.is_zero() && ended.get().is_some_and(late) {
+                    warn!("No replies for {} seconds: exiting.", timeout.as_secs());
                     errors += 1;
                     break;
                 }
@@ -58,7 +58,7 @@ pub(super) fn run(session: &mut Session, patience: Duration) -> Result<bool, Str
             Err(error) => return Err(format!("Error: {}", reason(&error))),
         }
         replies += 1;
-        heard = Instant::now();
+        last_received = Instant::now();
     }
     println!("errors: {errors}, replies: {replies}");
     Ok(errors == 0)

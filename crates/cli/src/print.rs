@@ -4,7 +4,7 @@ mod json;
 mod typed;
 
 use std::io::{self, Write};
-use tool_client::{Connection, Long};
+use tool_client::{Connection, LongString};
 use wire::value::Value;
 
 /// An output style.
@@ -58,7 +58,7 @@ impl Format {
     /// Prints a long string while it arrives, as [`Format::reply`] would print it whole.
     pub(super) fn long(
         &self,
-        long: &Long,
+        long: &LongString,
         connection: &mut Connection,
         out: &mut dyn Write,
     ) -> io::Result<()> {
@@ -69,7 +69,7 @@ impl Format {
             _ => wire::words::escape,
         };
         if plain {
-            connection.pour(long, |bytes| out.write_all(bytes))?;
+            connection.stream_long_string(long, |bytes| out.write_all(bytes))?;
             return out.write_all(if long.verbatim && self.style == Style::Typed {
                 b"\n"
             } else {
@@ -77,7 +77,7 @@ impl Format {
             });
         }
         let mut escaped = vec![b'"'];
-        connection.pour(long, |bytes| {
+        connection.stream_long_string(long, |bytes| {
             escape(bytes, &mut escaped);
             out.write_all(&escaped)?;
             escaped.clear();

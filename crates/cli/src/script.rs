@@ -34,8 +34,8 @@ mod tests {
 
     #[test]
     fn a_comma_stands_between_keys_and_arguments() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a.lua");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.lua");
         std::fs::write(&path, "\u{feff}return 1").unwrap();
         let called = |given: &str| {
             let command = call(&path, &words(given)).unwrap();

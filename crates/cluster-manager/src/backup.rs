@@ -16,36 +16,36 @@ use tool_client::snapshot;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Backs the cluster up into a directory.
-pub(super) fn run(desk: &mut Context<'_>, [seed, folder]: [&str; 2]) -> Result<bool> {
-    let picture = desk.session.settled_topology(&address(seed)?, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    let problems = inspect::examine(desk, &picture, false);
-    let folder = Path::new(folder);
-    fs::create_dir_all(folder).map_err(|error| named(folder, &error))?;
-    for node in picture.primaries() {
-        desk.console.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
-        if desk.options.output.dry_run {
+pub(super) fn run(cx: &mut Context<'_>, [seed, dir]: [&str; 2]) -> Result<bool> {
+    let topology = cx.session.settled_topology(&address(seed)?, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    let problems = inspect::examine(cx, &topology, false);
+    let dir = Path::new(dir);
+    fs::create_dir_all(dir).map_err(|error| named(dir, &error))?;
+    for node in topology.primaries() {
+        cx.console.line(format!(">>> Node {} -> Saving RDB...", text(&node.address())));
+        if cx.options.output.dry_run {
             continue;
         }
         let name = format!("redis-node-{}-{}-{}.rdb", node.host, node.port, node.id);
-        let bytes = save(desk, node, &folder.join(&name))?;
-        desk.console.line(format!("    {bytes} bytes in {name}"));
+        let bytes = save(cx, node, &dir.join(&name))?;
+        cx.console.line(format!("    {bytes} bytes in {name}"));
     }
-    if desk.options.output.dry_run {
+    if cx.options.output.dry_run {
         return Ok(true);
     }
-    let path = folder.join("nodes.json");
-    desk.console.line(format!("Saving cluster configuration to: {}", path.display()));
-    let nodes = json::backup(&picture, problems.len());
+    let path = dir.join("nodes.json");
+    cx.console.line(format!("Saving cluster configuration to: {}", path.display()));
+    let nodes = json::backup(&topology, problems.len());
     fs::write(&path, nodes).map_err(|error| named(&path, &error))?;
     if !problems.is_empty() {
-        desk.console.line(
+        cx.console.line(
             "*** Cluster seems to have some problems, please be aware of it if you're going to \
              restore this backup.",
         );
     }
-    desk.console.line(format!("[OK] Backup created into: {}", folder.display()));
-    desk.result(|| json::topology(&picture, &problems));
+    cx.console.line(format!("[OK] Backup created into: {}", dir.display()));
+    cx.result(|| json::topology(&topology, &problems));
     Ok(true)
 }
 
@@ -54,8 +54,8 @@ fn named(path: &Path, error: &io::Error) -> Error {
 }
 
 /// Downloads a snapshot as a replica would. Returns its size in bytes.
-fn save(desk: &Context<'_>, node: &Node, path: &Path) -> Result<u64> {
-    let mut link = desk.session.connect(&node.address())?;
+fn save(cx: &Context<'_>, node: &Node, path: &Path) -> Result<u64> {
+    let mut link = cx.session.connect(&node.address())?;
     // Spares the primary from buffering a replication stream. Older servers lack this option.
     let _ = link.call(&[b"REPLCONF", b"rdb-only", b"1"]);
     let at = |error: io::Error| {

@@ -16,58 +16,58 @@ pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 const AGREE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates a cluster from the given addresses. Returns whether it passes the final check.
-pub(super) fn run(desk: &mut Context<'_>, words: &[String]) -> Result<bool> {
+pub(super) fn run(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     if words.len() < 2 {
         return Err(WRONG_COUNT.into());
     }
     let wrong = |word: &String| Error::Other(format!("Invalid address format: {word}"));
     let nodes = words.iter().map(|word| address(word).map_err(|_| wrong(word)));
     let nodes: Vec<Address> = nodes.collect::<Result<_>>()?;
-    let plan = Plan::new(&nodes, desk.options.replicas).map_err(Error::Finding)?;
-    let mut picture = Topology::default();
+    let plan = Plan::new(&nodes, cx.options.replicas).map_err(Error::Finding)?;
+    let mut topology = Topology::default();
     for node in &nodes {
-        let mut member = desk.session.seed_member(node)?;
-        must_be_empty(&mut desk.session, node, &member)?;
+        let mut member = cx.session.seed_member(node)?;
+        must_be_empty(&mut cx.session, node, &member)?;
         // Keep the address that the operator gave.
         (member.node.host, member.node.port) = node.clone();
-        picture.members.push(member);
+        topology.members.push(member);
     }
-    show(desk, &plan, picture);
-    if desk.options.output.dry_run {
-        desk.result(|| plan_json(&plan));
+    show(cx, &plan, topology);
+    if cx.options.output.dry_run {
+        cx.result(|| plan_json(&plan));
         return Ok(true);
     }
-    if !desk.console.accept("Can I set the above configuration?")? {
+    if !cx.console.accept("Can I set the above configuration?")? {
         return Err(Error::from("Nothing was changed."));
     }
-    let talk = &desk.console;
-    form(&mut desk.session, &plan, |line| talk.line(line))?;
-    let picture = desk.session.settled_topology(&plan.primaries[0].0, AGREE_TIMEOUT)?;
-    let problems = inspect::examine(desk, &picture, false);
-    desk.result(|| admin::json::topology(&picture, &problems));
+    let console = &cx.console;
+    form(&mut cx.session, &plan, |line| console.line(line))?;
+    let topology = cx.session.settled_topology(&plan.primaries[0].0, AGREE_TIMEOUT)?;
+    let problems = inspect::examine(cx, &topology, false);
+    cx.result(|| admin::json::topology(&topology, &problems));
     Ok(problems.is_empty())
 }
 
-/// Shows the plan; `picture` has the nodes as they are now.
-fn show(desk: &Context<'_>, plan: &Plan, mut picture: Topology) {
-    let talk = &desk.console;
-    let count = picture.members.len();
-    talk.line(format!(">>> Performing hash slots allocation on {count} nodes..."));
+/// Shows the plan; `topology` has the nodes as they are now.
+fn show(cx: &Context<'_>, plan: &Plan, mut topology: Topology) {
+    let console = &cx.console;
+    let count = topology.members.len();
+    console.line(format!(">>> Performing hash slots allocation on {count} nodes..."));
     for (i, (_, (first, last))) in plan.primaries.iter().enumerate() {
-        talk.line(format!("Master[{i}] -> Slots {first} - {last}"));
+        console.line(format!("Master[{i}] -> Slots {first} - {last}"));
     }
     let wanted = plan.replicas.len() - plan.extra;
     for (i, (node, index)) in plan.replicas.iter().enumerate() {
         if i == wanted {
-            talk.line("Adding extra replicas...");
+            console.line("Adding extra replicas...");
         }
         let primary = text(&plan.primaries[*index].0);
-        talk.line(format!("Adding replica {} to {primary}", text(node)));
+        console.line(format!("Adding replica {} to {primary}", text(node)));
     }
-    plan.warnings().iter().for_each(|warning| talk.line(warning));
+    plan.warnings().iter().for_each(|warning| console.line(warning));
     let ids: Vec<(Address, String)> =
-        picture.nodes().map(|node| (node.address(), node.id.clone())).collect();
-    for member in &mut picture.members {
+        topology.nodes().map(|node| (node.address(), node.id.clone())).collect();
+    for member in &mut topology.members {
         let at = member.node.address();
         if let Some((_, (first, last))) = plan.primaries.iter().find(|(node, _)| *node == at) {
             member.node.slots = (*first..=*last).collect();
@@ -76,11 +76,11 @@ fn show(desk: &Context<'_>, plan: &Plan, mut picture: Topology) {
         if let Some((_, index)) = replica {
             let primary = &plan.primaries[*index].0;
             let id = ids.iter().find(|(node, _)| node == primary).map(|(_, id)| id.clone());
-            talk.line(format!("S: {} {}", member.node.id, text(&at)));
-            talk.line(format!("   replicates {}", id.unwrap_or_default()));
+            console.line(format!("S: {} {}", member.node.id, text(&at)));
+            console.line(format!("   replicates {}", id.unwrap_or_default()));
             continue;
         }
-        talk.line(inspect::format_node(&Topology::default(), &member.node, ""));
+        console.line(inspect::format_node(&Topology::default(), &member.node, ""));
     }
 }
 
@@ -113,28 +113,28 @@ pub(super) fn must_be_empty(session: &mut Session, node: &Address, member: &Memb
     )))
 }
 
-/// Executes the plan, reporting progress to `tell`. On failure, resets all nodes.
-pub(super) fn form(session: &mut Session, plan: &Plan, mut tell: impl FnMut(&str)) -> Result<()> {
-    let result = assemble(session, plan, &mut tell);
+/// Executes the plan, reporting progress to `report`. On failure, resets all nodes.
+pub(super) fn form(session: &mut Session, plan: &Plan, mut report: impl FnMut(&str)) -> Result<()> {
+    let result = assemble(session, plan, &mut report);
     if result.is_err() {
         for node in plan.addresses() {
             // A node that is unreachable now was not changed either.
             let _ = session.query_text(node, &["CLUSTER", "RESET", "SOFT"]);
         }
-        tell("*** The nodes are empty again.");
+        report("*** The nodes are empty again.");
     }
     result
 }
 
 /// Joins the nodes first, which is the step likely to fail, and then assigns slots.
-fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> Result<()> {
+fn assemble(session: &mut Session, plan: &Plan, report: &mut dyn FnMut(&str)) -> Result<()> {
     let all: Vec<Address> = plan.addresses().cloned().collect();
-    tell(">>> Assign a different config epoch to each node");
+    report(">>> Assign a different config epoch to each node");
     for (i, node) in all.iter().enumerate() {
         // It has one already if it was in a cluster before.
         let _ = session.query_text(node, &["CLUSTER", "SET-CONFIG-EPOCH", &(i + 1).to_string()]);
     }
-    tell(">>> Sending CLUSTER MEET messages to join the cluster");
+    report(">>> Sending CLUSTER MEET messages to join the cluster");
     let first = session.member(&all[0])?.node;
     let (host, port) = (resolved(&all[0])?, all[0].1.to_string());
     let bus = first.bus_port.to_string();
@@ -145,7 +145,7 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
     for node in &all[1..] {
         session.query_text(node, &words)?;
     }
-    tell("Waiting for the cluster to join");
+    report("Waiting for the cluster to join");
     wait_joined(session, &all, &[], JOIN_TIMEOUT)?;
     for (node, (first, last)) in &plan.primaries {
         let slots: Vec<String> = (*first..=*last).map(|slot| slot.to_string()).collect();
@@ -156,12 +156,12 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
         let id = session.query_text(&plan.primaries[*index].0, &["CLUSTER", "MYID"])?;
         session.query_text(node, &["CLUSTER", "REPLICATE", &id])?;
     }
-    tell(">>> Nodes configuration updated");
+    report(">>> Nodes configuration updated");
     let mut last = String::new();
     let agreed = wait_until(AGREE_TIMEOUT, || {
-        let serving = serving(session, &all);
-        last = serving.as_ref().err().map(Error::to_string).unwrap_or_default();
-        matches!(serving, Ok(true))
+        let ready = serving(session, &all);
+        last = ready.as_ref().err().map(Error::to_string).unwrap_or_default();
+        matches!(ready, Ok(true))
     });
     match agreed {
         true => Ok(()),
@@ -173,9 +173,9 @@ fn assemble(session: &mut Session, plan: &Plan, tell: &mut dyn FnMut(&str)) -> R
 
 /// Whether all nodes agree on slot ownership and report `cluster_state:ok`.
 fn serving(session: &mut Session, nodes: &[Address]) -> Result<bool> {
-    let picture = session.topology(&nodes[0])?;
-    let whole = picture.members.len() == nodes.len() && picture.covered() == Slots::all();
-    if !whole || !picture.agrees() {
+    let topology = session.topology(&nodes[0])?;
+    let whole = topology.members.len() == nodes.len() && topology.covered() == Slots::all();
+    if !whole || !topology.agrees() {
         return Ok(false);
     }
     for node in nodes {
@@ -200,7 +200,7 @@ pub(super) fn wait_joined(
             .map(|node| session.member(node).map(|member| member.without(down)))
             .collect::<Result<_>>()
             .map(|members: Vec<Member>| Topology { members, unreachable_nodes: Vec::new() });
-        matches!(&seen, Ok(picture) if picture.joined())
+        matches!(&seen, Ok(topology) if topology.joined())
     });
     if done {
         return Ok(());

@@ -21,7 +21,7 @@ const MAX_IDLE_ROUNDS: u32 = 1000;
 /// Executes steps.
 pub(super) struct Executor<'a> {
     pub(super) session: &'a mut Session,
-    pub(super) talk: &'a Console,
+    pub(super) console: &'a Console,
     pub(super) options: &'a Options,
     /// The number of keys migrated.
     pub(super) keys: u64,
@@ -39,7 +39,7 @@ impl Executor<'_> {
 
     fn step(&mut self, step: &Step) -> Result<()> {
         match step {
-            Step::Print(line) => self.talk.line(line),
+            Step::Print(line) => self.console.line(line),
             Step::Command(node, words) => {
                 let words: Vec<&str> = words.iter().map(String::as_str).collect();
                 match self.session.query_text(node, &words) {
@@ -92,7 +92,7 @@ impl Executor<'_> {
                 self.keys += keys.len() as u64;
                 idle = 0;
                 if self.dots {
-                    self.talk.part(&".".repeat(keys.len()));
+                    self.console.part(&".".repeat(keys.len()));
                 }
                 continue;
             }
@@ -122,7 +122,7 @@ impl Executor<'_> {
             }
             self.keys += some.len() as u64;
             if self.dots {
-                self.talk.part(&".".repeat(some.len()));
+                self.console.part(&".".repeat(some.len()));
             }
         }
         Ok(())
@@ -161,8 +161,8 @@ impl Executor<'_> {
             Err(error) if error.is(Code::BusyKey) => {}
             result => return result,
         }
-        self.talk.line("\n*** Target key exists");
-        self.talk.line("*** Checking key values on both nodes...");
+        self.console.line("\n*** Target key exists");
+        self.console.line("*** Checking key values on both nodes...");
         let different = self.different(keys, from, to)?;
         if !different.is_empty() {
             let found = conflicts(&different, from, to);
@@ -172,12 +172,12 @@ impl Executor<'_> {
                      command \nwith --cluster-replace option to force key overriding."
                 )));
             }
-            self.talk.line(format!(
+            self.console.line(format!(
                 "{found}[WARNING] The source's values, which clients were served, replace the \
                  target's."
             ));
         }
-        self.talk.line("*** Replacing target keys...");
+        self.console.line("*** Replacing target keys...");
         self.migrate_once(keys, from, to, true)
     }
 
@@ -288,13 +288,13 @@ pub(super) struct Progress {
     total: usize,
     pub(super) done: usize,
     began: Instant,
-    drawn: Option<Instant>,
+    last_redraw: Option<Instant>,
 }
 
 impl Progress {
     pub(super) fn new(total: usize) -> Result<Self> {
         let stop = interruption()?;
-        Ok(Progress { stop, total, done: 0, began: Instant::now(), drawn: None })
+        Ok(Progress { stop, total, done: 0, began: Instant::now(), last_redraw: None })
     }
 
     /// Fails if the operator has interrupted the migration.
@@ -325,15 +325,15 @@ impl Progress {
     }
 
     /// Counts a migrated slot, and redraws the progress bar on a terminal.
-    pub(super) fn step(&mut self, talk: &Console, keys: u64) {
+    pub(super) fn step(&mut self, console: &Console, keys: u64) {
         self.done += 1;
         let now = Instant::now();
-        let recent = self.drawn.is_some_and(|at| now - at < Duration::from_millis(100));
-        if !talk.can_draw_progress() || (recent && self.done < self.total) {
+        let recent = self.last_redraw.is_some_and(|at| now - at < Duration::from_millis(100));
+        if !console.can_draw_progress() || (recent && self.done < self.total) {
             return;
         }
-        self.drawn = Some(now);
-        talk.part(&self.bar(keys, now - self.began));
+        self.last_redraw = Some(now);
+        console.part(&self.bar(keys, now - self.began));
     }
 
     fn bar(&self, keys: u64, took: Duration) -> String {

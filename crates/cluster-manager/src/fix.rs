@@ -6,46 +6,46 @@ use admin::{Address, Slots, Step, Topology, fix, json};
 use std::collections::BTreeMap;
 
 /// Repairs the cluster. Returns whether no problem remains.
-pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    inspect::show_primaries(desk, &picture)?;
-    inspect::examine(desk, &picture, false);
-    let mut changed = open_slots(desk, &picture)?;
-    let picture = after(desk, seed, picture, changed)?;
-    let covered = coverage(desk, &picture)?;
+pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    inspect::show_primaries(cx, &topology)?;
+    inspect::examine(cx, &topology, false);
+    let mut changed = open_slots(cx, &topology)?;
+    let topology = after(cx, seed, topology, changed)?;
+    let covered = coverage(cx, &topology)?;
     changed |= covered;
-    let picture = after(desk, seed, picture, covered)?;
-    if desk.options.search_owners {
-        let separated = owners(desk, &picture)?;
+    let topology = after(cx, seed, topology, covered)?;
+    if cx.options.search_owners {
+        let separated = owners(cx, &topology)?;
         changed |= separated;
     }
-    if desk.options.output.dry_run {
-        desk.result(|| json::topology(&picture, &[]));
+    if cx.options.output.dry_run {
+        cx.result(|| json::topology(&topology, &[]));
         return Ok(true);
     }
-    let picture = after(desk, seed, picture, changed)?;
+    let topology = after(cx, seed, topology, changed)?;
     let mut problems = match changed {
-        true => inspect::examine(desk, &picture, true),
-        false => problems(&picture),
+        true => inspect::examine(cx, &topology, true),
+        false => problems(&topology),
     };
-    problems.extend(left_over(desk));
-    desk.result(|| json::topology(&picture, &problems));
+    problems.extend(left_over(cx));
+    cx.result(|| json::topology(&topology, &problems));
     Ok(problems.is_empty())
 }
 
 /// Reports the keys that could not be moved to their slot's owner, as one problem.
-fn left_over(desk: &Context<'_>) -> Option<String> {
+fn left_over(cx: &Context<'_>) -> Option<String> {
     let problem = format!(
         "[WARNING] {} key(s) on non-owner nodes differ from the slot owner's:",
-        desk.left.len()
+        cx.left.len()
     );
-    if desk.left.is_empty() {
+    if cx.left.is_empty() {
         return None;
     }
-    desk.console.line(&problem);
-    desk.left.iter().for_each(|key| desk.console.line(format!("    - {key}")));
-    desk.console.line(
+    cx.console.line(&problem);
+    cx.left.iter().for_each(|key| cx.console.line(format!("    - {key}")));
+    cx.console.line(
         "They were left where they are. 'fix --cluster-search-multiple-owners --cluster-replace' \
          puts them in place of the owner's.",
     );
@@ -54,46 +54,47 @@ fn left_over(desk: &Context<'_>) -> Option<String> {
 
 /// Reloads the topology if anything was changed.
 fn after(
-    desk: &mut Context<'_>,
+    cx: &mut Context<'_>,
     seed: &Address,
     before: Topology,
     changed: bool,
 ) -> Result<Topology> {
-    match changed && !desk.options.output.dry_run {
-        true => desk.session.settled_topology(seed, SETTLE_TIMEOUT),
+    match changed && !cx.options.output.dry_run {
+        true => cx.session.settled_topology(seed, SETTLE_TIMEOUT),
         false => Ok(before),
     }
 }
 
 /// Checks the topology without printing anything.
-fn problems(picture: &Topology) -> Vec<String> {
-    let whole = picture.agrees() && picture.open().is_empty() && picture.covered() == Slots::all();
+fn problems(topology: &Topology) -> Vec<String> {
+    let whole =
+        topology.agrees() && topology.open().is_empty() && topology.covered() == Slots::all();
     if whole { Vec::new() } else { vec![String::from("[ERR] The cluster is not in order.")] }
 }
 
 /// Refuses a repair that unreachable primaries make dangerous, unless the operator overrides.
 fn guard(
-    desk: &Context<'_>,
-    picture: &Topology,
+    cx: &Context<'_>,
+    topology: &Topology,
     what: &str,
     keys: &BTreeMap<u16, fix::KeyCounts>,
 ) -> Result<()> {
-    match fix::unreachable_warning(picture, what, keys) {
-        Some(why) if !desk.options.fix_with_unreachable => Err(Error::Finding(why)),
+    match fix::unreachable_warning(topology, what, keys) {
+        Some(why) if !cx.options.fix_with_unreachable => Err(Error::Finding(why)),
         _ => Ok(()),
     }
 }
 
-fn execute(desk: &mut Context<'_>, steps: &[Step]) -> Result<()> {
-    if desk.options.output.dry_run {
-        steps.iter().for_each(|step| desk.console.line(described(step)));
+fn execute(cx: &mut Context<'_>, steps: &[Step]) -> Result<()> {
+    if cx.options.output.dry_run {
+        steps.iter().for_each(|step| cx.console.line(described(step)));
         return Ok(());
     }
-    let mut carrier = desk.executor();
-    carrier.dots = true;
-    let result = carrier.run(steps);
-    if carrier.keys > 0 {
-        carrier.talk.part("\n");
+    let mut executor = cx.executor();
+    executor.dots = true;
+    let result = executor.run(steps);
+    if executor.keys > 0 {
+        executor.console.part("\n");
     }
     result
 }
@@ -120,31 +121,31 @@ pub(super) fn described(step: &Step) -> String {
     }
 }
 
-fn open_slots(desk: &mut Context<'_>, picture: &Topology) -> Result<bool> {
-    let open = picture.open();
+fn open_slots(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
+    let open = topology.open();
     if open.is_empty() {
         return Ok(false);
     }
-    let keys = inspect::keys(desk, picture, &open.iter().copied().collect())?;
-    guard(desk, picture, "open slots", &keys)?;
+    let keys = inspect::keys(cx, topology, &open.iter().copied().collect())?;
+    guard(cx, topology, "open slots", &keys)?;
     for slot in open {
         let none = fix::KeyCounts::new();
-        let steps = fix::open_slot(picture, slot, keys.get(&slot).unwrap_or(&none))
+        let steps = fix::open_slot(topology, slot, keys.get(&slot).unwrap_or(&none))
             .map_err(Error::Finding)?;
-        execute(desk, &steps)?;
+        execute(cx, &steps)?;
     }
     Ok(true)
 }
 
-fn coverage(desk: &mut Context<'_>, picture: &Topology) -> Result<bool> {
-    let missing = Slots::all().without(&picture.covered());
+fn coverage(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
+    let missing = Slots::all().without(&topology.covered());
     if missing.is_empty() {
         return Ok(false);
     }
-    let keys = inspect::keys(desk, picture, &missing)?;
-    guard(desk, picture, "slots coverage", &keys)?;
-    desk.console.line(">>> Fixing slots coverage...");
-    let found = fix::uncovered(picture, &keys);
+    let keys = inspect::keys(cx, topology, &missing)?;
+    guard(cx, topology, "slots coverage", &keys)?;
+    cx.console.line(">>> Fixing slots coverage...");
+    let found = fix::uncovered(topology, &keys);
     let mut changed = false;
     for (slots, which, question) in [
         (
@@ -166,27 +167,27 @@ fn coverage(desk: &mut Context<'_>, picture: &Topology) -> Result<bool> {
         if slots.is_empty() {
             continue;
         }
-        desk.console.line(which);
-        desk.console.line(slots.to_string());
-        if desk.options.output.dry_run || desk.console.accept(question)? {
-            let steps = fix::cover(picture, slots, &keys).map_err(Error::Finding)?;
-            execute(desk, &steps)?;
+        cx.console.line(which);
+        cx.console.line(slots.to_string());
+        if cx.options.output.dry_run || cx.console.accept(question)? {
+            let steps = fix::cover(topology, slots, &keys).map_err(Error::Finding)?;
+            execute(cx, &steps)?;
             changed = true;
         }
     }
     Ok(changed)
 }
 
-fn owners(desk: &mut Context<'_>, picture: &Topology) -> Result<bool> {
-    desk.console.line(">>> Check for multiple slot owners...");
-    let keys = inspect::keys(desk, picture, &Slots::all())?;
-    inspect::show_owners(desk, picture, &keys);
-    let many: Vec<u16> = fix::multiple_owners(picture, &keys).into_keys().collect();
+fn owners(cx: &mut Context<'_>, topology: &Topology) -> Result<bool> {
+    cx.console.line(">>> Check for multiple slot owners...");
+    let keys = inspect::keys(cx, topology, &Slots::all())?;
+    inspect::show_owners(cx, topology, &keys);
+    let many: Vec<u16> = fix::multiple_owners(topology, &keys).into_keys().collect();
     for slot in &many {
         let none = fix::KeyCounts::new();
-        let steps = fix::reduce_to_one_owner(picture, *slot, keys.get(slot).unwrap_or(&none))
+        let steps = fix::reduce_to_one_owner(topology, *slot, keys.get(slot).unwrap_or(&none))
             .map_err(Error::Finding)?;
-        execute(desk, &steps)?;
+        execute(cx, &steps)?;
     }
     Ok(!many.is_empty())
 }

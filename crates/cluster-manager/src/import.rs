@@ -29,19 +29,19 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
     })?;
     let (from_text, seed_text) = (admin::text(&from), admin::text(seed));
     desk.console.line(format!(">>> Importing data from {from_text} to cluster {seed_text}"));
-    let picture = checked_topology(desk, seed)?;
+    let topology = checked_topology(desk, seed)?;
     let source = session::connector(desk.options.access.source.clone()).connect(&from);
     let mut source = source.map_err(|error| Error::from(error).followed_by("."))?;
-    let mut say = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
-    if info_field(&say(&["INFO"])?, "cluster_enabled") == Some("1") {
+    let mut query = |words: &[&str]| source.query_text(words).map_err(|it| failed(&from_text, &it));
+    if info_field(&query(&["INFO"])?, "cluster_enabled") == Some("1") {
         return Err(Error::finding("[ERR] The source node should not be a cluster node."));
     }
-    let size = say(&["DBSIZE"])?;
+    let size = query(&["DBSIZE"])?;
     desk.console.line(format!("*** Importing {size} keys from DB 0"));
     if desk.options.output.dry_run {
         return Ok(true);
     }
-    let owners = owners(&desk.session, &picture);
+    let owners = owners(&desk.session, &topology);
     let mut import = Import { desk, owners: &owners, source, from_text: &from_text, moved: 0 };
     import.all()?;
     let moved = import.moved;
@@ -56,13 +56,13 @@ pub(super) fn from(options: &Options) -> Result<&str, &'static str> {
 }
 
 /// Loads the topology, and fails if the cluster check finds a problem.
-pub(super) fn checked_topology(desk: &mut Context<'_>, seed: &Address) -> Result<Topology> {
-    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    if !inspect::examine(desk, &picture, false).is_empty() {
+pub(super) fn checked_topology(cx: &mut Context<'_>, seed: &Address) -> Result<Topology> {
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    if !inspect::examine(cx, &topology, false).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before importing"));
     }
-    Ok(picture)
+    Ok(topology)
 }
 
 struct Import<'i, 'd, 'o> {
@@ -134,9 +134,9 @@ fn failed(source: &str, error: &tool_client::Error) -> Error {
 }
 
 /// The announced address of each slot's owner.
-fn owners(session: &Session, picture: &Topology) -> Vec<Option<Address>> {
+fn owners(session: &Session, topology: &Topology) -> Vec<Option<Address>> {
     let mut out = vec![None; wire::slot::SLOTS];
-    for node in picture.primaries() {
+    for node in topology.primaries() {
         for slot in node.slots.iter() {
             out[usize::from(slot)] = Some(session.announced(&node.address()));
         }

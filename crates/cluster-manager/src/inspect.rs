@@ -6,87 +6,87 @@ use admin::{Address, Node, Slots, Topology, fix, json, text};
 use std::collections::BTreeMap;
 
 /// Prints each primary with its numbers of keys, slots and replicas.
-pub(super) fn info(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let picture = desk.session.topology(seed)?;
-    show_unreachable(desk, &picture);
-    show_primaries(desk, &picture)?;
-    desk.result(|| json::topology(&picture, &[]));
+pub(super) fn info(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
+    let topology = cx.session.topology(seed)?;
+    show_unreachable(cx, &topology);
+    show_primaries(cx, &topology)?;
+    cx.result(|| json::topology(&topology, &[]));
     Ok(true)
 }
 
 /// Prints and checks all nodes. Returns whether there is no problem.
-pub(super) fn check(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
+pub(super) fn check(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
     // After a change nodes may differ for a moment.
-    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    show_unreachable(desk, &picture);
-    show_primaries(desk, &picture)?;
-    let mut problems = examine(desk, &picture, false);
-    if desk.options.search_owners {
-        desk.console.line(">>> Check for multiple slot owners...");
-        let keys = keys(desk, &picture, &Slots::all())?;
-        problems.extend(show_owners(desk, &picture, &keys));
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    show_unreachable(cx, &topology);
+    show_primaries(cx, &topology)?;
+    let mut problems = examine(cx, &topology, false);
+    if cx.options.search_owners {
+        cx.console.line(">>> Check for multiple slot owners...");
+        let keys = keys(cx, &topology, &Slots::all())?;
+        problems.extend(show_owners(cx, &topology, &keys));
     }
-    desk.result(|| json::topology(&picture, &problems));
+    cx.result(|| json::topology(&topology, &problems));
     Ok(problems.is_empty())
 }
 
 /// Prints the unreachable nodes, and replicas of unknown primaries.
-pub(super) fn show_unreachable(desk: &Context<'_>, picture: &Topology) {
-    for node in &picture.unreachable_nodes {
-        desk.console.line(format!("Could not connect to Redis at {}", text(&node.address())));
+pub(super) fn show_unreachable(cx: &Context<'_>, topology: &Topology) {
+    for node in &topology.unreachable_nodes {
+        cx.console.line(format!("Could not connect to Redis at {}", text(&node.address())));
     }
-    for node in picture.nodes() {
-        if let Some(id) = node.primary.as_deref().filter(|id| picture.find(id).is_none()) {
+    for node in topology.nodes() {
+        if let Some(id) = node.primary.as_deref().filter(|id| topology.find(id).is_none()) {
             let at = text(&node.address());
-            desk.console
+            cx.console
                 .line(format!("*** WARNING: {at} claims to be slave of unknown node ID {id}."));
         }
     }
 }
 
-pub(super) fn show_primaries(desk: &mut Context<'_>, picture: &Topology) -> Result<()> {
+pub(super) fn show_primaries(cx: &mut Context<'_>, topology: &Topology) -> Result<()> {
     let (mut all, mut masters) = (0, 0);
-    for node in picture.primaries() {
-        let keys = desk.session.query_text(&node.address(), &["DBSIZE"])?;
-        desk.console.line(format!(
+    for node in topology.primaries() {
+        let keys = cx.session.query_text(&node.address(), &["DBSIZE"])?;
+        cx.console.line(format!(
             "{} ({}...) -> {keys} keys | {} slots | {} slaves.",
             text(&node.address()),
             &node.id[..8.min(node.id.len())],
             node.slots.len(),
-            picture.replicas(&node.id)
+            topology.replicas(&node.id)
         ));
         all += keys.parse::<u64>().unwrap_or(0);
         masters += 1;
     }
-    desk.console.line(format!("[OK] {all} keys in {masters} masters."));
-    desk.console.line(format!("{:.2} keys per slot on average.", all as f64 / 16384.0));
+    cx.console.line(format!("[OK] {all} keys in {masters} masters."));
+    cx.console.line(format!("{:.2} keys per slot on average.", all as f64 / 16384.0));
     Ok(())
 }
 
 /// Checks agreement, open slots and coverage. Prints the findings and returns the problems.
-pub(super) fn examine(desk: &Context<'_>, picture: &Topology, quiet: bool) -> Vec<String> {
-    let talk = &desk.console;
+pub(super) fn examine(cx: &Context<'_>, topology: &Topology, quiet: bool) -> Vec<String> {
+    let console = &cx.console;
     let mut problems = Vec::new();
     let mut problem = |line: String| {
-        talk.line(&line);
+        console.line(&line);
         problems.push(line);
     };
-    let Some(first) = picture.nodes().next() else { return problems };
+    let Some(first) = topology.nodes().next() else { return problems };
     let at = text(&first.address());
-    talk.line(format!(">>> Performing Cluster Check (using node {at})"));
+    console.line(format!(">>> Performing Cluster Check (using node {at})"));
     if !quiet {
-        picture.nodes().for_each(|node| talk.line(format_node(picture, node, "")));
+        topology.nodes().for_each(|node| console.line(format_node(topology, node, "")));
     }
-    if picture.agrees() {
-        talk.line("[OK] All nodes agree about slots configuration.");
+    if topology.agrees() {
+        console.line("[OK] All nodes agree about slots configuration.");
     } else {
         problem("[ERR] Nodes don't agree about configuration!".into());
-        for group in picture.agreeing_groups() {
-            talk.line(format!("    agree with each other: {}", group.join(", ")));
+        for group in topology.agreeing_groups() {
+            console.line(format!("    agree with each other: {}", group.join(", ")));
         }
     }
-    talk.line(">>> Check for open slots...");
-    for node in picture.primaries() {
+    console.line(">>> Check for open slots...");
+    for node in topology.primaries() {
         let at = text(&node.address());
         for (state, slots) in [("migrating", &node.migrating), ("importing", &node.importing)] {
             if !slots.is_empty() {
@@ -95,18 +95,18 @@ pub(super) fn examine(desk: &Context<'_>, picture: &Topology, quiet: bool) -> Ve
             }
         }
     }
-    let open = picture.open();
+    let open = topology.open();
     if !open.is_empty() {
-        talk.line(format!("[WARNING] The following slots are open: {}.", list(open.iter())));
+        console.line(format!("[WARNING] The following slots are open: {}.", list(open.iter())));
     }
-    for (epoch, nodes) in picture.shared_epochs() {
+    for (epoch, nodes) in topology.shared_epochs() {
         let nodes = nodes.join(", ");
-        talk.line(format!("[WARNING] The config epoch {epoch} is shared by {nodes}."));
+        console.line(format!("[WARNING] The config epoch {epoch} is shared by {nodes}."));
     }
-    talk.line(">>> Check slots coverage...");
-    let covered = picture.covered();
+    console.line(">>> Check slots coverage...");
+    let covered = topology.covered();
     if covered == Slots::all() {
-        talk.line("[OK] All 16384 slots covered.");
+        console.line("[OK] All 16384 slots covered.");
     } else {
         problem("[ERR] Not all 16384 slots are covered by nodes.\n".into());
     }
@@ -118,7 +118,7 @@ fn list<'s>(slots: impl Iterator<Item = &'s u16>) -> String {
 }
 
 /// Formats a node as redis-cli does.
-pub(super) fn format_node(picture: &Topology, node: &Node, indent: &str) -> String {
+pub(super) fn format_node(topology: &Topology, node: &Node, indent: &str) -> String {
     let role = if node.is_primary() { "M" } else { "S" };
     let mut out = format!(
         "{indent}{role}: {} {}\n{indent}   slots:{} ({} slots) {}",
@@ -128,7 +128,7 @@ pub(super) fn format_node(picture: &Topology, node: &Node, indent: &str) -> Stri
         node.slots.len(),
         node.flags.join(",")
     );
-    let replicas = picture.replicas(&node.id);
+    let replicas = topology.replicas(&node.id);
     match &node.primary {
         Some(id) => out.push_str(&format!("\n{indent}   replicates {id}")),
         None if replicas > 0 => {
@@ -141,14 +141,14 @@ pub(super) fn format_node(picture: &Topology, node: &Node, indent: &str) -> Stri
 
 /// How many keys each primary has in each of these slots; slots without any are left out.
 pub(super) fn keys(
-    desk: &mut Context<'_>,
-    picture: &Topology,
+    cx: &mut Context<'_>,
+    topology: &Topology,
     slots: &Slots,
 ) -> Result<BTreeMap<u16, fix::KeyCounts>> {
     let slots: Vec<u16> = slots.iter().collect();
     let mut out: BTreeMap<u16, fix::KeyCounts> = BTreeMap::new();
-    for node in picture.primaries() {
-        let counts = desk.session.counts(&node.address(), &slots)?;
+    for node in topology.primaries() {
+        let counts = cx.session.counts(&node.address(), &slots)?;
         for (slot, count) in slots.iter().zip(counts).filter(|(_, count)| *count > 0) {
             out.entry(*slot).or_default().insert(node.id.clone(), count);
         }
@@ -158,20 +158,20 @@ pub(super) fn keys(
 
 /// Prints the slots with several owners, and returns one problem for each.
 pub(super) fn show_owners(
-    desk: &Context<'_>,
-    picture: &Topology,
+    cx: &Context<'_>,
+    topology: &Topology,
     keys: &BTreeMap<u16, fix::KeyCounts>,
 ) -> Vec<String> {
-    let many = fix::multiple_owners(picture, keys);
+    let many = fix::multiple_owners(topology, keys);
     if many.is_empty() {
-        desk.console.line("[OK] No multiple owners found.");
+        cx.console.line("[OK] No multiple owners found.");
     }
     many.iter()
         .map(|(slot, owners)| {
             let problem = format!("[WARNING] Slot {slot} has {} owners:", owners.len());
-            desk.console.line(&problem);
+            cx.console.line(&problem);
             for owner in owners {
-                desk.console.line(format!("    {}", text(&owner.address())));
+                cx.console.line(format!("    {}", text(&owner.address())));
             }
             problem
         })

@@ -126,28 +126,28 @@ pub fn main(args: &[String]) -> ExitCode {
 
 fn run(order: &CommandLine) -> Result<bool> {
     let options = &order.options;
-    let mut desk = Context {
+    let mut cx = Context {
         options,
         console: Console::new(options.output),
         session: Session::new(options.access.nodes.clone()),
         left: Vec::new(),
     };
     match order.subcommand.as_str() {
-        "create" => create::run(&mut desk, &order.words),
-        "check" => inspect::check(&mut desk, &order.node()?),
-        "info" => inspect::info(&mut desk, &order.node()?),
-        "fix" => fix::run(&mut desk, &order.node()?),
-        "reshard" => reshard::run(&mut desk, &order.node()?),
-        "rebalance" => rebalance::run(&mut desk, &order.node()?),
-        "add-node" => members::add(&mut desk, order.words()?),
-        "del-node" | "del_node" => members::remove(&mut desk, order.words()?),
-        "call" => nodes::call(&mut desk, &order.words),
-        "set-timeout" => nodes::set_timeout(&mut desk, order.words()?),
+        "create" => create::run(&mut cx, &order.words),
+        "check" => inspect::check(&mut cx, &order.node()?),
+        "info" => inspect::info(&mut cx, &order.node()?),
+        "fix" => fix::run(&mut cx, &order.node()?),
+        "reshard" => reshard::run(&mut cx, &order.node()?),
+        "rebalance" => rebalance::run(&mut cx, &order.node()?),
+        "add-node" => members::add(&mut cx, order.words()?),
+        "del-node" | "del_node" => members::remove(&mut cx, order.words()?),
+        "call" => nodes::call(&mut cx, &order.words),
+        "set-timeout" => nodes::set_timeout(&mut cx, order.words()?),
         "import" if !options.transfer.proxies.is_empty() => {
-            live_import::run(&mut desk, &order.node()?)
+            live_import::run(&mut cx, &order.node()?)
         }
-        "import" => import::run(&mut desk, &order.node()?),
-        "backup" => backup::run(&mut desk, order.words()?),
+        "import" => import::run(&mut cx, &order.node()?),
+        "backup" => backup::run(&mut cx, order.words()?),
         "" => Err(format!("A subcommand is missing.\n{USAGE}").into()),
         verb => Err(format!("Unknown --cluster subcommand '{verb}'. Try 'help'.").into()),
     }
@@ -163,9 +163,9 @@ pub fn check_empty(plan: &Plan, credentials: Option<Credentials>) -> Result<()> 
     Ok(())
 }
 
-/// Creates a cluster from empty nodes, reporting progress to `tell`.
-pub fn form(plan: &Plan, credentials: Option<Credentials>, tell: impl FnMut(&str)) -> Result<()> {
-    create::form(&mut Session::new(credentials), plan, tell)
+/// Creates a cluster from empty nodes, reporting progress to `report`.
+pub fn form(plan: &Plan, credentials: Option<Credentials>, report: impl FnMut(&str)) -> Result<()> {
+    create::form(&mut Session::new(credentials), plan, report)
 }
 
 /// The options, console and connections that every subcommand uses.
@@ -182,7 +182,7 @@ impl Context<'_> {
     fn executor(&mut self) -> Executor<'_> {
         Executor {
             session: &mut self.session,
-            talk: &self.console,
+            console: &self.console,
             options: self.options,
             keys: 0,
             dots: false,

@@ -37,19 +37,19 @@ const MAX_STALLED_ROUNDS: usize = 3;
 const FRAME: Duration = Duration::from_millis(100);
 
 /// Imports a pool into the cluster that `seed` belongs to.
-pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
-    let options = desk.options;
+pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool, Error> {
+    let options = cx.options;
     let plan = Plan::new(options)?;
     let (pool, cluster) = (&plan.pool, admin::text(seed));
-    desk.console.line(format!(">>> Moving pool {pool} into cluster {cluster}"));
-    let picture = import::checked_topology(desk, seed)?;
-    let target = || Target::open(&picture, &options.access);
+    cx.console.line(format!(">>> Moving pool {pool} into cluster {cluster}"));
+    let topology = import::checked_topology(cx, seed)?;
+    let target = || Target::open(&topology, &options.access);
     let mut switch = Switch::new(&plan, target()?)?;
     let sources = (0..plan.servers.len()).map(|index| Source::open(&plan, index, target()?));
     let mut sources = sources.collect::<Result<Vec<_>, Error>>()?;
     let width = sources.iter().map(|source| source.name().len()).max().unwrap_or(0);
     for source in &sources {
-        desk.console.line(format!("    {:width$} {:>12} keys", source.name(), source.size));
+        cx.console.line(format!("    {:width$} {:>12} keys", source.name(), source.size));
     }
     if options.output.dry_run {
         return Ok(true);
@@ -57,38 +57,38 @@ pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool, Error>
     let unswitched =
         |error| Error::Finding(format!("[ERR] {error}\n*** The pool's servers keep serving."));
     switch.check_proxies().map_err(unswitched)?;
-    let tally = copy(&mut sources, options.transfer.replace, &desk.console).map_err(unswitched)?;
+    let tally = copy(&mut sources, options.transfer.replace, &cx.console).map_err(unswitched)?;
     let (keys, strays) = (tally.keys.into_inner(), tally.strays.into_inner());
     if strays > 0 {
-        desk.console.line(format!("*** Left behind: {strays} keys stored on the wrong server."));
+        cx.console.line(format!("*** Left behind: {strays} keys stored on the wrong server."));
     }
-    catch_up(&mut sources, &desk.console).map_err(unswitched)?;
+    catch_up(&mut sources, &cx.console).map_err(unswitched)?;
     let began = Instant::now();
     let held = switch.hold().map_err(unswitched)?;
     each(&mut sources, Source::finish).map_err(unswitched)?;
     switch.commit(held).map_err(Error::Finding)?;
     let waited = began.elapsed().as_millis() as u64;
-    desk.console.line(format!("[OK] The cluster serves pool {pool}. Clients waited {waited} ms."));
-    desk.console
+    cx.console.line(format!("[OK] The cluster serves pool {pool}. Clients waited {waited} ms."));
+    cx.console
         .line("*** Now take 'servers' out of the pool in each proxy's file, and send SIGHUP.");
-    desk.result(|| json!({ "imported": keys, "left": strays, "held_ms": waited }));
+    cx.result(|| json!({ "imported": keys, "left": strays, "held_ms": waited }));
     Ok(true)
 }
 
 /// Restores all snapshots.
-fn copy(sources: &mut [Source<'_>], replace: bool, talk: &Console) -> Result<Tally, String> {
-    talk.line(">>> Copying their snapshots");
+fn copy(sources: &mut [Source<'_>], replace: bool, console: &Console) -> Result<Tally, String> {
+    console.line(">>> Copying their snapshots");
     let (tally, began) = (Tally::default(), Instant::now());
     let total: u64 = sources.iter().map(|source| source.size).sum();
     let draw = |end| {
         let done = tally.keys.load(Relaxed) + tally.strays.load(Relaxed);
         let rate = done as f64 / began.elapsed().as_secs_f64().max(0.001);
         let bar = super::console::bar(done as usize, total as usize);
-        talk.part(&format!("\r{bar} {done}/{total} keys, {rate:.0} keys/s  {end}"));
+        console.part(&format!("\r{bar} {done}/{total} keys, {rate:.0} keys/s  {end}"));
     };
     thread::scope(|scope| {
         let work = scope.spawn(|| each(sources, |source| source.copy_snapshot(replace, &tally)));
-        while talk.can_draw_progress() {
+        while console.can_draw_progress() {
             thread::sleep(FRAME);
             if work.is_finished() {
                 draw("\n");
@@ -102,14 +102,14 @@ fn copy(sources: &mut [Source<'_>], replace: bool, talk: &Console) -> Result<Tal
 }
 
 /// Copies changed keys in rounds, until a round is short enough to pause clients for.
-fn catch_up(sources: &mut [Source<'_>], talk: &Console) -> Result<(), String> {
-    talk.line(">>> Copying what has changed meanwhile");
+fn catch_up(sources: &mut [Source<'_>], console: &Console) -> Result<(), String> {
+    console.line(">>> Copying what has changed meanwhile");
     let (mut best, mut stalled) = (Duration::MAX, 0);
     loop {
         let began = Instant::now();
         let keys: usize = each(sources, Source::copy_changes)?.into_iter().sum();
         let took = began.elapsed();
-        talk.line(format!("    {keys:>12} keys in {} ms", took.as_millis()));
+        console.line(format!("    {keys:>12} keys in {} ms", took.as_millis()));
         stalled = if took < best / 10 * 9 { 0 } else { stalled + 1 };
         best = best.min(took);
         if took <= SHORT_ROUND || stalled == MAX_STALLED_ROUNDS && took <= MAX_FINAL_ROUND {

@@ -18,50 +18,50 @@ const GOSSIP_TIMEOUT: Duration = Duration::from_secs(4);
 const SERVING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Adds an empty node, as a primary without slots or as a replica.
-pub(super) fn add(desk: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bool> {
+pub(super) fn add(cx: &mut Context<'_>, [new, existing]: [&str; 2]) -> Result<bool> {
     let (new, seed) = (address(new)?, address(existing)?);
     let (new_text, seed_text) = (text(&new), text(&seed));
-    desk.console.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
-    let picture = desk.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    if !inspect::examine(desk, &picture, false).is_empty() {
+    cx.console.line(format!(">>> Adding node {new_text} to cluster {seed_text}"));
+    let topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    if !inspect::examine(cx, &topology, false).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before adding nodes"));
     }
-    let role = match (&desk.options.master_id, desk.options.slave) {
+    let role = match (&cx.options.master_id, cx.options.slave) {
         (Some(id), _) => Role::ReplicaOf(id.clone()),
         (None, true) => Role::Replica,
         (None, false) => Role::Primary,
     };
-    let primary = members::primary_for(&picture, &role).map_err(Error::Finding)?;
+    let primary = members::primary_for(&topology, &role).map_err(Error::Finding)?;
     if let (Some(node), Role::Replica) = (primary, &role) {
-        desk.console.line(format!("Automatically selected master {}", text(&node.address())));
+        cx.console.line(format!("Automatically selected master {}", text(&node.address())));
     }
-    let member = desk.session.seed_member(&new).map_err(|error| match error {
+    let member = cx.session.seed_member(&new).map_err(|error| match error {
         Error::Request(tool_client::Error::Connect(..)) => {
             eprintln!("{error}");
             Error::Finding(format!("[ERR] Sorry, can't connect to node {new_text}"))
         }
         _ => error,
     })?;
-    super::create::must_be_empty(&mut desk.session, &new, &member)?;
-    if desk.options.output.dry_run {
-        desk.result(|| added(&member.node, primary));
+    super::create::must_be_empty(&mut cx.session, &new, &member)?;
+    if cx.options.output.dry_run {
+        cx.result(|| added(&member.node, primary));
         return Ok(true);
     }
     if primary.is_none() {
-        functions(desk, &seed, &new)?;
+        functions(cx, &seed, &new)?;
     }
-    desk.console
+    cx.console
         .line(format!(">>> Send CLUSTER MEET to node {new_text} to make it join the cluster."));
-    let result = join(desk, &picture, &new, primary);
+    let result = join(cx, &topology, &new, primary);
     if let Err(error) = result {
-        undo_join(desk, &picture, &new, &member.node.id);
+        undo_join(cx, &topology, &new, &member.node.id);
         return Err(error);
     }
     // Until then it would refuse keys.
-    wait_until(SERVING_TIMEOUT, || desk.session.is_serving(&new).unwrap_or(false));
-    desk.console.line("[OK] New node added correctly.");
-    desk.result(|| added(&member.node, primary));
+    wait_until(SERVING_TIMEOUT, || cx.session.is_serving(&new).unwrap_or(false));
+    cx.console.line("[OK] New node added correctly.");
+    cx.result(|| added(&member.node, primary));
     Ok(true)
 }
 
@@ -70,16 +70,16 @@ fn added(node: &Node, primary: Option<&Node>) -> serde_json::Value {
 }
 
 /// Copies the cluster's function libraries to a new primary; slot migration does not.
-fn functions(desk: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> {
-    desk.console.line(">>> Getting functions from cluster");
-    let dump = match desk.session.call(seed, &[b"FUNCTION", b"DUMP"], None)? {
+fn functions(cx: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()> {
+    cx.console.line(">>> Getting functions from cluster");
+    let dump = match cx.session.call(seed, &[b"FUNCTION", b"DUMP"], None)? {
         Value::Bulk(dump) => dump,
         other => {
             let why = match other {
                 Value::Error(text) => String::from_utf8_lossy(&text).into_owned(),
                 other => format!("{other:?}"),
             };
-            desk.console.line(format!(
+            cx.console.line(format!(
                 ">>> Failed retrieving Functions from the cluster, skip this step as Redis version \
                  do not support function command (error = '{why}')"
             ));
@@ -87,14 +87,14 @@ fn functions(desk: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()
         }
     };
     let at = text(new);
-    desk.console
+    cx.console
         .line(format!(">>> Send FUNCTION LIST to {at} to verify there is no functions in it"));
-    match desk.session.call(new, &[b"FUNCTION", b"LIST"], None)? {
+    match cx.session.call(new, &[b"FUNCTION", b"LIST"], None)? {
         Value::Array(list) if list.is_empty() => {}
         Value::Error(error) => {
             // The node does not support functions, which matters only if the cluster has any.
             let error = String::from_utf8_lossy(&error).into_owned();
-            desk.console.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
+            cx.console.line(format!(">>> Failed on FUNCTION LIST (error = '{error}')"));
             return Ok(());
         }
         _ => {
@@ -104,8 +104,8 @@ fn functions(desk: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()
             ));
         }
     }
-    desk.console.line(format!(">>> Send FUNCTION RESTORE to {at}"));
-    match desk.session.call(new, &[b"FUNCTION", b"RESTORE", &dump], None)? {
+    cx.console.line(format!(">>> Send FUNCTION RESTORE to {at}"));
+    match cx.session.call(new, &[b"FUNCTION", b"RESTORE", &dump], None)? {
         Value::Error(error) => Err(Error::Finding(format!(
             ">>> Failed loading functions to the new node (error = '{}')",
             String::from_utf8_lossy(&error)
@@ -115,72 +115,72 @@ fn functions(desk: &mut Context<'_>, seed: &Address, new: &Address) -> Result<()
 }
 
 fn join(
-    desk: &mut Context<'_>,
-    picture: &Topology,
+    cx: &mut Context<'_>,
+    topology: &Topology,
     new: &Address,
     primary: Option<&Node>,
 ) -> Result<()> {
-    let first = picture.nodes().next().ok_or("no node answers")?;
-    let at = desk.session.announced(&first.address());
+    let first = topology.nodes().next().ok_or("no node answers")?;
+    let at = cx.session.announced(&first.address());
     let (host, port) = (resolved(&at)?, at.1.to_string());
     let bus = first.bus_port.to_string();
     let mut words = vec!["CLUSTER", "MEET", &host, &port];
     if ![0, at.1.wrapping_add(10_000)].contains(&first.bus_port) {
         words.push(&bus);
     }
-    desk.session.query_text(new, &words)?;
-    let mut nodes: Vec<Address> = picture.nodes().map(Node::address).collect();
+    cx.session.query_text(new, &words)?;
+    let mut nodes: Vec<Address> = topology.nodes().map(Node::address).collect();
     nodes.push(new.clone());
-    desk.console.line("Waiting for the cluster to join");
-    if wait_joined(&mut desk.session, &nodes, &picture.unreachable_nodes, GOSSIP_TIMEOUT).is_err() {
-        introduce(desk, picture, new)?;
-        wait_joined(&mut desk.session, &nodes, &picture.unreachable_nodes, JOIN_TIMEOUT)?;
+    cx.console.line("Waiting for the cluster to join");
+    if wait_joined(&mut cx.session, &nodes, &topology.unreachable_nodes, GOSSIP_TIMEOUT).is_err() {
+        introduce(cx, topology, new)?;
+        wait_joined(&mut cx.session, &nodes, &topology.unreachable_nodes, JOIN_TIMEOUT)?;
     }
     if let Some(primary) = primary {
         let at = text(&primary.address());
-        desk.console.line(format!(">>> Configure node as replica of {at}."));
-        desk.session.query_text(new, &["CLUSTER", "REPLICATE", &primary.id])?;
+        cx.console.line(format!(">>> Configure node as replica of {at}."));
+        cx.session.query_text(new, &["CLUSTER", "REPLICATE", &primary.id])?;
     }
     Ok(())
 }
 
 /// Sends CLUSTER MEET to the nodes that do not know the new one: after CLUSTER FORGET they ignore
 /// gossip about it for a minute.
-fn introduce(desk: &mut Context<'_>, picture: &Topology, new: &Address) -> Result<()> {
-    let node = desk.session.member(new)?.node;
+fn introduce(cx: &mut Context<'_>, topology: &Topology, new: &Address) -> Result<()> {
+    let node = cx.session.member(new)?.node;
     let (host, port, bus) = (resolved(new)?, new.1.to_string(), node.bus_port.to_string());
-    for old in picture.nodes() {
-        let knows = desk.session.member(&old.address()).is_ok_and(|m| m.known.contains(&node.id));
+    for old in topology.nodes() {
+        let knows = cx.session.member(&old.address()).is_ok_and(|m| m.known.contains(&node.id));
         if !knows {
             let words = ["CLUSTER", "MEET", &host, &port, &bus];
             let count = if node.bus_port == 0 { 4 } else { 5 };
-            desk.session.query_text(&old.address(), &words[..count])?;
+            cx.session.query_text(&old.address(), &words[..count])?;
         }
     }
     Ok(())
 }
 
 /// Rolls back a failed join.
-fn undo_join(desk: &mut Context<'_>, picture: &Topology, new: &Address, id: &str) {
-    for node in picture.nodes() {
+fn undo_join(cx: &mut Context<'_>, topology: &Topology, new: &Address, id: &str) {
+    for node in topology.nodes() {
         // Most of them do not know the node.
-        let _ = desk.session.query_text(&node.address(), &["CLUSTER", "FORGET", id]);
+        let _ = cx.session.query_text(&node.address(), &["CLUSTER", "FORGET", id]);
     }
-    let _ = desk.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);
+    let _ = cx.session.query_text(new, &["CLUSTER", "RESET", "SOFT"]);
 }
 
 /// Removes a node from the cluster.
-pub(super) fn remove(desk: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
+pub(super) fn remove(cx: &mut Context<'_>, [seed, id]: [&str; 2]) -> Result<bool> {
     let seed = address(seed)?;
-    desk.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
-    let picture = desk.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    let steps = members::remove(&picture, id).map_err(Error::Finding)?;
-    if desk.options.output.dry_run {
-        steps.iter().for_each(|step| desk.console.line(fix::described(step)));
+    cx.console.line(format!(">>> Removing node {id} from cluster {}", text(&seed)));
+    let topology = cx.session.settled_topology(&seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    let steps = members::remove(&topology, id).map_err(Error::Finding)?;
+    if cx.options.output.dry_run {
+        steps.iter().for_each(|step| cx.console.line(fix::described(step)));
     } else {
-        desk.executor().run(&steps)?;
+        cx.executor().run(&steps)?;
     }
-    desk.result(|| json!({ "removed": id.to_ascii_lowercase() }));
+    cx.result(|| json!({ "removed": id.to_ascii_lowercase() }));
     Ok(true)
 }

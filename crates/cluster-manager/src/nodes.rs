@@ -13,18 +13,18 @@ use wire::number::leading;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Sends a command to all nodes, to all primaries or to all replicas.
-pub(super) fn call(desk: &mut Context<'_>, words: &[String]) -> Result<bool> {
+pub(super) fn call(cx: &mut Context<'_>, words: &[String]) -> Result<bool> {
     let [seed, command @ ..] = words else { return Err(WRONG_COUNT.into()) };
     if command.is_empty() {
         return Err(WRONG_COUNT.into());
     }
-    let picture = desk.session.topology(&address(seed)?)?;
-    inspect::show_unreachable(desk, &picture);
-    desk.console.line(format!(">>> Calling {}", command.join(" ")));
+    let topology = cx.session.topology(&address(seed)?)?;
+    inspect::show_unreachable(cx, &topology);
+    cx.console.line(format!(">>> Calling {}", command.join(" ")));
     let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
     let mut replies = Vec::new();
-    for node in picture.nodes() {
-        let wanted = match desk.options.only {
+    for node in topology.nodes() {
+        let wanted = match cx.options.only {
             None => true,
             Some(Only::Primaries) => node.is_primary(),
             Some(Only::Replicas) => !node.is_primary(),
@@ -33,43 +33,43 @@ pub(super) fn call(desk: &mut Context<'_>, words: &[String]) -> Result<bool> {
             continue;
         }
         let mut reply = Vec::new();
-        match desk.session.call(&node.address(), &words, Some(CALL_TIMEOUT)) {
+        match cx.session.call(&node.address(), &words, Some(CALL_TIMEOUT)) {
             Ok(value) => write_raw(&value, b"\n", &mut reply).expect("writing to memory"),
             Err(_) => reply.extend_from_slice(b"Failed!"),
         }
         let at = text(&node.address());
-        desk.console.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
+        cx.console.bytes(&[at.as_bytes(), b": ", &reply, b"\n"].concat());
         replies.push(json!({ "node": at, "reply": String::from_utf8_lossy(&reply) }));
     }
-    desk.result(|| Value::Array(replies));
+    cx.result(|| Value::Array(replies));
     Ok(true)
 }
 
 /// Sets `cluster-node-timeout` on all nodes and rewrites their configuration files.
-pub(super) fn set_timeout(desk: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> Result<bool> {
+pub(super) fn set_timeout(cx: &mut Context<'_>, [seed, timeout]: [&str; 2]) -> Result<bool> {
     let number = leading(timeout.as_bytes()).value;
     if number < 100 {
         return Err(Error::from(
             "Setting a node timeout of less than 100 milliseconds is a bad idea.",
         ));
     }
-    let picture = desk.session.topology(&address(seed)?)?;
-    inspect::show_unreachable(desk, &picture);
-    desk.console.line(">>> Reconfiguring node timeout in every cluster node...");
+    let topology = cx.session.topology(&address(seed)?)?;
+    inspect::show_unreachable(cx, &topology);
+    cx.console.line(">>> Reconfiguring node timeout in every cluster node...");
     let (mut done, mut failed) = (0, 0);
-    for node in picture.nodes() {
+    for node in topology.nodes() {
         let at = text(&node.address());
-        if desk.options.output.dry_run {
-            desk.console.line(format!("    {at}: CONFIG SET cluster-node-timeout {number}"));
+        if cx.options.output.dry_run {
+            cx.console.line(format!("    {at}: CONFIG SET cluster-node-timeout {number}"));
             continue;
         }
         let set = ["CONFIG", "SET", "cluster-node-timeout", &number.to_string()];
-        let session = &mut desk.session;
+        let session = &mut cx.session;
         let result = session.query_text(&node.address(), &set);
         match result.and_then(|_| session.query_text(&node.address(), &["CONFIG", "REWRITE"])) {
             Ok(_) => {
                 done += 1;
-                desk.console.line(format!("*** New timeout set for {at}"));
+                cx.console.line(format!("*** New timeout set for {at}"));
             }
             Err(error) => {
                 failed += 1;
@@ -77,11 +77,11 @@ pub(super) fn set_timeout(desk: &mut Context<'_>, [seed, timeout]: [&str; 2]) ->
                     Error::Request(error) => error.cause(),
                     other => other.to_string(),
                 };
-                desk.console.line(format!("ERR setting node-timeout for {at}: {error}"));
+                cx.console.line(format!("ERR setting node-timeout for {at}: {error}"));
             }
         }
     }
-    desk.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
-    desk.result(|| json!({ "set": done, "failed": failed }));
+    cx.console.line(format!(">>> New node timeout set. {done} OK, {failed} ERR."));
+    cx.result(|| json!({ "set": done, "failed": failed }));
     Ok(true)
 }

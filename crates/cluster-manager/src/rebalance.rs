@@ -11,80 +11,80 @@ use admin::{Address, Node, text};
 use serde_json::{Value, json};
 
 /// Runs `rebalance`.
-pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    let balance = &desk.options.balance;
-    let wish = RebalanceOptions {
+pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    let balance = &cx.options.balance;
+    let options = RebalanceOptions {
         weights: balance.weights.clone(),
         use_empty: balance.use_empty,
         threshold: balance.threshold,
     };
-    let plan = rebalance::plan(&picture, &wish).map_err(Error::Finding)?;
-    if !inspect::examine(desk, &picture, true).is_empty() {
+    let plan = rebalance::plan(&topology, &options).map_err(Error::Finding)?;
+    if !inspect::examine(cx, &topology, true).is_empty() {
         return Err(Error::finding("*** Please fix your cluster problems before rebalancing"));
     }
-    let simulate = balance.simulate || desk.options.output.dry_run;
+    let simulate = balance.simulate || cx.options.output.dry_run;
     if plan.transfers.is_empty() {
-        desk.console.line(format!(
+        cx.console.line(format!(
             "*** No rebalancing needed! All nodes are within the {:.2}% threshold.",
             balance.threshold
         ));
     } else {
-        desk.console.line(format!(
+        cx.console.line(format!(
             ">>> Rebalancing across {} nodes. Total weight = {:.2}",
             plan.balances.len(),
             plan.total
         ));
     }
-    if desk.options.output.verbose && !plan.transfers.is_empty() {
+    if cx.options.output.verbose && !plan.transfers.is_empty() {
         for (node, balance) in &plan.balances {
             let at = text(&node.address());
-            desk.console.line(format!("{at} balance is {balance} slots"));
+            cx.console.line(format!("{at} balance is {balance} slots"));
         }
     }
-    let nodes: Vec<Node> = picture.nodes().cloned().collect();
+    let nodes: Vec<Node> = topology.nodes().cloned().collect();
     let total = plan.transfers.iter().map(|transfer| transfer.slots.len()).sum();
     let mut progress = Progress::new(total)?;
     let mut result = Ok(());
     for transfer in &plan.transfers {
-        result = run_transfer(desk, transfer, &nodes, simulate, &mut progress);
+        result = run_transfer(cx, transfer, &nodes, simulate, &mut progress);
         if result.is_err() {
             break;
         }
     }
     if progress.done > 0 {
-        desk.settle(seed);
+        cx.settle(seed);
     }
     result?;
-    desk.result(|| plan_json(&plan.transfers, simulate));
+    cx.result(|| plan_json(&plan.transfers, simulate));
     Ok(true)
 }
 
 fn run_transfer(
-    desk: &mut Context<'_>,
+    cx: &mut Context<'_>,
     transfer: &Transfer<'_>,
     nodes: &[Node],
     simulate: bool,
     progress: &mut Progress,
 ) -> Result<()> {
     let (from, to) = (text(&transfer.from.address()), text(&transfer.to.address()));
-    desk.console.line(format!("Moving {} slots from {from} to {to}", transfer.slots.len()));
+    cx.console.line(format!("Moving {} slots from {from} to {to}", transfer.slots.len()));
     if simulate {
-        desk.console.line("#".repeat(transfer.slots.len()));
+        cx.console.line("#".repeat(transfer.slots.len()));
         return Ok(());
     }
-    let draws = desk.console.can_draw_progress();
-    let end = |talk: &Console| {
+    let draws = cx.console.can_draw_progress();
+    let end = |console: &Console| {
         if !draws {
-            talk.part("#")
+            console.part("#")
         }
     };
     let mover = Mover { to: transfer.to, nodes, begin: &|_, _| {}, end: &end };
     let moves: Vec<Move<'_>> = transfer.slots.iter().map(|slot| (*slot, transfer.from)).collect();
-    let mut carrier = desk.executor();
-    mover.run(&mut carrier, progress, &moves)?;
-    carrier.talk.part("\n");
+    let mut executor = cx.executor();
+    mover.run(&mut executor, progress, &moves)?;
+    executor.console.part("\n");
     Ok(())
 }
 

@@ -14,93 +14,93 @@ const SLOTS: usize = 16384;
 const PROBLEMS: &str = "*** Please fix your cluster problems before resharding";
 
 /// Runs `reshard`. Returns false if the operator declines the plan.
-pub(super) fn run(desk: &mut Context<'_>, seed: &Address) -> Result<bool> {
-    let picture = desk.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
-    inspect::show_unreachable(desk, &picture);
-    if !inspect::examine(desk, &picture, false).is_empty() {
+pub(super) fn run(cx: &mut Context<'_>, seed: &Address) -> Result<bool> {
+    let topology = cx.session.settled_topology(seed, SETTLE_TIMEOUT / 4)?;
+    inspect::show_unreachable(cx, &topology);
+    if !inspect::examine(cx, &topology, false).is_empty() {
         return Err(PROBLEMS.into());
     }
-    let count = match desk.options.transfer.slots {
+    let count = match cx.options.transfer.slots {
         Some(count) => count,
-        None => ask_count(desk)?,
+        None => ask_count(cx)?,
     };
-    let target = match &desk.options.transfer.to {
-        Some(id) => reshard::primary(&picture, id).map_err(Error::Finding)?,
-        None => ask_target(desk, &picture)?,
+    let target = match &cx.options.transfer.to {
+        Some(id) => reshard::primary(&topology, id).map_err(Error::Finding)?,
+        None => ask_target(cx, &topology)?,
     };
-    let sources = match &desk.options.transfer.from {
-        Some(ids) => named_sources(desk, &picture, target, ids)?,
-        None => ask_sources(desk, &picture, target)?,
+    let sources = match &cx.options.transfer.from {
+        Some(ids) => named_sources(cx, &topology, target, ids)?,
+        None => ask_sources(cx, &topology, target)?,
     };
     if sources.is_empty() {
         return Err(Error::from("*** No source nodes given, operation aborted."));
     }
     let moves = reshard::plan(&sources, count);
-    show(desk, &picture, &sources, target, &moves, count);
-    if desk.options.output.dry_run {
-        desk.result(|| plan_json(&moves, target));
+    show(cx, &topology, &sources, target, &moves, count);
+    if cx.options.output.dry_run {
+        cx.result(|| plan_json(&moves, target));
         return Ok(true);
     }
     let question = "Do you want to proceed with the proposed reshard plan (yes/no)? ";
-    if !desk.console.confirm(question)? {
+    if !cx.console.confirm(question)? {
         return Ok(false);
     }
-    let nodes: Vec<Node> = picture.nodes().cloned().collect();
+    let nodes: Vec<Node> = topology.nodes().cloned().collect();
     let mut progress = Progress::new(moves.len())?;
-    let moved = move_slots(desk, &mut progress, &moves, target, &nodes);
-    desk.settle(seed);
+    let moved = move_slots(cx, &mut progress, &moves, target, &nodes);
+    cx.settle(seed);
     let keys = moved?;
-    desk.result(|| json!({ "moved_slots": progress.done, "moved_keys": keys, "to": target.id }));
+    cx.result(|| json!({ "moved_slots": progress.done, "moved_keys": keys, "to": target.id }));
     Ok(true)
 }
 
 /// Migrates the slots. Returns the number of keys moved.
 fn move_slots(
-    desk: &mut Context<'_>,
+    cx: &mut Context<'_>,
     progress: &mut Progress,
     moves: &[reshard::Move<'_>],
     target: &Node,
     nodes: &[Node],
 ) -> Result<u64> {
-    let draws = desk.console.can_draw_progress();
-    let begin = |talk: &Console, (slot, from): &reshard::Move<'_>| {
+    let draws = cx.console.can_draw_progress();
+    let begin = |console: &Console, (slot, from): &reshard::Move<'_>| {
         if !draws {
             let (from, to) = (text(&from.address()), text(&target.address()));
-            talk.part(&format!("Moving slot {slot} from {from} to {to}: "));
+            console.part(&format!("Moving slot {slot} from {from} to {to}: "));
         }
     };
-    let end = |talk: &Console| {
+    let end = |console: &Console| {
         if !draws {
-            talk.part("\n")
+            console.part("\n")
         }
     };
-    let mut carrier = desk.executor();
-    carrier.dots = !draws;
+    let mut executor = cx.executor();
+    executor.dots = !draws;
     let mover = Mover { to: target, nodes, begin: &begin, end: &end };
-    mover.run(&mut carrier, progress, moves)?;
-    Ok(carrier.keys)
+    mover.run(&mut executor, progress, moves)?;
+    Ok(executor.keys)
 }
 
 fn show(
-    desk: &Context<'_>,
-    picture: &Topology,
+    cx: &Context<'_>,
+    topology: &Topology,
     sources: &[&Node],
     target: &Node,
     moves: &[reshard::Move<'_>],
     count: usize,
 ) {
-    let talk = &desk.console;
-    talk.line(format!("\nReady to move {count} slots."));
-    talk.line("  Source nodes:");
-    sources.iter().for_each(|node| talk.line(inspect::format_node(picture, node, "    ")));
-    talk.line("  Destination node:");
-    talk.line(inspect::format_node(picture, target, "    "));
-    talk.line("  Resharding plan:");
+    let console = &cx.console;
+    console.line(format!("\nReady to move {count} slots."));
+    console.line("  Source nodes:");
+    sources.iter().for_each(|node| console.line(inspect::format_node(topology, node, "    ")));
+    console.line("  Destination node:");
+    console.line(inspect::format_node(topology, target, "    "));
+    console.line("  Resharding plan:");
     let line =
         |(slot, from): &reshard::Move<'_>| format!("    Moving slot {slot} from {}\n", from.id);
-    talk.part(&moves.iter().map(line).collect::<String>());
+    console.part(&moves.iter().map(line).collect::<String>());
     if moves.len() < count {
-        talk.line(format!("*** The source nodes have only {} slots.", moves.len()));
+        console.line(format!("*** The source nodes have only {} slots.", moves.len()));
     }
 }
 
@@ -112,10 +112,10 @@ fn plan_json(moves: &[reshard::Move<'_>], target: &Node) -> Value {
     json!({ "moves": moves.iter().map(one).collect::<Value>() })
 }
 
-fn ask_count(desk: &Context<'_>) -> Result<usize> {
+fn ask_count(cx: &Context<'_>) -> Result<usize> {
     for _ in 0..TRIES {
         let question = format!("How many slots do you want to move (from 1 to {SLOTS})? ");
-        let count = desk.console.ask(&question)?.parse().unwrap_or(0);
+        let count = cx.console.ask(&question)?.parse().unwrap_or(0);
         if (1..=SLOTS).contains(&count) {
             return Ok(count);
         }
@@ -123,39 +123,39 @@ fn ask_count(desk: &Context<'_>) -> Result<usize> {
     Err(Error::finding("*** No number was given, operation aborted."))
 }
 
-fn ask_target<'p>(desk: &Context<'_>, picture: &'p Topology) -> Result<&'p Node> {
+fn ask_target<'p>(cx: &Context<'_>, topology: &'p Topology) -> Result<&'p Node> {
     for _ in 0..TRIES {
-        let id = desk.console.ask("What is the receiving node ID? ")?;
-        match reshard::primary(picture, &id) {
+        let id = cx.console.ask("What is the receiving node ID? ")?;
+        match reshard::primary(topology, &id) {
             Ok(node) => return Ok(node),
             Err(_) if id.is_empty() => {}
-            Err(error) => desk.console.line(error),
+            Err(error) => cx.console.line(error),
         }
     }
     Err(Error::finding("*** No receiving node was given, operation aborted."))
 }
 
-fn all<'p>(picture: &'p Topology, target: &Node) -> Vec<&'p Node> {
-    picture.primaries().filter(|node| node.id != target.id).collect()
+fn all<'p>(topology: &'p Topology, target: &Node) -> Vec<&'p Node> {
+    topology.primaries().filter(|node| node.id != target.id).collect()
 }
 
 fn named_sources<'p>(
-    desk: &Context<'_>,
-    picture: &'p Topology,
+    cx: &Context<'_>,
+    topology: &'p Topology,
     target: &Node,
     ids: &str,
 ) -> Result<Vec<&'p Node>> {
     let ids: Vec<&str> = ids.split(',').filter(|id| !id.is_empty()).collect();
     if ids.contains(&"all") {
-        return Ok(all(picture, target));
+        return Ok(all(topology, target));
     }
     let mut sources: Vec<&Node> = Vec::new();
     for id in ids {
-        match reshard::source(picture, id, target) {
+        match reshard::source(topology, id, target) {
             Ok(node) if sources.iter().any(|other| other.id == node.id) => {}
             Ok(node) => sources.push(node),
             // Skip the target, and keep the other sources.
-            Err(error) if reshard::primary(picture, id).is_ok() => desk.console.line(error),
+            Err(error) if reshard::primary(topology, id).is_ok() => cx.console.line(error),
             Err(error) => return Err(Error::Finding(error)),
         }
     }
@@ -163,28 +163,28 @@ fn named_sources<'p>(
 }
 
 fn ask_sources<'p>(
-    desk: &Context<'_>,
-    picture: &'p Topology,
+    cx: &Context<'_>,
+    topology: &'p Topology,
     target: &Node,
 ) -> Result<Vec<&'p Node>> {
-    desk.console.line("Please enter all the source node IDs.");
-    desk.console.line(
+    cx.console.line("Please enter all the source node IDs.");
+    cx.console.line(
         "  Type 'all' to use all the nodes as source nodes for the hash slots.\n  Type 'done' once \
          you entered all the source nodes IDs.",
     );
     let mut sources: Vec<&Node> = Vec::new();
     for _ in 0..TRIES {
-        let answer = desk.console.ask(&format!("Source node #{}: ", sources.len() + 1))?;
+        let answer = cx.console.ask(&format!("Source node #{}: ", sources.len() + 1))?;
         match answer.as_str() {
             "" => continue,
             "done" => return Ok(sources),
-            "all" => return Ok(all(picture, target)),
-            id => match reshard::source(picture, id, target) {
+            "all" => return Ok(all(topology, target)),
+            id => match reshard::source(topology, id, target) {
                 Ok(node) if sources.iter().any(|other| other.id == node.id) => {
-                    desk.console.line("*** This node is a source already.");
+                    cx.console.line("*** This node is a source already.");
                 }
                 Ok(node) => sources.push(node),
-                Err(error) => desk.console.line(error),
+                Err(error) => cx.console.line(error),
             },
         }
     }

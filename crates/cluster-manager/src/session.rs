@@ -187,15 +187,15 @@ impl Session {
         seed: &Address,
         timeout: Duration,
     ) -> Result<Topology> {
-        let mut picture = self.topology(seed);
-        wait_until(timeout, || match &picture {
+        let mut topology = self.topology(seed);
+        wait_until(timeout, || match &topology {
             Ok(found) if !found.agrees() => {
-                picture = self.topology(seed);
+                topology = self.topology(seed);
                 false
             }
             _ => true,
         });
-        picture
+        topology
     }
 
     /// How many keys a node has in each of these slots.

@@ -27,26 +27,26 @@ impl Mover<'_> {
     /// Migrates the slots, stopping at the first failure.
     pub(super) fn run(
         &self,
-        carrier: &mut Executor<'_>,
+        executor: &mut Executor<'_>,
         progress: &mut Progress,
         moves: &[Move<'_>],
     ) -> Result<()> {
-        let counts = counts(carrier, moves)?;
+        let counts = counts(executor, moves)?;
         let mut rest = moves;
         while !rest.is_empty() {
             progress.check_interrupted()?;
             let (some, later) = rest.split_at(batch_size(rest, &counts));
             rest = later;
-            self.move_batch(carrier, some).map_err(|error| {
+            self.move_batch(executor, some).map_err(|error| {
                 let slots: Slots = some.iter().map(|(slot, _)| *slot).collect();
                 progress.stopped(error, &slots)
             })?;
-            some.iter().for_each(|_| progress.step(carrier.talk, carrier.keys));
+            some.iter().for_each(|_| progress.step(executor.console, executor.keys));
         }
         Ok(())
     }
 
-    fn move_batch(&self, carrier: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<()> {
+    fn move_batch(&self, executor: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<()> {
         let plan = |(slot, from): &Move<'_>| {
             move_slot(*slot, from, self.to, KeyConflict::Compare, self.nodes.iter())
         };
@@ -54,17 +54,17 @@ impl Mover<'_> {
         let opened = steps.iter().take_while(|step| !matches!(step, Step::MoveKeys { .. })).count();
         let (open, rest) = steps.split_at(opened);
         let (keys, close) = rest.split_at(moves.len());
-        carrier.run(open)?;
+        executor.run(open)?;
         // From here on no new keys are created on the source.
-        let counts = counts(carrier, moves)?;
+        let counts = counts(executor, moves)?;
         for (one, step) in moves.iter().zip(keys) {
-            (self.begin)(carrier.talk, one);
+            (self.begin)(executor.console, one);
             if counts[&one.0] > 0 {
-                carrier.run(slice::from_ref(step)).inspect_err(|_| carrier.talk.part("\n"))?;
+                executor.run(slice::from_ref(step)).inspect_err(|_| executor.console.part("\n"))?;
             }
-            (self.end)(carrier.talk);
+            (self.end)(executor.console);
         }
-        carrier.run(close)
+        executor.run(close)
     }
 }
 
@@ -79,11 +79,11 @@ fn batch_size(moves: &[Move<'_>], counts: &BTreeMap<u16, u64>) -> usize {
 }
 
 /// How many keys each of the slots has now.
-fn counts(carrier: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<BTreeMap<u16, u64>> {
+fn counts(executor: &mut Executor<'_>, moves: &[Move<'_>]) -> Result<BTreeMap<u16, u64>> {
     let mut counts = BTreeMap::new();
     for some in moves.chunk_by(|one, next| one.1.id == next.1.id) {
         let slots: Vec<u16> = some.iter().map(|(slot, _)| *slot).collect();
-        let found = carrier.session.counts(&some[0].1.address(), &slots)?;
+        let found = executor.session.counts(&some[0].1.address(), &slots)?;
         counts.extend(slots.into_iter().zip(found));
     }
     Ok(counts)

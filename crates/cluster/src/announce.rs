@@ -140,20 +140,20 @@ impl Cluster {
         if core::mem::replace(&mut self.announcer.as_of, version) == version {
             return;
         }
-        let said = Announcement::of(&self.members, &self.slots);
-        if said == self.announcer.last {
+        let announcement = Announcement::of(&self.members, &self.slots);
+        if announcement == self.announcer.last {
             return;
         }
-        let lost = self.announcer.last.slots.without(&said.slots);
+        let lost = self.announcer.last.slots.without(&announcement.slots);
         if !lost.is_empty() {
             self.after_apply_only(Deferred::DropSlots(lost));
         }
-        let concedes = self.announcer.last.primary && !said.primary;
-        self.announcer.last = said.clone();
+        let concedes = self.announcer.last.primary && !announcement.primary;
+        self.announcer.last = announcement.clone();
         if concedes && self.members.voters() > 1 {
-            self.after_apply_only(Deferred::Announce(said));
+            self.after_apply_only(Deferred::Announce(announcement));
         } else {
-            self.after_apply_and_save(Deferred::Announce(said));
+            self.after_apply_and_save(Deferred::Announce(announcement));
         }
     }
 
@@ -165,17 +165,17 @@ impl Cluster {
         let mut waiting = Vec::new();
         for pending in self.announcer.pending.drain(..) {
             // Announcements stay in order; the other actions are independent.
-            let say = matches!(pending.then, Deferred::Announce(_));
+            let announces = matches!(pending.then, Deferred::Announce(_));
             // Messages are ordered, so a reply sent after a topology is also read after it.
             let shown = match pending.then {
                 Deferred::Reply(..) => self.cluster_view.sent(),
                 _ => applied,
             };
             let open = pending.generation <= shown && pending.version <= saved;
-            if open && !(say && blocked) {
+            if open && !(announces && blocked) {
                 ready.push(pending.then);
             } else {
-                blocked |= say;
+                blocked |= announces;
                 waiting.push(pending);
             }
         }
@@ -187,13 +187,13 @@ impl Cluster {
 
     fn run_deferred(&mut self, now: Now, then: Deferred, out: &mut Out) {
         match then {
-            Deferred::Announce(said) => {
-                let promoted = said.primary && !self.announcer.announced.primary;
+            Deferred::Announce(announcement) => {
+                let promoted = announcement.primary && !self.announcer.announced.primary;
                 // Slots that the new claim omits need no masking. If they are regained, a later
                 // announcement includes them.
-                let settled = self.announcer.lost.without(&said.slots);
+                let settled = self.announcer.lost.without(&announcement.slots);
                 self.announcer.lost = self.announcer.lost.without(&settled);
-                self.announcer.announced = said;
+                self.announcer.announced = announcement;
                 self.broadcast_pong(now, out);
                 if promoted {
                     // Only a voter that has seen this claim can grant a lease for it.
@@ -213,32 +213,35 @@ impl Cluster {
             Deferred::Vote(candidate, epoch) => self.send_vote(candidate, epoch, out),
             Deferred::RequestVotes(epoch) => self.request_votes(now, epoch, out),
             Deferred::Prepared => self.send_mfstart(now, out),
-            Deferred::Reply(number, reply) => self.tell(ToNode::Reply { number, reply }, out),
+            Deferred::Reply(number, reply) => {
+                self.send_to_data_plane(ToNode::Reply { number, reply }, out)
+            }
         }
     }
 
     /// Builds a packet header from the announced state.
     pub(crate) fn header(&self, own_flags: u16) -> Header {
         let me = self.members.me();
-        let said = &self.announcer.announced;
-        let primary = said.replica_of.and_then(|id| self.members.key(id));
+        let announcement = &self.announcer.announced;
+        let primary = announcement.replica_of.and_then(|id| self.members.key(id));
         let (slots, config_epoch) = match primary {
             Some(key) => {
                 let epoch = self.members.get(key).map_or(0, |primary| primary.config_epoch());
                 (self.slots.of(key), epoch)
             }
-            None => (self.announcer.slots(), said.config_epoch),
+            None => (self.announcer.slots(), announcement.config_epoch),
         };
         let recovering = if self.is_recovering() { own_flag::RECOVERING } else { 0 };
         let busy = if self.health.busy == Busy::No { 0 } else { own_flag::BUSY };
         let loading = if self.data.loading { own_flag::LOADING } else { 0 };
-        let conceded = said.replica_of.is_some() && said.replica_of == self.announcer.conceded_to;
+        let conceded = announcement.replica_of.is_some()
+            && announcement.replica_of == self.announcer.conceded_to;
         let conceded = if conceded { own_flag::CONCEDED } else { 0 };
-        let withdrawn = me.is_replica() && !said.primary && !self.election.counts_votes();
+        let withdrawn = me.is_replica() && !announcement.primary && !self.election.counts_votes();
         let withdrawn = if withdrawn { own_flag::WITHDRAWN } else { 0 };
         let own_flags =
             own_flags | recovering | busy | loading | conceded | withdrawn | own_flag::HANDOFF;
-        let role = if said.primary { flag::PRIMARY } else { flag::REPLICA };
+        let role = if announcement.primary { flag::PRIMARY } else { flag::REPLICA };
         let kept = me.flags() & (flag::MYSELF | flag::NO_FAILOVER | flag::MIGRATE_TO);
         Header {
             port: me.address().port,
@@ -249,7 +252,7 @@ impl Cluster {
             offset: self.data.offset,
             sender: me.id().0,
             slots,
-            primary: said.replica_of.map(|id| id.0),
+            primary: announcement.replica_of.map(|id| id.0),
             ip: self.config.announce.ip.clone().unwrap_or_default(),
             holdfast: Some(HoldfastFields {
                 boot_id: self.announcer.boot,

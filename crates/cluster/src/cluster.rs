@@ -121,8 +121,8 @@ impl Cluster {
     }
 
     /// Sends a message to the data plane.
-    pub(crate) fn tell(&mut self, letter: ToNode, out: &mut Out) {
-        out.send_message(self.node, Box::new(letter));
+    pub(crate) fn send_to_data_plane(&mut self, message: ToNode, out: &mut Out) {
+        out.send_message(self.node, Box::new(message));
     }
 
     /// Starts the bus listener and the cron once nodes.conf is loaded.
@@ -172,8 +172,8 @@ impl Cluster {
         self.report_forwarded(now.mono, out);
     }
 
-    fn handle_message(&mut self, now: Now, letter: ToCluster, out: &mut Out) {
-        match letter {
+    fn handle_message(&mut self, now: Now, message: ToCluster, out: &mut Out) {
+        match message {
             ToCluster::Applied { generation } => {
                 self.cluster_view.applied = self.cluster_view.applied.max(generation);
             }
@@ -239,12 +239,12 @@ impl Cluster {
         if self.config.node_timeout != old.node_timeout {
             self.warn_of_timeout(out);
         }
-        let (place, label) =
+        let (address, label) =
             (self.config.announced_address(), NodeLabels::of(&self.config.announce));
         let no_failover = self.config.replica_no_failover;
         let me = self.members.me_mut();
-        let ip = if place.ip.is_empty() { me.address().ip.clone() } else { place.ip.clone() };
-        me.set_address(NodeAddress { ip, ..place });
+        let ip = if address.ip.is_empty() { me.address().ip.clone() } else { address.ip.clone() };
+        me.set_address(NodeAddress { ip, ..address });
         me.set_label(NodeLabels { shard: me.label().shard, ..label });
         me.set(flag::NO_FAILOVER, no_failover);
     }
@@ -283,8 +283,8 @@ impl Machine for Cluster {
             Event::Closed { conn, why } => self.closed(now, conn, why, out),
             Event::FileDone { ticket, result } => self.file_done(now, ticket, result, out),
             Event::Message { letter, .. } => {
-                if let Ok(letter) = letter.downcast::<ToCluster>() {
-                    self.handle_message(now, *letter, out);
+                if let Ok(message) = letter.downcast::<ToCluster>() {
+                    self.handle_message(now, *message, out);
                 }
             }
             Event::Wake => self.wake(now, out),

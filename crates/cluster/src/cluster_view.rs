@@ -56,7 +56,7 @@ impl Cluster {
         self.cluster_view.generation += 1;
         self.links.traffic.connections = self.links.iter().count() as u64;
         let topology = Arc::new(self.topology());
-        self.tell(ToNode::Topology(topology), out);
+        self.send_to_data_plane(ToNode::Topology(topology), out);
     }
 
     /// The members in topology order: this node, then the others by ID.
@@ -76,9 +76,9 @@ impl Cluster {
             return Arc::clone(owners);
         }
         let mut owners = [UNASSIGNED; SLOTS];
-        for ((key, _), place) in self.order().into_iter().zip(0..) {
+        for ((key, _), index) in self.order().into_iter().zip(0..) {
             for (first, last) in self.slots.runs_of(key) {
-                owners[usize::from(first)..=usize::from(last)].fill(place);
+                owners[usize::from(first)..=usize::from(last)].fill(index);
             }
         }
         let owners: Arc<[u16]> = Arc::from(owners.as_slice());

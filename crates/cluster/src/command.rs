@@ -47,7 +47,7 @@ impl Cluster {
     pub(crate) fn command(&mut self, now: Now, command: &Command, kept: bool, out: &mut Out) {
         let Command { number, words, held } = command;
         let durable = match self.setslot_action(command) {
-            Some((slot, fate)) => self.must_be_saved(slot, fate, kept),
+            Some((slot, action)) => self.must_be_saved(slot, action, kept),
             None => command.slot().is_none() && !only_begins(words),
         };
         let then = Deferred::Reply(*number, self.reply(now, words, *held, out).into_bytes());
@@ -298,7 +298,7 @@ impl Cluster {
         }
         if self.members.me_mut().become_primary() {
             self.cluster_view.followed = None;
-            self.tell(crate::message::ToNode::Leave, out);
+            self.send_to_data_plane(crate::message::ToNode::Leave, out);
         }
         self.slots.open.clear();
         for slot in 0..SLOTS as u16 {

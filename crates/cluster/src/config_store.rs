@@ -76,10 +76,10 @@ pub(crate) struct ConfigStore {
 
 impl ConfigStore {
     /// Whether nodes.conf lacks a failover, or has lacked a slot migration for more than
-    /// `patience`. The file always lags during a resharding, which is tolerable because the source
+    /// `timeout`. The file always lags during a resharding, which is tolerable because the source
     /// knows what it has released.
-    pub(crate) fn is_behind(&self, now: Instant, patience: Span) -> bool {
-        let late = |moved: &UnsavedMigrations| now.since(moved.since) > patience;
+    pub(crate) fn is_behind(&self, now: Instant, timeout: Span) -> bool {
+        let late = |moved: &UnsavedMigrations| now.since(moved.since) > timeout;
         self.claimed > self.saved || self.moved.as_ref().is_some_and(late)
     }
 
@@ -213,9 +213,9 @@ impl Cluster {
         let me = self.members.me_mut();
         me.boot = blank.boot;
         me.set(wire::bus::flag::NO_FAILOVER, self.config.replica_no_failover);
-        let (place, label) = (blank.address().clone(), blank.label().clone());
-        let ip = if place.ip.is_empty() { me.address().ip.clone() } else { place.ip };
-        me.set_address(NodeAddress { ip, ..place });
+        let (address, label) = (blank.address().clone(), blank.label().clone());
+        let ip = if address.ip.is_empty() { me.address().ip.clone() } else { address.ip };
+        me.set_address(NodeAddress { ip, ..address });
         me.set_label(NodeLabels { shard: me.label().shard.or(label.shard), ..label });
         let id = me.id();
         out.log(Level::Notice, format_args!("Node configuration loaded, I'm {id}"));

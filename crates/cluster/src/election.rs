@@ -172,8 +172,8 @@ impl Cluster {
             }
             ElectionStage::Voting(asked) => {
                 let twice = Span(self.election.slowest.0 * 2);
-                let patience = RETRY.max(twice).min(self.config.auth_timeout());
-                if now.mono.since(asked) > patience {
+                let timeout = RETRY.max(twice).min(self.config.auth_timeout());
+                if now.mono.since(asked) > timeout {
                     self.abandon_attempt(now, out);
                 }
             }
@@ -230,9 +230,9 @@ impl Cluster {
         if factor == 0 || self.manual.is_ready() {
             return true;
         }
-        let since_told = now.mono.since(self.data.age_reported_at).as_millis();
+        let since_report = now.mono.since(self.data.age_reported_at).as_millis();
         let timeout = self.config.node_timeout;
-        let age = self.data.age.map(|age| age.saturating_add(since_told).saturating_sub(timeout));
+        let age = self.data.age.map(|age| age.saturating_add(since_report).saturating_sub(timeout));
         let limit = self.config.replica_ping_period * 1000 + timeout * factor;
         let fresh = age.is_some_and(|age| age <= limit);
         if !fresh && !core::mem::replace(&mut self.election.logged_stale_data, true) {
@@ -329,7 +329,7 @@ impl Cluster {
         self.election.since = now.mono;
         self.election.epoch = epoch;
         self.election.frozen = true;
-        self.tell(ToNode::Freeze { epoch, to_the_end }, out);
+        self.send_to_data_plane(ToNode::Freeze { epoch, to_the_end }, out);
     }
 
     /// Handles the data plane's pause of the stream. Requests votes once the epoch is saved.
@@ -433,7 +433,7 @@ impl Cluster {
             Level::Warning,
             format_args!("configEpoch set to {epoch} after successful failover"),
         );
-        self.tell(ToNode::Promote, out);
+        self.send_to_data_plane(ToNode::Promote, out);
         self.end_manual(now, out);
     }
 
@@ -472,7 +472,7 @@ impl Cluster {
 
     fn thaw(&mut self, out: &mut Out) {
         if core::mem::take(&mut self.election.frozen) {
-            self.tell(ToNode::Thaw, out);
+            self.send_to_data_plane(ToNode::Thaw, out);
         }
     }
 }

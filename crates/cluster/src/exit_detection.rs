@@ -73,23 +73,24 @@ impl ExitEvidence {
 
 /// Collecting exit evidence.
 impl Cluster {
-    /// Handles a closed link; `ours` means outbound. Starts probing once the peer has closed both.
+    /// Handles a closed link; `outbound` means outbound. Starts probing once the peer has closed
+    /// both.
     pub(crate) fn link_ended(
         &mut self,
         now: Now,
         key: MemberKey,
-        ours: bool,
+        outbound: bool,
         why: CloseReason,
         out: &mut Out,
     ) {
         let orderly = matches!(why, CloseReason::Remote | CloseReason::Error(NetError::Reset));
         let enabled = self.config.fast_failover && self.members.is_replaceable(key);
         let Some(member) = self.members.get_mut(key) else { return };
-        let others = !ours && self.links.any_from(member.id());
+        let others = !outbound && self.links.any_from(member.id());
         if !orderly || others || !enabled {
             return;
         }
-        member.exit_evidence.ended[usize::from(!ours)] = true;
+        member.exit_evidence.ended[usize::from(!outbound)] = true;
         if member.exit_evidence.ended == [true, true] && member.exit_evidence.stage == Stage::None {
             member.exit_evidence.stage = Stage::Probing(now.mono);
             member.exit_evidence.next = Some(now.mono);
@@ -187,12 +188,12 @@ impl Cluster {
     }
 
     fn conclude(&mut self, now: Now, key: MemberKey, out: &mut Out) {
-        let lately = |member: &Member| {
+        let is_recent = |member: &Member| {
             member.is(flag::MYSELF)
                 || member.times.last_received.is_some_and(|at| now.mono.since(at) <= PROBE_TIMEOUT)
         };
-        let heard = self.members.iter().filter(|(_, m)| m.is_voter() && lately(m)).count();
-        if heard >= self.quorum() {
+        let reachable = self.members.iter().filter(|(_, m)| m.is_voter() && is_recent(m)).count();
+        if reachable >= self.quorum() {
             self.record_exit(now, key, out);
         }
     }
@@ -269,13 +270,13 @@ impl Cluster {
         let confirmed = |by: &MemberKey| {
             member.exit_evidence.confirmed.get(by).is_some_and(|at| now.mono.since(*at) <= life)
         };
-        let tells = |(by, member): &(MemberKey, &Member)| {
+        let confirms = |(by, member): &(MemberKey, &Member)| {
             *by != key
                 && member.boot.is_some()
                 && member.conn().is_some()
                 && !member.is(flag::PFAIL | flag::FAIL)
         };
-        let others = self.members.others().filter(tells);
+        let others = self.members.others().filter(confirms);
         let (mut all, mut with) = (0, 0);
         for (by, _) in others {
             all += 1;
@@ -287,7 +288,8 @@ impl Cluster {
     /// Whether to postpone FAIL, to leave time for a fast failover or a restart.
     pub(crate) fn postpones_fail(&self, now: Now, key: MemberKey) -> bool {
         self.members.get(key).is_some_and(|member| {
-            matches!(member.exit_evidence.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
+            let evidence = &member.exit_evidence;
+            matches!(evidence.stage, Stage::Held(since) if now.mono.since(since) < GRACE)
                 || self.may_be_restarting(now, member)
         })
     }

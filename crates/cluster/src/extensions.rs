@@ -87,8 +87,8 @@ impl Cluster {
 
     fn forget_from_gossip(&mut self, now: Now, id: NodeId, seconds: u64, out: &mut Out) {
         let Some(key) = self.members.key(id) else { return };
-        let ours = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
-        if key == self.members.my_key() || ours {
+        let is_my_primary = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
+        if key == self.members.my_key() || is_my_primary {
             return;
         }
         // Cap the time at that of CLUSTER FORGET.

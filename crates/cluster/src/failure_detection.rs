@@ -64,12 +64,12 @@ impl Cluster {
     }
 
     fn reconnect(&mut self, now: Now, key: MemberKey, out: &mut Out) {
-        let patience = Span::millis(self.config.node_timeout.max(1000));
+        let timeout = Span::millis(self.config.node_timeout.max(1000));
         let Some(member) = self.members.get(key) else { return };
         if member.is(flag::MYSELF | flag::NO_ADDRESS) {
             return;
         }
-        if member.is(flag::HANDSHAKE) && now.mono.since(member.times.created) > patience {
+        if member.is(flag::HANDSHAKE) && now.mono.since(member.times.created) > timeout {
             if !matches!(member.link, LinkState::Up(..)) {
                 let NodeAddress { ip, port, bus_port, .. } = member.address();
                 out.log(
@@ -84,7 +84,7 @@ impl Cluster {
             return;
         }
         // The kernel retransmits a lost SYN with exponential backoff; reconnect sooner.
-        let give_up = Span(patience.0 / 2);
+        let give_up = Span(timeout.0 / 2);
         let call = match member.link {
             LinkState::None => true,
             LinkState::Connecting(since) => now.mono.since(since) > give_up,
@@ -143,8 +143,8 @@ impl Cluster {
         }
         let times = &member.times;
         let asked = times.ping_sent.map(|at| now.mono.since(at));
-        let heard = times.last_received.unwrap_or(times.created);
-        let silence = now.mono.since(heard);
+        let last_received = times.last_received.unwrap_or(times.created);
+        let silence = now.mono.since(last_received);
         if let (LinkState::Up(_, since), Some(asked)) = (member.link, asked) {
             let half = Span(timeout.0 / 2);
             let old = now.mono.since(since) > timeout;
@@ -295,7 +295,7 @@ impl Cluster {
         leased: Option<Instant>,
         out: &mut Out,
     ) {
-        let patience = Span(self.config.timeout().0 * FAIL_UNDO_FACTOR);
+        let timeout = Span(self.config.timeout().0 * FAIL_UNDO_FACTOR);
         let follows = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
         let failed = self.members.get(key).is_some_and(|member| member.is(flag::FAIL));
         let refused = failed && self.can_refuse(key);
@@ -315,7 +315,7 @@ impl Cluster {
             "replica is reachable again."
         } else if member.slots() == 0 {
             "master without slots is reachable again."
-        } else if now.mono.since(member.times.failed) > patience {
+        } else if now.mono.since(member.times.failed) > timeout {
             "is reachable again and nobody is serving its slots after some time."
         } else if refused && (!follows || leased.is_some_and(|asked| asked > member.times.failed)) {
             "is reachable again before anybody took its slots over."

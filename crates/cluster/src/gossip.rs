@@ -89,10 +89,10 @@ impl Cluster {
                 member.times.pong = machine::Instant(now.mono.0.saturating_sub(age.0));
             }
         }
-        let place = gossiped_address(about);
+        let address = gossiped_address(about);
         let known = member.is(flag::FAIL | flag::PFAIL) && !ill;
-        if known && about.flags & flag::NO_ADDRESS == 0 && *member.address() != place {
-            member.set_address(place);
+        if known && about.flags & flag::NO_ADDRESS == 0 && *member.address() != address {
+            member.set_address(address);
             member.set(flag::NO_ADDRESS, false);
             self.unlink(key, out);
         }
@@ -112,37 +112,37 @@ impl Cluster {
     }
 
     /// Updates a member's address if it has changed, and reconnects.
-    pub(crate) fn update_address(&mut self, key: MemberKey, place: NodeAddress, out: &mut Out) {
+    pub(crate) fn update_address(&mut self, key: MemberKey, address: NodeAddress, out: &mut Out) {
         let Some(member) = self.members.get_mut(key) else { return };
-        if *member.address() == place || place.ip.is_empty() {
+        if *member.address() == address || address.ip.is_empty() {
             return;
         }
-        let (id, NodeAddress { ip, port, .. }) = (member.id(), &place);
+        let (id, NodeAddress { ip, port, .. }) = (member.id(), &address);
         out.log(Level::Warning, format_args!("Address updated for node {id}, now {ip}:{port}"));
-        member.set_address(place);
+        member.set_address(address);
         member.set(flag::NO_ADDRESS, false);
         if member.link != LinkState::None {
             self.unlink(key, out);
         }
-        let ours = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
-        if ours {
+        let is_my_primary = self.members.my_primary().is_some_and(|(primary, _)| primary == key);
+        if is_my_primary {
             self.send_replication_target(out);
         }
     }
 }
 
 fn entry(member: &Member) -> Gossip {
-    let place = member.address().clone();
+    let address = member.address().clone();
     let ping = member.times.ping_sent.map_or(0, |_| member.times.ping_wall.secs());
     Gossip {
         name: member.id().0,
         ping_sent: ping as u32,
         pong_received: member.times.pong_wall.secs() as u32,
-        ip: place.ip,
-        port: place.port,
-        bus_port: place.bus_port,
+        ip: address.ip,
+        port: address.port,
+        bus_port: address.bus_port,
         flags: member.flags(),
-        plain_port: place.plain_port,
+        plain_port: address.plain_port,
         holdfast_flags: if member.exit_evidence.is_held() { gossip_flag::GONE } else { 0 },
     }
 }

@@ -13,14 +13,14 @@ const MAX_INBOUND_HANDSHAKES: usize = 128;
 impl Cluster {
     /// Starts a handshake with an address, unless one is in progress.
     pub(crate) fn start_handshake(&mut self, now: Now, ip: IpAddr, port: u16, bus_port: u16) {
-        let place = NodeAddress { ip: alloc::format!("{ip}"), port, bus_port, plain_port: 0 };
-        self.add_handshake_node(now, place, flag::MEET);
+        let address = NodeAddress { ip: alloc::format!("{ip}"), port, bus_port, plain_port: 0 };
+        self.add_handshake_node(now, address, flag::MEET);
     }
 
-    fn add_handshake_node(&mut self, now: Now, place: NodeAddress, flags: u16) {
+    fn add_handshake_node(&mut self, now: Now, address: NodeAddress, flags: u16) {
         let busy = self.members.others().any(|(_, member)| {
             let same =
-                member.address().ip == place.ip && member.address().bus_port == place.bus_port;
+                member.address().ip == address.ip && member.address().bus_port == address.bus_port;
             same && member.is(flag::HANDSHAKE)
         });
         if busy {
@@ -28,7 +28,7 @@ impl Cluster {
         }
         let id = NodeId::random(|| self.rng.next_u64());
         let mut member = Member::new(id, flag::HANDSHAKE | flags, now.mono);
-        member.set_address(place);
+        member.set_address(address);
         self.members.add(member);
     }
 
@@ -40,8 +40,8 @@ impl Cluster {
         {
             return;
         }
-        let place = self.sender_address(conn, header);
-        self.add_handshake_node(now, place, 0);
+        let address = self.sender_address(conn, header);
+        self.add_handshake_node(now, address, 0);
     }
 
     /// Learns this node's IP from the local address of an inbound link.
@@ -78,10 +78,10 @@ impl Cluster {
         if member.is(flag::HANDSHAKE) {
             if sender.is_some() || ourselves {
                 // The node is already known, or is this node.
-                let place = self.sender_address(conn, header);
+                let address = self.sender_address(conn, header);
                 self.drop_member(key, out);
                 if let Some(known) = sender {
-                    self.update_address(known, place, out);
+                    self.update_address(known, address, out);
                 }
                 return false;
             }
@@ -90,7 +90,7 @@ impl Cluster {
             member.times.last_received = Some(now.mono);
             self.members.rename(key, id);
             out.log(Level::Debug, format_args!("Handshake with node {id} completed."));
-            self.heard_again(now, key, header);
+            self.refresh_known_peer(now, key, header);
             return true;
         }
         if member.id() != id {
@@ -104,7 +104,7 @@ impl Cluster {
         true
     }
 
-    fn heard_again(&mut self, now: Now, key: MemberKey, header: &Header) {
+    fn refresh_known_peer(&mut self, now: Now, key: MemberKey, header: &Header) {
         if let Some(member) = self.members.get_mut(key) {
             member.times.last_received = Some(now.mono);
             member.set_config_epoch(member.config_epoch().max(header.config_epoch));

@@ -146,9 +146,9 @@ impl LeaseGrants {
         self.last.allows(now)
     }
 
-    /// Whether `who` has acknowledged this node's claim.
-    pub(crate) fn has_acknowledged(&self, who: MemberKey) -> bool {
-        self.acknowledged.contains(&who)
+    /// Whether `peer` has acknowledged this node's claim.
+    pub(crate) fn has_acknowledged(&self, peer: MemberKey) -> bool {
+        self.acknowledged.contains(&peer)
     }
 
     /// Whether less than half of the lease is left and this voter's grant needs renewing.
@@ -206,7 +206,7 @@ impl Cluster {
     pub(crate) fn revoke_lease(&mut self, out: &mut Out) {
         if self.grants.last != Lease(None) {
             self.grants.last = Lease(None);
-            self.tell(ToNode::Lease(Lease(None)), out);
+            self.send_to_data_plane(ToNode::Lease(Lease(None)), out);
         }
     }
 
@@ -250,7 +250,7 @@ impl Cluster {
         if lease != self.grants.last {
             self.grants.last = lease;
             self.grants.warn_at = Some(now.mono + FAST_RETRY_PERIOD);
-            self.tell(ToNode::Lease(lease), out);
+            self.send_to_data_plane(ToNode::Lease(lease), out);
             if missed {
                 let cause = self.shortfall();
                 out.log(
@@ -280,9 +280,9 @@ impl Cluster {
 
     /// Whether a replica may have replaced this primary without its knowledge.
     pub(crate) fn may_have_successor(&self, now: Now) -> bool {
-        let lately = |at| now.mono.since(at) < self.config.timeout();
+        let is_recent = |at| now.mono.since(at) < self.config.timeout();
         let in_touch = |replica: &Member| {
-            replica.conn().is_some() && replica.times.last_received.is_some_and(lately)
+            replica.conn().is_some() && replica.times.last_received.is_some_and(is_recent)
         };
         !self.grants.has_lease(now.mono) && !self.my_replicas().all(in_touch)
     }
@@ -386,12 +386,12 @@ impl Cluster {
         if self.slots.owns_exactly(owner, claimed) {
             return true;
         }
-        let (me, said) = (self.members.my_key(), self.announcer.slots());
+        let (me, announced) = (self.members.my_key(), self.announcer.slots());
         let foreign = self.slots.foreign(owner, claimed);
         let mut others =
             foreign.iter().filter(|slot| !self.slots.open.importing.contains_key(slot));
         others.all(|slot| match self.slots.owner(slot) {
-            Some(other) if other == me => !said.contains(slot),
+            Some(other) if other == me => !announced.contains(slot),
             other => other == Some(owner),
         })
     }
@@ -421,12 +421,13 @@ impl Cluster {
     /// owner: its former primary, or a sibling that was elected just before it.
     pub(crate) fn withhold_from(&mut self, now: Now, sender: MemberKey, owner: Option<MemberKey>) {
         let Some(old) = owner.and_then(|key| self.members.get(key)) else { return };
-        let heard = old.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
+        let last_received =
+            old.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         // While the old owner waited for its own predecessor, this node granted it nothing.
         let inherited = old.failover.withheld_until.filter(|until| now.mono < *until);
         let (until, of) = match inherited {
             Some(until) => (until, old.failover.successor_of),
-            None => (heard + self.config.timeout(), owner),
+            None => (last_received + self.config.timeout(), owner),
         };
         let gone = inherited.is_none()
             && (old.exit_evidence.is_held() || old.failover.stepping_down.is_some());

@@ -93,7 +93,7 @@ impl Links {
     }
 
     /// Records the peer ID of an inbound link. Returns whether it has changed.
-    fn said_by(&mut self, conn: ConnId, id: NodeId) -> bool {
+    fn set_peer_id(&mut self, conn: ConnId, id: NodeId) -> bool {
         let link = self.open.get_mut(&conn).filter(|link| link.to.is_none());
         link.is_some_and(|link| link.from.replace(id) != Some(id))
     }
@@ -147,8 +147,9 @@ impl Cluster {
         if listener != LISTENER {
             return;
         }
-        let strangers = self.links.open.keys().filter(|conn| self.is_unknown_peer(**conn)).count();
-        if strangers >= MAX_UNKNOWN_PEERS {
+        let unknown_peers =
+            self.links.open.keys().filter(|conn| self.is_unknown_peer(**conn)).count();
+        if unknown_peers >= MAX_UNKNOWN_PEERS {
             return out.close(conn);
         }
         self.links.open.insert(conn, link(now, None, peer));
@@ -157,9 +158,9 @@ impl Cluster {
     /// Records the peer of an inbound link. On a PING, closes that peer's older inbound links: they
     /// are left over from a host crash, and would hide that its links have ended. A MEET may arrive
     /// on a second link, which its sender closes.
-    pub(crate) fn said_by(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
+    pub(crate) fn set_peer_id(&mut self, conn: ConnId, id: NodeId, body: &Body, out: &mut Out) {
         let ping = matches!(body, Body::Touch { touch: HeartbeatKind::Ping, .. });
-        if !self.links.said_by(conn, id) || !ping {
+        if !self.links.set_peer_id(conn, id) || !ping {
             return;
         }
         let of_it = self.links.iter().filter(|(_, link)| link.from == Some(id));
@@ -182,8 +183,8 @@ impl Cluster {
 
     /// Closes inbound links whose peer has not identified itself as a member in time.
     pub(crate) fn close_unidentified_links(&mut self, now: Now, out: &mut Out) {
-        let patience = self.config.timeout().max(Span::millis(1000));
-        let old = |link: &Link| now.mono.since(link.established) > patience;
+        let timeout = self.config.timeout().max(Span::millis(1000));
+        let old = |link: &Link| now.mono.since(link.established) > timeout;
         let silent = |(conn, link): &(&ConnId, &Link)| old(link) && self.is_unknown_peer(**conn);
         let conns: Vec<ConnId> =
             self.links.open.iter().filter(silent).map(|(conn, _)| *conn).collect();
@@ -316,9 +317,9 @@ impl Cluster {
 
     /// Starts connecting to one of a member's ports. Returns false if it has no valid address.
     pub(crate) fn probe(&mut self, key: MemberKey, port: Probe, out: &mut Out) -> bool {
-        let Some(place) = self.members.get(key).map(Member::address) else { return false };
-        let Ok(ip) = place.ip.parse::<IpAddr>() else { return false };
-        let number = if port == Probe::Bus { place.bus_port } else { place.port };
+        let Some(address) = self.members.get(key).map(Member::address) else { return false };
+        let Ok(ip) = address.ip.parse::<IpAddr>() else { return false };
+        let number = if port == Probe::Bus { address.bus_port } else { address.port };
         let (token, from) = (self.links.token(key, port), self.config.source);
         out.act(Action::Connect { token, to: SocketAddr::new(ip, number), from });
         true

@@ -60,12 +60,12 @@ pub(crate) struct ManualFailover {
 impl ManualFailover {
     /// Whether this replica may start an election although its primary has not failed.
     pub(crate) fn is_ready(&self) -> bool {
-        self.request.as_ref().is_some_and(|wish| wish.ready)
+        self.request.as_ref().is_some_and(|request| request.ready)
     }
 
     /// Whether `epoch` is reserved for the coming election.
     pub(crate) fn reserves(&self, epoch: u64) -> bool {
-        self.request.as_ref().is_some_and(|wish| wish.epoch == Some(epoch))
+        self.request.as_ref().is_some_and(|request| request.epoch == Some(epoch))
     }
 
     /// The flags for outgoing packets.
@@ -118,7 +118,7 @@ impl Cluster {
                 out.log(Level::Warning, format_args!("Manual failover user request accepted."));
                 self.prepare();
                 if !self.data.linked {
-                    self.tell(ToNode::ReportState, out);
+                    self.send_to_data_plane(ToNode::ReportState, out);
                 }
             }
         }
@@ -129,8 +129,8 @@ impl Cluster {
     fn prepare(&mut self) {
         self.config_store.epochs.current += 1;
         let epoch = self.config_store.epochs.current;
-        if let Some(wish) = &mut self.manual.request {
-            wish.epoch = Some(epoch);
+        if let Some(request) = &mut self.manual.request {
+            request.epoch = Some(epoch);
         }
         self.after_save(Deferred::Prepared);
     }
@@ -149,11 +149,12 @@ impl Cluster {
         let Some((_, primary)) = self.members.my_primary() else { return };
         let Some(conn) = primary.conn().filter(|_| self.data.linked) else { return };
         let kept = self.config_store.durable_epoch;
-        let may_ask =
-            |wish: &&mut FailoverRequest| !wish.asked && wish.epoch.is_some_and(|it| it <= kept);
-        let Some(wish) = self.manual.request.as_mut().filter(may_ask) else { return };
-        wish.asked = true;
-        wish.until = now.mono + TIMEOUT;
+        let may_ask = |request: &&mut FailoverRequest| {
+            !request.asked && request.epoch.is_some_and(|it| it <= kept)
+        };
+        let Some(request) = self.manual.request.as_mut().filter(may_ask) else { return };
+        request.asked = true;
+        request.until = now.mono + TIMEOUT;
         let packet = self.packet(Body::ManualStart);
         self.send(conn, &packet, out);
     }
@@ -170,7 +171,7 @@ impl Cluster {
         self.manual.pausing = Some(WritePause { until, replica: from, offset: None });
         self.clock.arm(until);
         out.log(Level::Warning, format_args!("Manual failover requested by replica {id}."));
-        self.tell(ToNode::PauseWrites, out);
+        self.send_to_data_plane(ToNode::PauseWrites, out);
     }
 
     /// Handles the data plane's confirmation that writes are paused.
@@ -187,13 +188,15 @@ impl Cluster {
 
     /// Takes the primary's final offset from a packet with the PAUSED flag.
     pub(crate) fn pause_seen(&mut self, now: Now, from: MemberKey, header: &Header, out: &mut Out) {
-        let ours = self.members.my_primary().is_some_and(|(key, _)| key == from);
+        let is_my_primary = self.members.my_primary().is_some_and(|(key, _)| key == from);
         let paused = header.packet_flags[0] & packet_flag::PAUSED != 0;
-        let Some(wish) = self.manual.request.as_mut().filter(|_| ours && paused) else { return };
+        let Some(request) = self.manual.request.as_mut().filter(|_| is_my_primary && paused) else {
+            return;
+        };
         // Until MFSTART is sent, the pause is for another replica and may end at any time.
-        if wish.asked && wish.offset.is_none() {
+        if request.asked && request.offset.is_none() {
             let offset = header.offset;
-            wish.offset = Some(offset);
+            request.offset = Some(offset);
             out.log(
                 Level::Warning,
                 format_args!(
@@ -207,10 +210,12 @@ impl Cluster {
     /// Starts the election once this replica has reached the primary's offset.
     pub(crate) fn advance_manual(&mut self, now: Now, out: &mut Out) {
         self.send_mfstart(now, out);
-        let Some(wish) = self.manual.request.as_mut().filter(|wish| !wish.ready) else { return };
-        match wish.offset {
+        let Some(request) = self.manual.request.as_mut().filter(|request| !request.ready) else {
+            return;
+        };
+        match request.offset {
             Some(offset) if offset == self.data.offset => {
-                wish.ready = true;
+                request.ready = true;
                 self.election.due = true;
                 out.log(
                     Level::Warning,
@@ -227,17 +232,17 @@ impl Cluster {
 
     /// Polls the data plane's replication offset while the failover waits for it.
     pub(crate) fn poll_offset(&mut self, out: &mut Out) {
-        let waits = |wish: &FailoverRequest| !wish.ready && wish.offset.is_some();
+        let waits = |request: &FailoverRequest| !request.ready && request.offset.is_some();
         if self.manual.request.as_ref().is_some_and(waits) {
-            self.tell(ToNode::ReportState, out);
+            self.send_to_data_plane(ToNode::ReportState, out);
         }
     }
 
     /// Ends a manual failover that has timed out.
     pub(crate) fn tick_manual(&mut self, now: Now, out: &mut Out) {
-        let wish = self.manual.request.as_ref().map(|wish| wish.until);
+        let request = self.manual.request.as_ref().map(|request| request.until);
         let pausing = self.manual.pausing.as_ref().map(|pausing| pausing.until);
-        if wish.into_iter().chain(pausing).any(|until| until <= now.mono) {
+        if request.into_iter().chain(pausing).any(|until| until <= now.mono) {
             out.log(Level::Warning, format_args!("Manual failover timed out."));
             self.end_manual(now, out);
         }
@@ -253,7 +258,7 @@ impl Cluster {
                 self.revoke_lease(out);
                 self.ping_voters(now, out);
             }
-            self.tell(ToNode::ResumeWrites, out);
+            self.send_to_data_plane(ToNode::ResumeWrites, out);
         }
     }
 }

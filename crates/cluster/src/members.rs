@@ -23,7 +23,8 @@ pub(crate) struct Members {
     next: u32,
     /// Incremented when a member is added, removed or renamed.
     membership_changes: u64,
-    /// The number of changes to members, excluding those still counted in the `last_borrowed` member.
+    /// The number of changes to members, excluding those still counted in the `last_borrowed`
+    /// member.
     changes: u64,
     /// The index of the last member borrowed mutably. Only that one can have uncounted changes, so
     /// finding them needs no scan.
@@ -55,10 +56,10 @@ impl Members {
         self.membership_changes
     }
 
-    fn borrow_at(&mut self, place: usize) -> &mut Member {
+    fn borrow_at(&mut self, index: usize) -> &mut Member {
         self.changes += self.all[self.last_borrowed].1.take_changes();
-        self.last_borrowed = place;
-        &mut self.all[place].1
+        self.last_borrowed = index;
+        &mut self.all[index].1
     }
 
     pub(crate) fn add(&mut self, mut member: Member) -> MemberKey {
@@ -98,11 +99,11 @@ impl Members {
     }
 
     pub(crate) fn get(&self, key: MemberKey) -> Option<&Member> {
-        self.index_of(key).map(|place| &*self.all[place].1)
+        self.index_of(key).map(|index| &*self.all[index].1)
     }
 
     pub(crate) fn get_mut(&mut self, key: MemberKey) -> Option<&mut Member> {
-        self.index_of(key).map(|place| self.borrow_at(place))
+        self.index_of(key).map(|index| self.borrow_at(index))
     }
 
     pub(crate) fn key(&self, id: NodeId) -> Option<MemberKey> {
@@ -114,9 +115,9 @@ impl Members {
     }
 
     pub(crate) fn rename(&mut self, key: MemberKey, id: NodeId) {
-        if let Some(place) = self.index_of(key) {
+        if let Some(index) = self.index_of(key) {
             self.membership_changes += 1;
-            let old = self.borrow_at(place).rename(id);
+            let old = self.borrow_at(index).rename(id);
             self.ids.remove(&old);
             self.ids.insert(id, key);
         }
@@ -229,11 +230,11 @@ mod tests {
     fn the_version_rises_when_something_changes_that_counts() {
         let mut members = Members::new(member(b'a'));
         let other = members.add(member(b'b'));
-        let place = NodeAddress { port: 7000, ..NodeAddress::default() };
+        let index = NodeAddress { port: 7000, ..NodeAddress::default() };
         let label = NodeLabels { hostname: "b.example".into(), ..NodeLabels::default() };
         let id = members.me().id();
         let setters: [&dyn Fn(&mut Member); 8] = [
-            &|member| member.set_address(place.clone()),
+            &|member| member.set_address(index.clone()),
             &|member| member.set_label(label.clone()),
             &|member| member.set_shard(Some(id)),
             &|member| member.set_config_epoch(7),

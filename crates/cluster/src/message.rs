@@ -20,8 +20,8 @@ pub enum ToNode {
     /// Until when this primary may write. Sent on every change.
     Lease(Lease),
     /// Drain the link to the primary, apply nothing more from it, and answer
-    /// [`ToCluster::Frozen`]. Holds until the next [`ToNode::ReplicateFrom`] or [`ToNode::Promote`], or
-    /// [`ToNode::Thaw`].
+    /// [`ToCluster::Frozen`]. Holds until the next [`ToNode::ReplicateFrom`] or
+    /// [`ToNode::Promote`], or [`ToNode::Thaw`].
     Freeze {
         /// The election it is for.
         epoch: u64,

@@ -70,8 +70,8 @@ fn read_auxiliary(words: &str) -> Option<NodeLabels> {
 }
 
 fn line(text: &mut String, key: MemberKey, member: &Member, members: &Members, slots: &Slots) {
-    let place = member.address();
-    let _ = write!(text, "{} {}:{}@{}", member.id(), place.ip, place.port, place.bus_port);
+    let address = member.address();
+    let _ = write!(text, "{} {}:{}@{}", member.id(), address.ip, address.port, address.bus_port);
     if !member.label().hostname.is_empty() {
         let _ = write!(text, ",{}", member.label().hostname);
     }

@@ -55,9 +55,9 @@ impl Cluster {
     /// The links to forward on, and whether each peer supports light packets.
     fn pubsub_links(&self, shard: bool) -> Vec<(ConnId, bool)> {
         let me = self.members.me();
-        let ours = me.primary().unwrap_or(me.id());
+        let my_primary = me.primary().unwrap_or(me.id());
         let others = self.members.others().filter(|(_, member)| {
-            let of_shard = member.primary().unwrap_or(member.id()) == ours;
+            let of_shard = member.primary().unwrap_or(member.id()) == my_primary;
             !member.is(flag::HANDSHAKE) && (of_shard || !shard)
         });
         others.filter_map(|(_, member)| Some((member.conn()?, member.light))).collect()
@@ -68,7 +68,7 @@ impl Cluster {
         let flow = &mut self.links.flow;
         if flow.undelivered <= MAX_UNDELIVERED {
             flow.undelivered += message.size();
-            self.tell(ToNode::Message(message), out);
+            self.send_to_data_plane(ToNode::Message(message), out);
         } else if !core::mem::replace(&mut flow.is_dropping, true) {
             let text = "Dropping Pub/Sub messages from other nodes: 1 GB awaits delivery here";
             out.log(Level::Warning, format_args!("{text}"));
@@ -97,7 +97,7 @@ impl Cluster {
         let queued = flow.peaks[0].max(flow.peaks[1]);
         if bytes >= REPORT_STEP || queued.abs_diff(reported) >= REPORT_STEP.min(reported) {
             (flow.forwarded, flow.queued) = (0, queued);
-            self.tell(ToNode::Forwarded { bytes, queued }, out);
+            self.send_to_data_plane(ToNode::Forwarded { bytes, queued }, out);
         }
     }
 }

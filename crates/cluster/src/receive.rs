@@ -38,7 +38,7 @@ impl Cluster {
             );
             return;
         }
-        self.said_by(conn, NodeId(header.sender), &body, out);
+        self.set_peer_id(conn, NodeId(header.sender), &body, out);
         if let Some(key) = sender {
             self.process_header(now, key, &header, out);
             self.pause_seen(now, key, &header, out);
@@ -200,10 +200,10 @@ impl Cluster {
         let sender = sender.or_else(|| self.sender(conn, header));
         if go_on && let Some(key) = sender {
             if touch == HeartbeatKind::Ping {
-                let place = self.sender_address(conn, header);
+                let address = self.sender_address(conn, header);
                 let outgoing = self.links.get(conn).is_some_and(|link| link.to.is_some());
                 if !outgoing && self.members.get(key).is_some_and(|m| !m.is(flag::HANDSHAKE)) {
-                    self.update_address(key, place, out);
+                    self.update_address(key, address, out);
                 }
             }
             if self.is_current(key, header) {
@@ -335,12 +335,12 @@ impl Cluster {
         // A migration target bumps its epoch without consensus, possibly just as it is replaced.
         let yields = self.members.succeeds(sender, me)
             || self.members.succeeds(me, sender) && mine.failover.provisional.is_some();
-        let our_turn = header.sender > mine.id().0 || self.members.succeeds(me, sender);
+        let is_own_turn = header.sender > mine.id().0 || self.members.succeeds(me, sender);
         // A new epoch would let a replaced primary win over its successor. Only a dispute over a
         // slot cannot wait for the lease, because it is what the lease is withheld for.
         let disputed = || header.slots.iter().any(|slot| self.slots.owner(slot) == Some(me));
         let safe = || !self.is_recovering() && !self.may_have_successor(now);
-        collides && !yields && our_turn && (safe() || disputed())
+        collides && !yields && is_own_turn && (safe() || disputed())
     }
 
     /// Sends an UPDATE to a node whose claim is stale.

@@ -90,7 +90,7 @@ impl Cluster {
             Step::AwaitFailover => self.renounce(now, since, out),
             Step::Copy => {
                 self.health.recovery.report = None;
-                self.tell(ToNode::CopyFromReplica, out);
+                self.send_to_data_plane(ToNode::CopyFromReplica, out);
             }
             Step::AwaitOperator => self.remind_operator(now, out),
             Step::Serve => {
@@ -175,7 +175,7 @@ impl Cluster {
             return;
         }
         self.health.recovery.reminded = Some(now.mono);
-        self.tell(ToNode::RetryCopies, out);
+        self.send_to_data_plane(ToNode::RetryCopies, out);
         out.log(
             Level::Warning,
             format_args!(

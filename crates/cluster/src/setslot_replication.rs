@@ -60,7 +60,7 @@ impl Cluster {
             return self.note_slot(&command.words[1], out);
         }
         let text = String::from_utf8_lossy(&command.words[1..].join(&b' ')).to_ascii_lowercase();
-        self.tell(ToNode::Note { number: command.number, text }, out);
+        self.send_to_data_plane(ToNode::Note { number: command.number, text }, out);
         self.announcer.noted.push(command);
     }
 
@@ -128,7 +128,7 @@ impl Cluster {
             Some(id) => format!("{slot} {how} {id}"),
             None => format!("{slot} stable"),
         };
-        self.tell(ToNode::Note { number: 0, text }, out);
+        self.send_to_data_plane(ToNode::Note { number: 0, text }, out);
     }
 
     /// Applies a note from the primary's replication stream.
@@ -141,21 +141,21 @@ impl Cluster {
                 note.split_ascii_whitespace().map(|word| word.as_bytes().to_vec()).collect();
             if words == [b"none"] {
                 self.slots.open.clear();
-            } else if let Ok((slot, fate)) = self.parse_setslot_action(&words) {
-                self.record_inherited_migration(slot, fate);
+            } else if let Ok((slot, action)) = self.parse_setslot_action(&words) {
+                self.record_inherited_migration(slot, action);
             }
         }
     }
 
     /// Records the migration state that this replica inherits if its primary fails.
-    fn record_inherited_migration(&mut self, slot: u16, fate: SetSlotAction) {
+    fn record_inherited_migration(&mut self, slot: u16, action: SetSlotAction) {
         let owner = self.slots.owner(slot);
         let primary = self.members.my_primary().map(|(key, _)| key);
         let open = &mut self.slots.open;
         let from = open.importing.remove(slot);
         open.migrating.remove(slot);
         open.imported.remove(slot);
-        match fate {
+        match action {
             SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
             SetSlotAction::Importing(from) => open.importing.insert(slot, from),
             SetSlotAction::Stable => {}

@@ -86,7 +86,7 @@ impl Cluster {
     /// Handles a command from the data plane.
     pub(crate) fn handle_command(&mut self, now: Now, command: Command, out: &mut Out) {
         let source =
-            self.setslot_action(&command).and_then(|(slot, fate)| self.source_for(slot, fate));
+            self.setslot_action(&command).and_then(|(slot, action)| self.source_for(slot, action));
         self.advance(now, Waiting { command, since: now.mono, source }, out);
     }
 
@@ -122,10 +122,10 @@ impl Cluster {
     }
 
     /// The source that has to release a slot before this node may take it.
-    fn source_for(&self, slot: u16, fate: SetSlotAction) -> Option<Source> {
+    fn source_for(&self, slot: u16, action: SetSlotAction) -> Option<Source> {
         let key = *self.slots.open.importing.get(&slot)?;
         let member = self.members.get(key)?;
-        let asked = fate == SetSlotAction::Node(self.members.my_key())
+        let asked = action == SetSlotAction::Node(self.members.my_key())
             && member.failover.supports_handoff
             && !member.is(flag::FAIL);
         let (boot, request_at) = (member.boot, Instant(0));
@@ -133,14 +133,16 @@ impl Cluster {
     }
 
     fn verdict(&self, now: Now, waiting: &Waiting) -> Verdict {
-        let Some((slot, fate)) = self.setslot_action(&waiting.command) else { return Verdict::Run };
+        let Some((slot, action)) = self.setslot_action(&waiting.command) else {
+            return Verdict::Run;
+        };
         let me = self.members.my_key();
         let mine = self.slots.owner(slot) == Some(me);
-        let (gains, gives) = match fate {
+        let (gains, gives) = match action {
             SetSlotAction::Node(key) => (key == me && !mine, key != me && mine),
             _ => (false, false),
         };
-        let opens = matches!(fate, SetSlotAction::Migrating(_) | SetSlotAction::Importing(_));
+        let opens = matches!(action, SetSlotAction::Migrating(_) | SetSlotAction::Importing(_));
         if (gains || opens) && self.config_store.failing {
             let file = &self.config.config_file;
             return Verdict::Refuse(format!(

@@ -31,8 +31,8 @@ impl Cluster {
     /// A node that restarts without knowing that a slot is open creates keys that exist at the
     /// other end, or forgets keys that it has imported. A node that forgets a slot's remote owner
     /// learns that again from the owner.
-    pub(crate) fn must_be_saved(&self, slot: u16, fate: SetSlotAction, kept: bool) -> bool {
-        match fate {
+    pub(crate) fn must_be_saved(&self, slot: u16, action: SetSlotAction, kept: bool) -> bool {
+        match action {
             // Without a slot in its file, a restarted primary would not wait for its replicas.
             SetSlotAction::Importing(_) if self.members.me().slots() == 0 => true,
             SetSlotAction::Importing(_) | SetSlotAction::Migrating(_) => !kept,
@@ -56,14 +56,14 @@ impl Cluster {
         if self.repeats_last_release(words) {
             return ok();
         }
-        let (slot, fate) = self.validate_setslot(words, keys)?;
+        let (slot, action) = self.validate_setslot(words, keys)?;
         let open = &mut self.slots.open;
         // The previous owner may claim it again.
         open.imported.remove(slot);
-        if !matches!(fate, SetSlotAction::Node(key) if open.released.get(&slot) == Some(&key)) {
+        if !matches!(action, SetSlotAction::Node(key) if open.released.get(&slot) == Some(&key)) {
             open.released.remove(slot);
         }
-        match fate {
+        match action {
             SetSlotAction::Migrating(to) => open.migrating.insert(slot, to),
             SetSlotAction::Importing(from) => open.importing.insert(slot, from),
             SetSlotAction::Stable => {
@@ -79,8 +79,8 @@ impl Cluster {
     /// target asked, and became a replica. Older tools abort on the error that a replica gives.
     fn repeats_last_release(&self, words: &[Vec<u8>]) -> bool {
         let Some((primary, _)) = self.members.my_primary() else { return false };
-        let repeats = |(slot, fate)| {
-            fate == SetSlotAction::Node(primary) && self.slots.owner(slot) == Some(primary)
+        let repeats = |(slot, action)| {
+            action == SetSlotAction::Node(primary) && self.slots.owner(slot) == Some(primary)
         };
         self.slots.open.handoffs.emptied_into == Some(primary)
             && self.parse_setslot_action(words).is_ok_and(repeats)
@@ -101,15 +101,15 @@ impl Cluster {
                         data. Try again in a moment."
                 .into());
         }
-        let (slot, fate) = self.parse_setslot_action(words)?;
+        let (slot, action) = self.parse_setslot_action(words)?;
         let me = self.members.my_key();
         let mine = self.slots.owner(slot) == Some(me);
-        match fate {
+        match action {
             SetSlotAction::Node(key) if mine && key != me && keys > 0 => Err(format!(
                 "Can't assign hashslot {slot} to a different node while I still hold keys for \
                  this hash slot."
             )),
-            fate => Ok((slot, fate)),
+            action => Ok((slot, action)),
         }
     }
 
@@ -122,7 +122,7 @@ impl Cluster {
         let slot = slot_number(slot)?;
         let mine = || self.slots.owner(slot) == Some(self.members.my_key());
         let unknown = "I don't know about node";
-        let fate = match (how.to_ascii_lowercase().as_slice(), rest) {
+        let action = match (how.to_ascii_lowercase().as_slice(), rest) {
             // Ownership is checked before the node ID.
             (b"migrating", [_]) if self.members.me().is_primary() && !mine() => {
                 return Err(format!("I'm not the owner of hash slot {slot}"));
@@ -140,7 +140,7 @@ impl Cluster {
                     .into());
             }
         };
-        Ok((slot, fate))
+        Ok((slot, action))
     }
 
     fn other_end(&self, id: &[u8], unknown: &str) -> Result<MemberKey, String> {
@@ -230,8 +230,8 @@ impl Cluster {
     /// Whether `sender` or its predecessor has migrated this slot to this node.
     pub(crate) fn has_given(&self, slot: u16, sender: MemberKey) -> bool {
         let from = self.slots.open.imported.get(&slot).copied();
-        let ours = self.slots.owner(slot) == Some(self.members.my_key());
-        ours && from.is_some_and(|from| from == sender || self.stands_for(sender, from))
+        let is_mine = self.slots.owner(slot) == Some(self.members.my_key());
+        is_mine && from.is_some_and(|from| from == sender || self.stands_for(sender, from))
     }
 
     /// Ends the migrations that a primary's claim shows to be complete: it no longer claims the

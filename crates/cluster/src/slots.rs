@@ -199,7 +199,7 @@ impl Cluster {
             out.log(Level::Warning, format_args!("Discarding UPDATE message about myself."));
             return false;
         }
-        let ours = match self.members.my_primary() {
+        let my_primary = match self.members.my_primary() {
             Some((key, _)) => key,
             None => self.members.my_key(),
         };
@@ -212,7 +212,8 @@ impl Cluster {
         for &(first, last) in &won {
             let owner = self.slots.owner(first);
             *losers.entry(owner).or_default() += usize::from(last - first) + 1;
-            taken_from_us |= owner == Some(ours) && !self.slots.open.is_migrating_to(first, sender);
+            taken_from_us |=
+                owner == Some(my_primary) && !self.slots.open.is_migrating_to(first, sender);
             if self.is_takeover(sender, owner, owned.is_empty()) {
                 elected = true;
                 self.withhold_from(now, sender, owner);
@@ -239,8 +240,8 @@ impl Cluster {
         }
         // A shard that has given its last slot away stays while it imports another.
         let imports = !taken_from_us && !self.slots.open.importing.is_empty();
-        let moved = losers.get(&Some(ours)).copied().filter(|_| !imports).unwrap_or(0);
-        self.follow_slots(now, sender, ours, (moved, claimed.len()), out);
+        let moved = losers.get(&Some(my_primary)).copied().filter(|_| !imports).unwrap_or(0);
+        self.follow_slots(now, sender, my_primary, (moved, claimed.len()), out);
         !won.is_empty()
     }
 
@@ -307,18 +308,18 @@ impl Cluster {
         &mut self,
         now: Now,
         sender: MemberKey,
-        ours: MemberKey,
+        my_primary: MemberKey,
         (moved, total): (usize, usize),
         out: &mut Out,
     ) {
-        let stripped = self.members.get(ours).is_some_and(|owner| owner.slots() == 0);
+        let stripped = self.members.get(my_primary).is_some_and(|owner| owner.slots() == 0);
         let id = self.members.get(sender).map(Member::id);
         if let Some(id) = id
             && moved > 0
             && stripped
             && (self.config.migration_barrier.is_some()
                 || total == moved
-                || self.members.share_shard(sender, ours))
+                || self.members.share_shard(sender, my_primary))
         {
             out.log(
                 Level::Warning,
@@ -386,14 +387,14 @@ impl Cluster {
         if primary.address().ip.is_empty() {
             return;
         }
-        let letter = crate::message::ToNode::ReplicateFrom {
+        let message = crate::message::ToNode::ReplicateFrom {
             id: primary.id(),
             ip: primary.address().ip.clone(),
             port: primary.address().port,
         };
         self.cluster_view.followed = Some((primary.id(), primary.address().clone()));
         self.data.linked = false;
-        self.tell(letter, out);
+        self.send_to_data_plane(message, out);
     }
 }
 

@@ -47,7 +47,7 @@ impl Cluster {
             member.failover.voted = Some((now.mono, from));
         }
         if let Some(candidate) = self.members.get_mut(from) {
-            candidate.failover.has_our_vote = Some(epoch);
+            candidate.failover.voted_in_epoch = Some(epoch);
         }
         self.after_save(Deferred::Vote(from, epoch));
     }
@@ -56,12 +56,12 @@ impl Cluster {
     /// node has voted for, its votes can no longer replace their primary.
     pub(crate) fn candidate_withdrew(&mut self, candidate: MemberKey, epoch: u64) {
         let Some(member) = self.members.get_mut(candidate) else { return };
-        if member.failover.has_our_vote.take_if(|voted| *voted <= epoch).is_none() {
+        if member.failover.voted_in_epoch.take_if(|voted| *voted <= epoch).is_none() {
             return;
         }
         let Some(primary) = member.primary() else { return };
         let stands =
-            |it: &Member| it.primary() == Some(primary) && it.failover.has_our_vote.is_some();
+            |it: &Member| it.primary() == Some(primary) && it.failover.voted_in_epoch.is_some();
         if self.members.iter().any(|(_, member)| stands(member)) {
             return;
         }
@@ -120,14 +120,14 @@ impl Cluster {
         }
         // A lease granted by this node must have expired. Grants made before this process started
         // are unknown, so count from its start.
-        let heard =
+        let last_received =
             primary.times.last_received.unwrap_or(self.clock.started).max(self.clock.started);
         let manual = forced && !gone;
-        if now.mono.since(heard) < timeout && !manual && !proven {
+        if now.mono.since(last_received) < timeout && !manual && !proven {
             return Err("its master was heard from too recently".into());
         }
-        if let Some((at, for_whom)) = primary.failover.voted
-            && for_whom != from
+        if let Some((at, voted_for)) = primary.failover.voted
+            && voted_for != from
         {
             let left = VOTE_EXCLUSION.0.saturating_sub(now.mono.since(at).0);
             if left > 0 {
@@ -140,8 +140,10 @@ impl Cluster {
         for slot in header.slots.iter() {
             let owner = self.slots.claimant(slot).and_then(|key| self.members.get(key));
             if let Some(newer) = owner.filter(|owner| owner.config_epoch() > header.config_epoch) {
-                let (ours, asked) = (newer.config_epoch(), header.config_epoch);
-                return Err(alloc::format!("slot {slot} epoch ({ours}) > reqEpoch ({asked})"));
+                let (known_epoch, asked) = (newer.config_epoch(), header.config_epoch);
+                return Err(alloc::format!(
+                    "slot {slot} epoch ({known_epoch}) > reqEpoch ({asked})"
+                ));
             }
         }
         Ok(())

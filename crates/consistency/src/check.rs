@@ -90,7 +90,7 @@ struct Worker {
     counters: Vec<(String, Option<i64>)>,
     /// When each slot group became unavailable.
     down: Vec<Option<Instant>>,
-    chance: u64,
+    rng_state: u64,
 }
 
 impl Worker {
@@ -100,7 +100,7 @@ impl Worker {
             counters: mine.map(|i| (format!("key_{i}"), None)).collect(),
             down: vec![None; route.parts()],
             route,
-            chance: number as u64 + 1,
+            rng_state: number as u64 + 1,
         }
     }
 
@@ -206,10 +206,10 @@ impl Worker {
 
     /// xorshift; the order of the counters need not be unpredictable.
     fn random(&mut self) -> usize {
-        self.chance ^= self.chance << 13;
-        self.chance ^= self.chance >> 7;
-        self.chance ^= self.chance << 17;
-        self.chance as usize
+        self.rng_state ^= self.rng_state << 13;
+        self.rng_state ^= self.rng_state >> 7;
+        self.rng_state ^= self.rng_state << 17;
+        self.rng_state as usize
     }
 }
 

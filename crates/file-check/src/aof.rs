@@ -86,20 +86,20 @@ fn single(path: &[u8], kind: Kind, task: Task) -> Result<(), Failure> {
 fn all(path: &[u8], task: Task) -> Result<(), Failure> {
     print_line(b"Start checking Multi Part AOF");
     let manifest = Manifest::parse(&kind::manifest(path)?).map_err(flaw)?;
-    let folder = Path::new(OsStr::from_bytes(path)).parent().map(|folder| folder.as_os_str());
-    let folder = folder.filter(|folder| !folder.is_empty()).map_or(&b"."[..], OsStr::as_bytes);
-    let place = |name: &str| [folder, b"/", name.as_bytes()].concat();
+    let dir = Path::new(OsStr::from_bytes(path)).parent().map(|dir| dir.as_os_str());
+    let dir = dir.filter(|dir| !dir.is_empty()).map_or(&b"."[..], OsStr::as_bytes);
+    let path_of = |name: &str| [dir, b"/", name.as_bytes()].concat();
     let mut left = manifest.parts().count();
     let mut lines = 1;
     let mut check = |what, name: &str, has_preamble| -> Result<(), Failure> {
         left -= 1;
-        let (name, path) = (name.as_bytes(), place(name));
+        let (name, path) = (name.as_bytes(), path_of(name));
         let part = Part { name, path: &path, is_last: left == 0, has_preamble };
         conclude(what, name, part.check(task, &mut lines)?);
         Ok(())
     };
     if let Some(base) = &manifest.base {
-        let has_preamble = kind::of(&place(&base.name))? == Kind::Snapshot;
+        let has_preamble = kind::of(&path_of(&base.name))? == Kind::Snapshot;
         let format = if has_preamble { "RDB" } else { "RESP" };
         print_line(format!("Start to check BASE AOF ({format} format).").as_bytes());
         check("BASE AOF ", &base.name, has_preamble)?;
@@ -117,7 +117,7 @@ fn all(path: &[u8], task: Task) -> Result<(), Failure> {
 fn conclude(what: &str, name: &[u8], verdict: Verdict) {
     const CUT: &str = "Successfully truncated AOF ";
     print_line(&match verdict {
-        Verdict::Sound => named(what, name, " is valid"),
+        Verdict::Valid => named(what, name, " is valid"),
         Verdict::Empty => named(what, name, " is empty"),
         Verdict::Shortened => named(CUT, name, ""),
         Verdict::EndsAt(time) => named(CUT, name, &format!(" to timestamp {time}")),

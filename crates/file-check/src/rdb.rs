@@ -50,8 +50,8 @@ pub fn main(args: &[Vec<u8>]) -> ExitCode {
 /// Returns whether the snapshot is valid, or an error if it cannot be read. Bytes after it are not
 /// consumed.
 pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<bool> {
-    let mut told = Reporter::default();
-    told.line(0, &[b"Checking RDB file ", name].concat());
+    let mut reporter = Reporter::default();
+    reporter.line(0, &[b"Checking RDB file ", name].concat());
     let mut file = file?;
     let mut secret = [0; 16];
     getrandom::fill(&mut secret).map_err(io::Error::other)?;
@@ -64,7 +64,7 @@ pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<b
             Err(error) => return Err(error),
         };
         let mut bytes = all;
-        let ended = take(&mut reader, &mut bytes, &mut told);
+        let ended = take(&mut reader, &mut bytes, &mut reporter);
         let taken = all.len() - bytes.len();
         file.consume(taken);
         match ended {
@@ -74,35 +74,35 @@ pub(crate) fn check(name: &[u8], file: io::Result<impl BufRead>) -> io::Result<b
         }
     };
     match &result {
-        Ok(()) => told.line(reader.offset(), b"\\o/ RDB looks OK! \\o/"),
-        Err(error) => told.error(&reader, error),
+        Ok(()) => reporter.line(reader.offset(), b"\\o/ RDB looks OK! \\o/"),
+        Err(error) => reporter.error(&reader, error),
     }
-    told.counts();
+    reporter.counts();
     Ok(result.is_ok())
 }
 
 /// Reports the items in `bytes`. Returns whether the end was reached; later bytes stay in `bytes`.
-fn take(reader: &mut Reader, bytes: &mut &[u8], told: &mut Reporter) -> Result<bool, Error> {
+fn take(reader: &mut Reader, bytes: &mut &[u8], reporter: &mut Reporter) -> Result<bool, Error> {
     while let Some(item) = reader.next(bytes)? {
         let offset = reader.offset();
         match item {
-            Item::Header { version } => told.version = version,
+            Item::Header { version } => reporter.version = version,
             Item::Aux { key, value } => {
                 let (key, value) = (messages::shown(&key), messages::shown(&value));
-                told.line(offset, &[b"AUX FIELD ", key, b" = '", value, b"'"].concat());
+                reporter.line(offset, &[b"AUX FIELD ", key, b" = '", value, b"'"].concat());
             }
             Item::ModuleAux { module } => {
-                told.line(offset, format!("MODULE AUX for: {module}").as_bytes());
+                reporter.line(offset, format!("MODULE AUX for: {module}").as_bytes());
             }
-            Item::SelectDb(db) => told.line(offset, format!("Selecting DB ID {db}").as_bytes()),
-            Item::Key(key) => told.key(key.expires),
-            Item::Skipped { expires } => told.key(expires),
+            Item::SelectDb(db) => reporter.line(offset, format!("Selecting DB ID {db}").as_bytes()),
+            Item::Key(key) => reporter.key(key.expires),
+            Item::Skipped { expires } => reporter.key(expires),
             Item::ResizeDb { .. } | Item::Function(_) => {}
             Item::End { checksum } => {
                 match checksum {
-                    Checksum::Verified => told.line(offset, b"Checksum OK"),
-                    Checksum::Absent if told.version >= SUMMED_SINCE => {
-                        told.line(offset, messages::NOT_SUMMED.as_bytes());
+                    Checksum::Verified => reporter.line(offset, b"Checksum OK"),
+                    Checksum::Absent if reporter.version >= SUMMED_SINCE => {
+                        reporter.line(offset, messages::NOT_SUMMED.as_bytes());
                     }
                     Checksum::Absent => {}
                 }

@@ -157,41 +157,41 @@ impl Admission {
     /// The error reply.
     pub fn authorize(
         &self,
-        row: &Command,
+        spec: &Command,
         args: &[&[u8]],
         session: &Session,
     ) -> Result<(), String> {
-        let demands = gate::demands(row);
+        let demands = gate::demands(spec);
         self.check(demands, session)?;
         if demands & session.closed_gates & gate::UNSUBSCRIBED != 0 {
-            return Err(gate::subscribed(row));
+            return Err(gate::subscribed(spec));
         }
-        if row.id != CommandId::ConfigSet {
+        if spec.id != CommandId::ConfigSet {
             return Ok(());
         }
         args[2..].iter().step_by(2).try_for_each(|name| self.check_directive(name, session))
     }
 }
 
-/// The command or subcommand of a request whose first word names `row`. `exists` says whether this
+/// The command or subcommand of a request whose first word names `spec`. `exists` says whether this
 /// kind of port has a command.
 ///
 /// # Errors
 /// The error reply for an unknown command or a wrong number of arguments.
 #[inline]
 pub fn resolve(
-    row: Option<&'static Command>,
+    spec: Option<&'static Command>,
     args: &[&[u8]],
     exists: impl Fn(&Command) -> bool,
 ) -> Result<&'static Command, String> {
-    let row = row.filter(|row| exists(row)).ok_or_else(|| unknown_command(args))?;
-    let row = match args.get(1) {
-        Some(word) if !row.subcommands.is_empty() => command::lookup_sub(row, word)
-            .filter(|row| exists(row))
-            .ok_or_else(|| unknown_subcommand(row.name, word))?,
-        _ => row,
+    let spec = spec.filter(|spec| exists(spec)).ok_or_else(|| unknown_command(args))?;
+    let spec = match args.get(1) {
+        Some(word) if !spec.subcommands.is_empty() => command::lookup_sub(spec, word)
+            .filter(|spec| exists(spec))
+            .ok_or_else(|| unknown_subcommand(spec.name, word))?,
+        _ => spec,
     };
-    if row.accepts(args.len()) { Ok(row) } else { Err(wrong_arity(row)) }
+    if spec.accepts(args.len()) { Ok(spec) } else { Err(wrong_arity(spec)) }
 }
 
 /// Closes a session whose unknown command `name` is part of an HTTP request, and returns whether it

@@ -69,9 +69,9 @@ impl ClientStats {
 
 /// Appends a session's CLIENT LIST line. It does not allocate, because there may be very many
 /// sessions.
-pub fn describe(session: &Session, figures: &ClientStats, now: Instant, line: &mut Vec<u8>) {
+pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut Vec<u8>) {
     let seconds = |since| now.since(since).0 / 1_000_000_000;
-    let (buffer, shared, pieces) = figures.output;
+    let (buffer, shared, pieces) = stats.output;
     let [library, version] = &session.label.library;
     let queue = session.transaction.queue.as_ref();
     let number = |line: &mut Vec<u8>, name: &str, value: u64| {
@@ -89,7 +89,7 @@ pub fn describe(session: &Session, figures: &ClientStats, now: Instant, line: &m
     number(line, " age=", seconds(session.times.since));
     number(line, " idle=", seconds(session.times.active));
     text(line, " flags=");
-    write_flags(session, figures, line);
+    write_flags(session, stats, line);
     number(line, " db=", u64::from(session.db));
     let subscribed =
         session.push.subscribed.as_ref().map_or([0; 3], |subscribed| subscribed.counts());
@@ -98,8 +98,8 @@ pub fn describe(session: &Session, figures: &ClientStats, now: Instant, line: &m
     }
     text(line, " multi=");
     number::write_i64(session.transaction.depth().map_or(-1, |depth| depth as i64), line);
-    number(line, " qbuf=", (session.decoder.held_bytes() + figures.request.0) as u64);
-    let arguments = figures.request.1 + session.waiting.kept_bytes();
+    number(line, " qbuf=", (session.decoder.held_bytes() + stats.request.0) as u64);
+    let arguments = stats.request.1 + session.waiting.kept_bytes();
     number(line, " qbuf-free=0 argv-mem=", arguments as u64);
     number(line, " multi-mem=", queue.map_or(0, |queue| queue.requests.bytes()) as u64);
     number(line, " rbs=", buffer as u64);
@@ -107,8 +107,8 @@ pub fn describe(session: &Session, figures: &ClientStats, now: Instant, line: &m
     number(line, " obl=", buffer as u64);
     number(line, " oll=", pieces as u64);
     number(line, " omem=", shared as u64);
-    number(line, " tot-mem=", figures.footprint(session) as u64);
-    let writes = buffer + shared > 0 && figures.request.0 == 0;
+    number(line, " tot-mem=", stats.footprint(session) as u64);
+    let writes = buffer + shared > 0 && stats.request.0 == 0;
     text(line, if writes { " events=rw cmd=" } else { " events=r cmd=" });
     match session.last {
         Some(id) => write_name(id, line),
@@ -130,29 +130,29 @@ fn text(line: &mut Vec<u8>, text: &str) {
 
 /// The full name of a command: `client|list`.
 fn write_name(id: CommandId, line: &mut Vec<u8>) {
-    let row = wire::command::get(id);
-    if let Some(parent) = row.parent {
+    let spec = wire::command::get(id);
+    if let Some(parent) = spec.parent {
         text(line, wire::command::get(parent).name);
         line.push(b'|');
     }
-    text(line, row.name);
+    text(line, spec.name);
 }
 
-fn write_flags(session: &Session, figures: &ClientStats, line: &mut Vec<u8>) {
+fn write_flags(session: &Session, stats: &ClientStats, line: &mut Vec<u8>) {
     let modes = &session.modes;
     let caches = session.push.tracked.as_ref().map(|tracked| tracked.mode);
     let is_broadcast = caches == Some(TrackingMode::Broadcast);
     let set = [
         (modes.monitor, b'O'),
-        (figures.kind == ClientType::Replica, b'S'),
-        (figures.kind == ClientType::Primary, b'M'),
-        (figures.kind == ClientType::Pubsub, b'P'),
+        (stats.kind == ClientType::Replica, b'S'),
+        (stats.kind == ClientType::Primary, b'M'),
+        (stats.kind == ClientType::Pubsub, b'P'),
         (session.transaction.depth().is_some(), b'x'),
-        (figures.blocked, b'b'),
+        (stats.blocked, b'b'),
         (session.push.tracked.is_some(), b't'),
         (session.push.tracked.as_ref().is_some_and(|tracked| tracked.broken), b'R'),
         (is_broadcast, b'B'),
-        (figures.dirty, b'd'),
+        (stats.dirty, b'd'),
         (session.closing, b'c'),
         (matches!(session.peer, machine::Peer::Unix { .. }), b'U'),
         (modes.readonly, b'r'),

@@ -19,11 +19,11 @@ pub fn track(
     tracking: &mut Tracking,
 ) -> Result<(), String> {
     let (switch, options) = words.split_first().ok_or(SYNTAX)?;
-    let wishes = parse_options(options, session, sessions)?;
+    let tracking_options = parse_options(options, session, sessions)?;
     match switch.to_ascii_lowercase().as_slice() {
         b"on" => {
-            let wishes = validate(wishes, session.push.tracked.as_deref())?;
-            tracking.begin(session, wishes);
+            let tracking_options = validate(tracking_options, session.push.tracked.as_deref())?;
+            tracking.begin(session, tracking_options);
         }
         b"off" => tracking.end(session),
         _ => return Err(SYNTAX.into()),
@@ -46,12 +46,12 @@ fn parse_options(
     session: &Session,
     sessions: &Sessions,
 ) -> Result<TrackingOptions, String> {
-    let mut wishes = TrackingOptions::default();
+    let mut tracking_options = TrackingOptions::default();
     while let [word, rest @ ..] = words {
         words = rest;
         match (word.to_ascii_lowercase().as_slice(), rest) {
             (b"redirect", [id, rest @ ..]) => {
-                if wishes.tracked.redirect != 0 {
+                if tracking_options.tracked.redirect != 0 {
                     return Err("ERR A client can only redirect to a single other client".into());
                 }
                 let id = number::parse_i64(id);
@@ -59,26 +59,29 @@ fn parse_options(
                 if id != session.id && sessions.by_id(id).is_none() {
                     return Err("ERR The client ID you want redirect to does not exist".into());
                 }
-                wishes.tracked.redirect = id;
+                tracking_options.tracked.redirect = id;
                 words = rest;
             }
             (b"prefix", [prefix, rest @ ..]) => {
-                wishes.prefixes.push(Box::from(*prefix));
+                tracking_options.prefixes.push(Box::from(*prefix));
                 words = rest;
             }
-            (b"bcast", _) => wishes.broadcast = true,
-            (b"optin", _) => wishes.opt_in = true,
-            (b"optout", _) => wishes.opt_out = true,
-            (b"noloop", _) => wishes.tracked.no_loop = true,
+            (b"bcast", _) => tracking_options.broadcast = true,
+            (b"optin", _) => tracking_options.opt_in = true,
+            (b"optout", _) => tracking_options.opt_out = true,
+            (b"noloop", _) => tracking_options.tracked.no_loop = true,
             _ => return Err(SYNTAX.into()),
         }
     }
-    Ok(wishes)
+    Ok(tracking_options)
 }
 
 /// Validates the options against each other and against the session's current tracking state.
-fn validate(wishes: TrackingOptions, old: Option<&TrackingState>) -> Result<TrackingState, String> {
-    let TrackingOptions { mut tracked, broadcast, opt_in, opt_out, prefixes } = wishes;
+fn validate(
+    tracking_options: TrackingOptions,
+    old: Option<&TrackingState>,
+) -> Result<TrackingState, String> {
+    let TrackingOptions { mut tracked, broadcast, opt_in, opt_out, prefixes } = tracking_options;
     let held = old.map(|old| old.mode);
     let refuse = |why: &str| Err(format!("ERR {why}"));
     if !broadcast && !prefixes.is_empty() {
@@ -117,7 +120,7 @@ fn validate(wishes: TrackingOptions, old: Option<&TrackingState>) -> Result<Trac
 
 /// Rejects overlapping prefixes.
 fn check_prefixes(prefixes: &[Box<[u8]>], old: Option<&TrackingState>) -> Result<(), String> {
-    let said = |which: &str, one: &[u8], other: &[u8]| {
+    let conflict = |which: &str, one: &[u8], other: &[u8]| {
         let (one, other) = (String::from_utf8_lossy(one), String::from_utf8_lossy(other));
         let rule = "Prefixes for a single client must not overlap.";
         Err(format!("ERR Prefix '{one}' overlaps with {which} prefix '{other}'. {rule}"))
@@ -125,10 +128,10 @@ fn check_prefixes(prefixes: &[Box<[u8]>], old: Option<&TrackingState>) -> Result
     let (held, mut given) = (old.map(|old| &old.prefixes), BTreeSet::new());
     for prefix in prefixes {
         if let Some(other) = held.and_then(|held| overlapping(held, prefix)) {
-            return said("an existing", prefix, other);
+            return conflict("an existing", prefix, other);
         }
         if let Some(other) = overlapping(&given, prefix) {
-            return said("another provided", other, prefix);
+            return conflict("another provided", other, prefix);
         }
         given.insert(prefix.clone());
     }

@@ -111,7 +111,7 @@ pub fn connection_command(
 /// The words of COMMAND INFO or DOCS, with the usual name for each renamed command.
 fn usual_names<'a>(args: &[&'a [u8]], login: ServerContext<'_>) -> Vec<&'a [u8]> {
     let usual = |name: &&'a [u8]| match login.admission.renames.find(name) {
-        Some(row) => row.name.as_bytes(),
+        Some(spec) => spec.name.as_bytes(),
         None if wire::command::lookup(name).is_some() => b"",
         None => *name,
     };
@@ -291,6 +291,6 @@ pub fn unknown_command(args: &[&[u8]]) -> String {
 }
 
 /// The error for a command with too few or too many arguments.
-pub fn wrong_arity(row: &wire::command::Command) -> String {
-    format!("ERR wrong number of arguments for '{}' command", row.full_name())
+pub fn wrong_arity(spec: &wire::command::Command) -> String {
+    format!("ERR wrong number of arguments for '{}' command", spec.full_name())
 }

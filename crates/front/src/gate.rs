@@ -43,22 +43,22 @@ pub const SUBSCRIBED: &str = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QU
     are allowed in this context";
 
 /// Returns the error for a command that a RESP2 subscriber may not run.
-pub fn subscribed(row: &Command) -> String {
-    format!("ERR Can't execute '{}': {SUBSCRIBED}", row.full_name())
+pub fn subscribed(spec: &Command) -> String {
+    format!("ERR Can't execute '{}': {SUBSCRIBED}", spec.full_name())
 }
 
 /// Whether a command subscribes or unsubscribes.
-pub fn is_subscription(row: &Command) -> bool {
+pub fn is_subscription(spec: &Command) -> bool {
     use CommandId::{Psubscribe, Punsubscribe, Ssubscribe, Subscribe, Sunsubscribe, Unsubscribe};
     matches!(
-        row.id,
+        spec.id,
         Subscribe | Unsubscribe | Psubscribe | Punsubscribe | Ssubscribe | Sunsubscribe
     )
 }
 
 /// Returns the gates that a command must pass.
-pub fn demands(row: &Command) -> u32 {
-    let has = |bit: u32| row.flags.has(bit);
+pub fn demands(spec: &Command) -> u32 {
+    let has = |bit: u32| spec.flags.has(bit);
     let rules = [
         (!has(flag::NO_AUTH), AUTH),
         (has(flag::WRITE), WRITE),
@@ -67,13 +67,13 @@ pub fn demands(row: &Command) -> u32 {
         (!has(flag::LOADING), LOADED),
         (has(flag::NO_ASYNC_LOADING), SETTLED),
         (!has(flag::ALLOW_BUSY), IDLE),
-        (!matches!(row.id, Exec | Discard | Multi | Watch | Quit | Reset), QUEUED),
-        (!matches!(row.id, Ping | Quit | Reset) && !is_subscription(row), UNSUBSCRIBED),
-        (!row.keys.is_empty(), KEYS),
+        (!matches!(spec.id, Exec | Discard | Multi | Watch | Quit | Reset), QUEUED),
+        (!matches!(spec.id, Ping | Quit | Reset) && !is_subscription(spec), UNSUBSCRIBED),
+        (!spec.keys.is_empty(), KEYS),
         (has(flag::NO_MULTI), SINGLE),
         (has(flag::WRITE) || has(flag::READONLY) || has(flag::MAY_REPLICATE), KEYSPACE),
         (has(flag::PROTECTED), PROTECTED),
-        (matches!(row.id, Ping), HEALTHY),
+        (matches!(spec.id, Ping), HEALTHY),
         (true, ALL),
     ];
     use CommandId::{Discard, Exec, Multi, Ping, Quit, Reset, Watch};
@@ -96,6 +96,6 @@ mod tests {
         assert_eq!(of(CommandId::Exec) & QUEUED, 0);
         assert_eq!(of(CommandId::Ping) & UNSUBSCRIBED, 0);
         assert_ne!(of(CommandId::Publish) & of(CommandId::PubsubNumpat) & UNSUBSCRIBED, 0);
-        assert!(wire::command::all().iter().all(|row| demands(row) & ALL != 0));
+        assert!(wire::command::all().iter().all(|spec| demands(spec) & ALL != 0));
     }
 }

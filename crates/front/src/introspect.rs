@@ -20,7 +20,7 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
             reply.array(names.len());
             for name in names {
                 match find(name, mode) {
-                    Some(row) => info(row, mode, reply),
+                    Some(spec) => info(spec, mode, reply),
                     None => reply.null(),
                 }
             }
@@ -49,17 +49,18 @@ pub fn command(id: CommandId, args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>)
 
 /// Writes a container command's HELP from the command table.
 fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Handled {
-    let row = command::get(id);
-    let Some(parent) = row.parent.map(command::get).filter(|_| row.name == "help") else {
+    let spec = command::get(id);
+    let Some(parent) = spec.parent.map(command::get).filter(|_| spec.name == "help") else {
         return Handled::No;
     };
     let name = parent.name.to_ascii_uppercase();
-    let rows: Vec<&Command> = subcommands(parent, mode).filter(|row| row.name != "help").collect();
+    let rows: Vec<&Command> =
+        subcommands(parent, mode).filter(|spec| spec.name != "help").collect();
     reply.array(1 + 2 * rows.len() + 2);
     reply.simple(&format!("{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
-    for row in rows {
-        reply.simple(&row.name.to_ascii_uppercase());
-        reply.simple(&format!("    {}", row.summary));
+    for spec in rows {
+        reply.simple(&spec.name.to_ascii_uppercase());
+        reply.simple(&format!("    {}", spec.summary));
     }
     reply.simple("HELP");
     reply.simple("    Prints this help.");
@@ -67,38 +68,38 @@ fn help(id: CommandId, mode: Mode, reply: &mut Reply<'_>) -> Handled {
 }
 
 /// Whether a server of this kind has a command.
-pub fn exists(row: &Command, mode: Mode) -> bool {
+pub fn exists(spec: &Command, mode: Mode) -> bool {
     match mode {
         // Sentinel-only commands are not marked as implemented, because data nodes lack them.
         Mode::Sentinel => {
-            let own = row.flags.has(flag::ONLY_SENTINEL);
-            own || row.implemented && row.flags.has(flag::SENTINEL)
+            let own = spec.flags.has(flag::ONLY_SENTINEL);
+            own || spec.implemented && spec.flags.has(flag::SENTINEL)
         }
-        _ => row.implemented,
+        _ => spec.implemented,
     }
 }
 
 fn built(mode: Mode) -> impl Iterator<Item = &'static Command> {
-    command::all().iter().filter(move |row| exists(row, mode) && row.parent.is_none())
+    command::all().iter().filter(move |spec| exists(spec, mode) && spec.parent.is_none())
 }
 
-fn subcommands(row: &Command, mode: Mode) -> impl Iterator<Item = &'static Command> {
-    row.subcommands.iter().map(|id| command::get(*id)).filter(move |row| exists(row, mode))
+fn subcommands(spec: &Command, mode: Mode) -> impl Iterator<Item = &'static Command> {
+    spec.subcommands.iter().map(|id| command::get(*id)).filter(move |spec| exists(spec, mode))
 }
 
 /// A command by its name, or a subcommand by `command|subcommand`.
 fn find(name: &[u8], mode: Mode) -> Option<&'static Command> {
     let mut words = name.splitn(2, |byte| *byte == b'|');
-    let row = command::lookup(words.next()?).filter(|row| exists(row, mode))?;
+    let spec = command::lookup(words.next()?).filter(|spec| exists(spec, mode))?;
     match words.next() {
-        None => Some(row),
-        Some(sub) => command::lookup_sub(row, sub).filter(|row| exists(row, mode)),
+        None => Some(spec),
+        Some(sub) => command::lookup_sub(spec, sub).filter(|spec| exists(spec, mode)),
     }
 }
 
 /// COMMAND LIST: all names, those of subcommands too, or those that a filter lets through.
 fn list(words: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
-    let name = |row: &Command| row.full_name().to_string();
+    let name = |spec: &Command| spec.full_name().to_string();
     let takes: &dyn Fn(&Command) -> bool = match words {
         [] => &|_| true,
         [filter, by, value] if filter.eq_ignore_ascii_case(b"filterby") => {
@@ -106,16 +107,16 @@ fn list(words: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
                 // There are no modules.
                 b"module" => &|_| false,
                 b"aclcat" => {
-                    &|row| category::by_name(value).is_some_and(|bit| row.categories.has(bit))
+                    &|spec| category::by_name(value).is_some_and(|bit| spec.categories.has(bit))
                 }
-                b"pattern" => &|row| glob::matches_ignoring_case(value, name(row).as_bytes()),
+                b"pattern" => &|spec| glob::matches_ignoring_case(value, name(spec).as_bytes()),
                 _ => return reply.error("ERR syntax error"),
             }
         }
         _ => return reply.error("ERR syntax error"),
     };
-    let rows = built(mode).flat_map(|row| std::iter::once(row).chain(subcommands(row, mode)));
-    let names: Vec<String> = rows.filter(|row| takes(row)).map(name).collect();
+    let rows = built(mode).flat_map(|spec| std::iter::once(spec).chain(subcommands(spec, mode)));
+    let names: Vec<String> = rows.filter(|spec| takes(spec)).map(name).collect();
     reply.array(names.len());
     names.iter().for_each(|name| reply.bulk(name.as_bytes()));
 }
@@ -123,8 +124,8 @@ fn list(words: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
 fn list_infos(rows: impl Iterator<Item = &'static Command>, mode: Mode, reply: &mut Reply<'_>) {
     let rows: Vec<_> = rows.collect();
     reply.array(rows.len());
-    for row in rows {
-        info(row, mode, reply);
+    for spec in rows {
+        info(spec, mode, reply);
     }
 }
 
@@ -205,27 +206,27 @@ fn all_docs(names: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) {
         names.iter().filter_map(|name| find(name, mode)).collect()
     };
     reply.map(rows.len());
-    rows.iter().for_each(|row| docs(row, mode, reply));
+    rows.iter().for_each(|spec| docs(spec, mode, reply));
 }
 
-fn docs(row: &Command, mode: Mode, reply: &mut Reply<'_>) {
-    let subcommands: Vec<&Command> = subcommands(row, mode).collect();
+fn docs(spec: &Command, mode: Mode, reply: &mut Reply<'_>) {
+    let subcommands: Vec<&Command> = subcommands(spec, mode).collect();
     let texts = [
-        ("summary", row.summary),
-        ("since", row.since),
-        ("group", row.group.name()),
-        ("complexity", row.complexity),
+        ("summary", spec.summary),
+        ("since", spec.since),
+        ("group", spec.group.name()),
+        ("complexity", spec.complexity),
     ];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
-    let marks = [(row.deprecated.is_some(), "deprecated"), (row.system, "syscmd")];
+    let marks = [(spec.deprecated.is_some(), "deprecated"), (spec.system, "syscmd")];
     let marks: Vec<&str> = marks.iter().filter(|(is, _)| *is).map(|(_, mark)| *mark).collect();
-    let arguments = row.arguments();
+    let arguments = spec.arguments();
     let fields = texts.clone().count()
         + usize::from(!arguments.is_empty())
         + usize::from(!marks.is_empty())
-        + usize::from(row.deprecated.is_some())
+        + usize::from(spec.deprecated.is_some())
         + usize::from(!subcommands.is_empty());
-    reply.bulk(row.full_name().to_string().as_bytes());
+    reply.bulk(spec.full_name().to_string().as_bytes());
     reply.map(fields);
     for (field, text) in texts {
         reply.bulk(field.as_bytes());
@@ -236,7 +237,7 @@ fn docs(row: &Command, mode: Mode, reply: &mut Reply<'_>) {
         reply.set(marks.len());
         marks.iter().for_each(|mark| reply.simple(mark));
     }
-    if let Some(since) = row.deprecated {
+    if let Some(since) = spec.deprecated {
         reply.bulk(b"deprecated_since");
         reply.bulk(since.as_bytes());
     }
@@ -247,7 +248,7 @@ fn docs(row: &Command, mode: Mode, reply: &mut Reply<'_>) {
     if !subcommands.is_empty() {
         reply.bulk(b"subcommands");
         reply.map(subcommands.len());
-        subcommands.iter().for_each(|row| docs(row, mode, reply));
+        subcommands.iter().for_each(|spec| docs(spec, mode, reply));
     }
 }
 
@@ -285,27 +286,27 @@ fn list_arguments(arguments: &[Argument], reply: &mut Reply<'_>) {
 
 /// The keys of a request; an error is written when there are none.
 fn keys_of(args: &[&[u8]], mode: Mode, reply: &mut Reply<'_>) -> Option<KeyPositions> {
-    let row = command::lookup(args[0]).filter(|row| exists(row, mode));
-    let row = match (row, args.get(1)) {
-        (Some(row), Some(word)) if !row.subcommands.is_empty() => {
-            command::lookup_sub(row, word).filter(|row| exists(row, mode))
+    let spec = command::lookup(args[0]).filter(|spec| exists(spec, mode));
+    let spec = match (spec, args.get(1)) {
+        (Some(spec), Some(word)) if !spec.subcommands.is_empty() => {
+            command::lookup_sub(spec, word).filter(|spec| exists(spec, mode))
         }
-        (row, _) => row,
+        (spec, _) => spec,
     };
-    let Some(row) = row else {
+    let Some(spec) = spec else {
         reply.error("ERR Invalid command specified");
         return None;
     };
-    if row.keys.is_empty() {
+    if spec.keys.is_empty() {
         reply.error("ERR The command has no key arguments");
         return None;
     }
-    if !row.accepts(args.len()) {
+    if !spec.accepts(args.len()) {
         reply.error("ERR Invalid number of arguments specified for command");
         return None;
     }
-    let keys = command::key_positions(row, args);
-    if keys.is_empty() && !row.flags.has(flag::NO_MANDATORY_KEYS) {
+    let keys = command::key_positions(spec, args);
+    if keys.is_empty() && !spec.flags.has(flag::NO_MANDATORY_KEYS) {
         reply.error("ERR Invalid arguments specified for command");
         return None;
     }

@@ -359,28 +359,28 @@ impl Subscriptions {
 
 /// Encodes a message for these subscribers, appending to the last batch if it is theirs.
 fn write(
-    post: &mut Vec<MessageBatch>,
+    batches: &mut Vec<MessageBatch>,
     (topic, name, of_data): (Topic, &Arc<[u8]>, bool),
     listeners: &Subscribers,
     parts: &[&[u8]],
 ) {
-    let goes_on = |last: &MessageBatch| {
+    let continues = |last: &MessageBatch| {
         Arc::ptr_eq(&last.name, name)
             && last.topic == topic
             && last.is_notification == of_data
             && last.texts.iter().all(|text| text.len() < MAX_BATCH_BYTES)
     };
-    if !post.last().is_some_and(goes_on) {
-        post.push(MessageBatch {
+    if !batches.last().is_some_and(continues) {
+        batches.push(MessageBatch {
             topic,
             name: Arc::clone(name),
             texts: Default::default(),
             is_notification: of_data,
         });
     }
-    let Some(letter) = post.last_mut() else { return };
+    let Some(batch) = batches.last_mut() else { return };
     for (protocol, (text, ids)) in
-        PROTOCOLS.into_iter().zip(letter.texts.iter_mut().zip(&listeners.0))
+        PROTOCOLS.into_iter().zip(batch.texts.iter_mut().zip(&listeners.0))
     {
         if !ids.is_empty() {
             let mut reply = Reply::new(text, protocol);

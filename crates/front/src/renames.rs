@@ -16,8 +16,8 @@ impl Renames {
     /// # Errors
     /// Redis's message if there is no such command or the new name is taken.
     pub fn add(&mut self, old: &[u8], new: &[u8]) -> Result<(), String> {
-        let row = self.find(old);
-        let row = row.ok_or_else(|| String::from("No such command in rename-command"))?;
+        let spec = self.find(old);
+        let spec = spec.ok_or_else(|| String::from("No such command in rename-command"))?;
         if old.eq_ignore_ascii_case(new) {
             return Ok(());
         }
@@ -26,7 +26,7 @@ impl Renames {
         }
         self.names.insert(old.to_ascii_lowercase(), None);
         if !new.is_empty() {
-            self.names.insert(new.to_ascii_lowercase(), Some(row.id));
+            self.names.insert(new.to_ascii_lowercase(), Some(spec.id));
         }
         Ok(())
     }

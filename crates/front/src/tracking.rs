@@ -104,13 +104,14 @@ impl Tracking {
     }
 
     /// Turns tracking on for a session, or updates its options.
-    pub fn begin(&mut self, session: &mut Session, mut wishes: TrackingState) {
+    pub fn begin(&mut self, session: &mut Session, mut tracking_options: TrackingState) {
         let old = session.push.tracked.take().unwrap_or_default();
-        wishes.prefixes.extend(old.prefixes);
-        if wishes.mode == TrackingMode::Broadcast && wishes.prefixes.is_empty() {
-            wishes.prefixes.insert(Box::default());
+        tracking_options.prefixes.extend(old.prefixes);
+        if tracking_options.mode == TrackingMode::Broadcast && tracking_options.prefixes.is_empty()
+        {
+            tracking_options.prefixes.insert(Box::default());
         }
-        for prefix in &wishes.prefixes {
+        for prefix in &tracking_options.prefixes {
             let audience = self.prefixes.entry(prefix.clone()).or_insert_with(|| {
                 self.lengths.add(prefix);
                 PrefixClients::default()
@@ -118,7 +119,7 @@ impl Tracking {
             audience.clients.insert(session.id);
         }
         self.clients.insert(session.id);
-        session.push.tracked = Some(Box::new(wishes));
+        session.push.tracked = Some(Box::new(tracking_options));
         session.set_gates();
     }
 
@@ -158,8 +159,8 @@ impl Tracking {
             Some(readers) => readers,
             None => self.readers.entry(key.into()).or_default(),
         };
-        if let Err(place) = readers.binary_search(&session.id) {
-            readers.insert(place, session.id);
+        if let Err(index) = readers.binary_search(&session.id) {
+            readers.insert(index, session.id);
             self.items += 1;
         }
     }
@@ -272,9 +273,9 @@ fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, o
     let Some(session) = sessions.by_id(id) else { return };
     let redirect = session.push.tracked.as_ref().map_or(0, |tracked| tracked.redirect);
     let (conn, protocol) = (session.conn, session.protocol);
-    let told = if redirect == 0 { Some(session) } else { sessions.by_id(redirect) };
+    let recipient = if redirect == 0 { Some(session) } else { sessions.by_id(redirect) };
     let mut text = Vec::new();
-    let Some(told) = told else {
+    let Some(recipient) = recipient else {
         if let Some(tracked) =
             sessions.get_mut(conn).and_then(|session| session.push.tracked.as_mut())
         {
@@ -289,11 +290,11 @@ fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, o
         }
         return;
     };
-    let mut reply = Reply::new(&mut text, told.protocol);
-    if told.protocol == Protocol::Resp3 {
+    let mut reply = Reply::new(&mut text, recipient.protocol);
+    if recipient.protocol == Protocol::Resp3 {
         reply.push(2);
         reply.bulk(b"invalidate");
-    } else if redirect != 0 && told.push.subscribed.is_some() {
+    } else if redirect != 0 && recipient.push.subscribed.is_some() {
         reply.push(3);
         reply.bulk(b"message");
         reply.bulk(CHANNEL);
@@ -307,5 +308,5 @@ fn send_invalidation(id: u64, keys: Option<&[&[u8]]>, sessions: &mut Sessions, o
             keys.iter().for_each(|key| reply.bulk(key));
         }
     }
-    out.queue(told.conn, &text);
+    out.queue(recipient.conn, &text);
 }

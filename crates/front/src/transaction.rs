@@ -154,8 +154,11 @@ mod tests {
         requests.push(get(CommandId::Set), &args, &big);
         requests.push(get(CommandId::Set), &[b"set", b"", b"v"], &[]);
         assert_eq!((requests.len(), requests.bytes()), (3, 4 + 9 + 4));
-        let (row, args, bodies) = requests.get(2);
-        assert_eq!((row.id, args, bodies.len()), (CommandId::Set, vec![&b"set"[..], b"", b"v"], 0));
+        let (spec, args, bodies) = requests.get(2);
+        assert_eq!(
+            (spec.id, args, bodies.len()),
+            (CommandId::Set, vec![&b"set"[..], b"", b"v"], 0)
+        );
         let (_, args, bodies) = requests.get(1);
         assert_eq!(args, [&b"SET"[..], b"k", b"large"]);
         assert!(Arc::ptr_eq(&bodies[2], &big[2]));

@@ -46,14 +46,14 @@ pub(crate) fn is_alias(program: &str) -> bool {
 /// assumed to have been edited and is kept.
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let (bin, share) = (options.prefix.join("bin"), options.prefix.join("share"));
-    for folder in [&bin, &share] {
-        fs::create_dir_all(folder).map_err(|error| named(folder, &error))?;
+    for dir in [&bin, &share] {
+        fs::create_dir_all(dir).map_err(|error| named(dir, &error))?;
     }
     let program = bin.join("holdfast");
     let fresh = bin.join(".holdfast.new");
     // A running executable cannot be overwritten, but it can be replaced by a rename.
-    let ours = std::env::current_exe().map_err(|error| error.to_string())?;
-    fs::copy(ours, &fresh).map_err(|error| named(&fresh, &error))?;
+    let executable = std::env::current_exe().map_err(|error| error.to_string())?;
+    fs::copy(executable, &fresh).map_err(|error| named(&fresh, &error))?;
     fs::rename(&fresh, &program).map_err(|error| named(&program, &error))?;
     for name in NAMES {
         let link = bin.join(name);

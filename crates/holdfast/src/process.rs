@@ -21,10 +21,10 @@ pub(crate) fn inherited_args() -> Option<Vec<Vec<u8>>> {
     let text = std::env::var(ARGUMENTS).ok()?;
     let (pid, text) = text.split_once(' ').unwrap_or((&text, ""));
     // The arguments apply only to the intended process, not to its children.
-    let ours = pid == std::process::id().to_string()
+    let is_own_pid = pid == std::process::id().to_string()
         || (pid == "child" && std::env::var_os(DETACHED).is_some());
     // Binary bytes are escaped in the variable.
-    wire::words::split(text.as_bytes()).ok().filter(|_| ours)
+    wire::words::split(text.as_bytes()).ok().filter(|_| is_own_pid)
 }
 
 /// Builds the command that re-executes this program with its process title.

@@ -62,13 +62,13 @@ pub(crate) fn run(options: &Options) -> Result<bool, String> {
         return Ok(run_sentinel_proxy(options)? == 0);
     }
     let Some(file) = &options.file else {
-        let serving =
+        let endpoints =
             ProxyEndpoints { fronts: vec![cluster(options)?], statistics: None, file: None };
-        return serve(serving, options.clients, log(), || {});
+        return serve(endpoints, options.clients, log(), || {});
     };
     let fronts = pools(settings(file)?, &mut log())?;
-    let serving = ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())) };
-    serve(serving, options.clients, log(), || {})
+    let endpoints = ProxyEndpoints { fronts, statistics: None, file: Some((file.clone(), log())) };
+    serve(endpoints, options.clients, log(), || {})
 }
 
 /// The listeners and backends of a proxy.
@@ -83,7 +83,7 @@ pub(crate) struct ProxyEndpoints {
 /// Serves up to `clients` clients until shutdown. Returns whether it exited successfully. Calls
 /// `ready` once all required listeners are bound.
 pub(crate) fn serve(
-    serving: ProxyEndpoints,
+    endpoints: ProxyEndpoints,
     clients: u32,
     log: LogSink,
     ready: impl FnMut() + Send + 'static,
@@ -93,10 +93,10 @@ pub(crate) fn serve(
     let files = shell::raise_open_files(shell::max_open_files());
     let files = files.map_err(|error| error.to_string())?.saturating_sub(2 * SPARE_FILES);
     let relay = StandaloneProxy::new(RelaySetup {
-        frontends: limited(serving.fronts, clients),
+        frontends: limited(endpoints.fronts, clients),
         files: files as usize,
         version: wire::REDIS_VERSION,
-        statistics: serving.statistics,
+        statistics: endpoints.statistics,
         host,
     });
     let post = Mailboxes::new();
@@ -109,7 +109,7 @@ pub(crate) fn serve(
         ..shell::Options::default()
     };
     let mut driver = Driver::new(relay, options).map_err(|error| error.to_string())?;
-    if let Some((file, log)) = serving.file {
+    if let Some((file, log)) = endpoints.file {
         reload_on_sighup(file, clients, log, post).map_err(|error| error.to_string())?;
     }
     Ok(driver.run().map_err(|error| error.to_string())? == 0)
@@ -126,12 +126,12 @@ fn reload_on_sighup(
     file: PathBuf,
     clients: u32,
     mut log: LogSink,
-    post: Mailboxes,
+    mailboxes: Mailboxes,
 ) -> std::io::Result<()> {
     at_signal(signal_hook::consts::SIGHUP, move || {
         let fronts = settings(&file).and_then(|settings| pools(settings, &mut log));
         // The proxy logs the outcome.
-        post.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
+        mailboxes.send(SIGNALS, RELAY, Box::new(fronts.map(|fronts| limited(fronts, clients))));
     })
 }
 
@@ -196,21 +196,21 @@ fn client_capacity(clients: u32) -> Result<usize, String> {
 
 /// Builds the frontend for `--cluster`.
 fn cluster(options: &Options) -> Result<Frontend, String> {
-    let place = |address: &String| {
+    let parse_address = |address: &String| {
         let (ip, must) = bound(address)?;
         Ok((ListenOn::Tcp(SocketAddr::new(ip, options.port)), must))
     };
     let seeds =
         Seeds { nodes: targets(&options.cluster, options)?, credentials: credentials(options)? };
-    let listen = options.bind.iter().map(place).collect::<Result<_, String>>()?;
+    let listen = options.bind.iter().map(parse_address).collect::<Result<_, String>>()?;
     Ok(Frontend::new(listen, 511, BackendConfig::Cluster(seeds)))
 }
 
 /// Reads a nutcracker.yml file.
 pub(crate) fn settings(file: &Path) -> Result<NutcrackerConfig, String> {
-    let said = |why: &dyn Display| format!("{}: {why}", file.display());
-    let text = std::fs::read(file).map_err(|error| said(&error))?;
-    NutcrackerConfig::read(&text).map_err(|wrong| said(&wrong))
+    let file_error = |why: &dyn Display| format!("{}: {why}", file.display());
+    let text = std::fs::read(file).map_err(|error| file_error(&error))?;
+    NutcrackerConfig::read(&text).map_err(|wrong| file_error(&wrong))
 }
 
 /// Builds a frontend for each pool and logs the configuration's warnings.

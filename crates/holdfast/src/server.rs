@@ -186,15 +186,15 @@ pub(crate) fn adjust_open_files_limit(
 
 /// Changes the working directory to `dir`.
 pub(crate) fn enter_dir(config: &Config) -> Result<(), String> {
-    let folder = path_of(&config.process.dir);
-    std::env::set_current_dir(folder)
-        .map_err(|error| format!("can't change to directory '{}': {error}", folder.display()))
+    let dir = path_of(&config.process.dir);
+    std::env::set_current_dir(dir)
+        .map_err(|error| format!("can't change to directory '{}': {error}", dir.display()))
 }
 
 fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
     enter_dir(&config)?;
-    if let Ok(folder) = std::env::current_dir() {
-        config.process.dir = folder.into_os_string().into_vec();
+    if let Ok(dir) = std::env::current_dir() {
+        config.process.dir = dir.into_os_string().into_vec();
     }
     let logs = Logs::new(&config, 'M');
     let log = || logs.sink(logs.min_level());

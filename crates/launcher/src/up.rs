@@ -176,13 +176,13 @@ fn check_ports(first: u16, count: u16) -> Result<(), String> {
     for port in (first..first + count).flat_map(|port| [port, port + 10_000]) {
         let (began, mut pause) = (Instant::now(), BUS_PAUSE);
         while let Err(error) = TcpListener::bind((HOST, port)) {
-            let patience = match port >= first + 10_000 {
+            let timeout = match port >= first + 10_000 {
                 true if TcpStream::connect((HOST, port)).is_ok() => BUS_BIND_TIMEOUT,
                 // No listener: the port is held by a closed connection.
                 true => TIME_WAIT_TIMEOUT,
                 false => Duration::ZERO,
             };
-            if began.elapsed() >= patience {
+            if began.elapsed() >= timeout {
                 return Err(format!("port {port} cannot be used ({error}); choose another --port"));
             }
             println!("bus port {port} is in use; retrying in {} ms", pause.as_millis());
@@ -277,11 +277,11 @@ impl Cluster {
             cluster_manager::form(&plan, credentials.clone(), show).map_err(|it| it.to_string())?;
         }
         let primaries = usize::from(options.primaries);
-        let serving = wait_until(START, || stopped() || self.is_serving(primaries));
+        let is_ready = wait_until(START, || stopped() || self.is_serving(primaries));
         if stopped() {
             return Err(String::from("stopped before the cluster served all slots"));
         }
-        if !serving {
+        if !is_ready {
             return Err(format!(
                 "the cluster does not serve all slots after {} s; see node.log in {}",
                 START.as_secs(),
@@ -393,18 +393,18 @@ impl Cluster {
     fn watch(&mut self, options: &Options, stop: &AtomicBool) {
         let began = Instant::now();
         let mut last: BTreeMap<u16, String> = BTreeMap::new();
-        let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
+        let log = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
         while !stop.load(Ordering::Relaxed) {
             for node in &mut self.nodes {
                 if let Some(text) = node.supervise(!options.no_restart) {
-                    say(text);
+                    log(text);
                 }
             }
             if let Some(view) = self.view() {
                 for (port, state) in states(&view) {
                     let before = last.insert(port, state.clone());
                     if before.is_some_and(|before| before != state) {
-                        say(format!("{HOST}:{port} is {state}"));
+                        log(format!("{HOST}:{port} is {state}"));
                     }
                 }
             }

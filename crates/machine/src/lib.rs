@@ -14,8 +14,8 @@
 //! iteration, starting with the connections marked by [`Out::set_first`] (replica links).
 //!
 //! The driver may read up to [`READ_BATCH`] connections before it delivers their input. The state
-//! machine previews the batch ([`Machine::prefetch`]) and flags slow inputs, so that earlier replies
-//! do not wait for them.
+//! machine previews the batch ([`Machine::prefetch`]) and flags slow inputs, so that earlier
+//! replies do not wait for them.
 //!
 //! # Driver guarantees
 //!

@@ -18,8 +18,8 @@ use front::{Awaited, ClientStats, ClientType, Session};
 use machine::Out;
 
 /// Returns the client type of a session.
-pub(crate) fn kind(session: &Session, serving: &ReplicaLinks) -> ClientType {
-    match serving.kind(session.conn) {
+pub(crate) fn kind(session: &Session, replica_links: &ReplicaLinks) -> ClientType {
+    match replica_links.kind(session.conn) {
         ClientType::Normal if session.push.subscribed.is_some() => ClientType::Pubsub,
         kind => kind,
     }

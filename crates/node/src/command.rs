@@ -34,13 +34,13 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        if self.run_session_command(id, session, args, visit) {
+        if self.run_session_command(id, session, args, cx) {
             return;
         }
-        let now = visit.now;
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let now = cx.now;
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let reply = &mut reply;
         match id {
             CommandId::Lolwut => lolwut::draw(&args[1..], reply),
@@ -51,7 +51,7 @@ impl Node {
                 reply.bulk((now.wall.0 % 1_000_000).to_string().as_bytes());
             }
             CommandId::Info => {
-                let text = self.info(&args[1..], session, now, visit.out);
+                let text = self.info(&args[1..], session, now, cx.out);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
             CommandId::ConfigGet => config::get(&self.settings(), &args[2..], reply),
@@ -60,14 +60,14 @@ impl Node {
                 self.data.counters.reset();
                 self.memory.reset();
                 self.replica_links.reset_counts();
-                self.vitals.max_turn_us = 0;
-                visit.out.act(Action::ResetMaxTurn);
+                self.metrics.max_turn_us = 0;
+                cx.out.act(Action::ResetMaxTurn);
                 reply.ok();
             }
             CommandId::Role => self.role(reply),
             CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),
-            CommandId::Bgsave => self.bgsave(&args[1..], session, now, visit.out, reply),
-            CommandId::Save => self.save(session, now, visit.out, reply),
+            CommandId::Bgsave => self.bgsave(&args[1..], session, now, cx.out, reply),
+            CommandId::Save => self.save(session, now, cx.out, reply),
             CommandId::Lastsave => reply.integer(self.files.last_save() as i64),
             CommandId::SlowlogGet => self.slowlog_get(&args[2..], reply),
             CommandId::SlowlogLen => reply.integer(self.slowlog.len() as i64),
@@ -82,7 +82,7 @@ impl Node {
             CommandId::Flushall => {
                 let all = 0..self.data.keyspace.databases();
                 if self.flush(all, &args[1..], reply)
-                    && !self.await_empty_dump(session, now, visit.out)
+                    && !self.await_empty_dump(session, now, cx.out)
                 {
                     reply.ok();
                 }
@@ -103,46 +103,46 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> bool {
         match id {
-            CommandId::Shutdown => self.shutdown(&args[1..], session, visit),
+            CommandId::Shutdown => self.shutdown(&args[1..], session, cx),
             CommandId::ConfigSet => {
-                self.config_set(&args[2..], session, visit);
-                visit.stamp = self.config.stamp(visit.now);
+                self.config_set(&args[2..], session, cx);
+                cx.stamp = self.config.stamp(cx.now);
             }
-            CommandId::ConfigRewrite => self.config_rewrite(Extent::Set, session, visit),
-            CommandId::Replconf => self.replconf(args, session, visit),
-            CommandId::Psync => self.psync(args, session, visit),
-            CommandId::Sync => self.sync(session, visit),
-            CommandId::Failover => self.failover(&args[1..], session, visit),
-            CommandId::Replicaof | CommandId::Slaveof => self.replicaof(args, session, visit),
-            CommandId::Debug => self.debug(session, args, visit),
-            CommandId::Monitor => self.monitor(session, visit),
-            CommandId::Wait => self.wait(args, session, visit),
-            CommandId::Waitaof => self.waitaof(args, session, visit),
-            CommandId::Migrate => self.migrate(args, session, visit),
+            CommandId::ConfigRewrite => self.config_rewrite(Extent::Set, session, cx),
+            CommandId::Replconf => self.replconf(args, session, cx),
+            CommandId::Psync => self.psync(args, session, cx),
+            CommandId::Sync => self.sync(session, cx),
+            CommandId::Failover => self.failover(&args[1..], session, cx),
+            CommandId::Replicaof | CommandId::Slaveof => self.replicaof(args, session, cx),
+            CommandId::Debug => self.debug(session, args, cx),
+            CommandId::Monitor => self.monitor(session, cx),
+            CommandId::Wait => self.wait(args, session, cx),
+            CommandId::Waitaof => self.waitaof(args, session, cx),
+            CommandId::Migrate => self.migrate(args, session, cx),
             CommandId::Eval | CommandId::EvalRo | CommandId::Evalsha | CommandId::EvalshaRo => {
-                self.eval(id, session, args, visit);
+                self.eval(id, session, args, cx);
             }
-            CommandId::Fcall | CommandId::FcallRo => self.fcall(id, session, args, visit),
+            CommandId::Fcall | CommandId::FcallRo => self.fcall(id, session, args, cx),
             CommandId::Multi
             | CommandId::Exec
             | CommandId::Discard
             | CommandId::Watch
-            | CommandId::Unwatch => self.transact(id, session, args, visit),
-            id if self.subscription_command(id, args, session, visit) => {}
+            | CommandId::Unwatch => self.transact(id, session, args, cx),
+            id if self.subscription_command(id, args, session, cx) => {}
             id => match command::get(id).parent {
-                Some(CommandId::Cluster) => self.cluster_command(id, args, session, visit),
-                Some(CommandId::Client) => self.client_command(id, session, args, visit),
-                Some(CommandId::Script) => self.script_command(id, session, args, visit),
-                Some(CommandId::Function) => self.function_command(id, session, args, visit),
-                Some(CommandId::Memory) => self.memory_command(id, session, visit),
+                Some(CommandId::Cluster) => self.cluster_command(id, args, session, cx),
+                Some(CommandId::Client) => self.client_command(id, session, args, cx),
+                Some(CommandId::Script) => self.script_command(id, session, args, cx),
+                Some(CommandId::Function) => self.function_command(id, session, args, cx),
+                Some(CommandId::Memory) => self.memory_command(id, session, cx),
                 Some(CommandId::Pubsub) => {
-                    let mut reply = Reply::new(visit.buffer, session.protocol);
+                    let mut reply = Reply::new(cx.buffer, session.protocol);
                     self.pubsub(id, &args[2..], &mut reply);
                 }
-                Some(CommandId::Latency) => self.latency_command(id, session, args, visit),
+                Some(CommandId::Latency) => self.latency_command(id, session, args, cx),
                 _ => return false,
             },
         }

@@ -500,7 +500,7 @@ pub fn rows() -> impl Iterator<Item = &'static Directive> {
 
 /// All directive names and aliases.
 fn names() -> impl Iterator<Item = &'static str> {
-    rows().flat_map(|row| [Some(row.name), row.alias].into_iter().flatten())
+    rows().flat_map(|directive| [Some(directive.name), directive.alias].into_iter().flatten())
 }
 
 /// Valkey's names for Redis directives.
@@ -514,10 +514,10 @@ const SYNONYMS: [(&str, &str); 4] = [
 /// Looks up a directive by name or alias, ignoring case.
 pub fn find(name: &str) -> Option<&'static Directive> {
     let synonym = SYNONYMS.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
-    let name = synonym.map_or(name, |(_, ours)| ours);
-    rows().find(|row| {
-        row.name.eq_ignore_ascii_case(name)
-            || row.alias.is_some_and(|alias| alias.eq_ignore_ascii_case(name))
+    let name = synonym.map_or(name, |(_, canonical)| canonical);
+    rows().find(|directive| {
+        directive.name.eq_ignore_ascii_case(name)
+            || directive.alias.is_some_and(|alias| alias.eq_ignore_ascii_case(name))
     })
 }
 
@@ -525,11 +525,13 @@ pub fn find(name: &str) -> Option<&'static Directive> {
 pub fn matching(pattern: &[u8]) -> impl Iterator<Item = (&'static str, &'static Directive)> {
     let synonyms =
         SYNONYMS.iter().filter(|(name, _)| pattern.eq_ignore_ascii_case(name.as_bytes()));
-    let synonyms = synonyms.filter_map(|(name, ours)| Some((*name, find(ours)?)));
+    let synonyms = synonyms.filter_map(|(name, canonical)| Some((*name, find(canonical)?)));
     rows()
-        .flat_map(|row| [Some((row.name, row)), row.alias.map(|alias| (alias, row))])
+        .flat_map(|directive| {
+            [Some((directive.name, directive)), directive.alias.map(|alias| (alias, directive))]
+        })
         .flatten()
-        .filter(move |(name, row)| match row.hidden {
+        .filter(move |(name, directive)| match directive.hidden {
             true => pattern.eq_ignore_ascii_case(name.as_bytes()),
             false => glob::matches_ignoring_case(pattern, name.as_bytes()),
         })
@@ -544,7 +546,7 @@ impl Config {
     pub fn apply(&mut self, name: &str, words: &[&str]) -> Result<(), ConfigError> {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         match find(name) {
-            Some(row) => self.set(row, &words),
+            Some(directive) => self.set(directive, &words),
             None => Err(String::from(UNKNOWN)),
         }
     }
@@ -553,35 +555,40 @@ impl Config {
     ///
     /// # Errors
     /// The value is invalid, or asks for a feature that is not implemented.
-    pub fn set(&mut self, row: &'static Directive, words: &[&[u8]]) -> Result<(), ConfigError> {
-        let value = row.kind.normalize(&self.value(row), words)?;
-        if let Some(why) = row.rejection(&value) {
+    pub fn set(
+        &mut self,
+        directive: &'static Directive,
+        words: &[&[u8]],
+    ) -> Result<(), ConfigError> {
+        let value = directive.kind.normalize(&self.value(directive), words)?;
+        if let Some(why) = directive.rejection(&value) {
             return Err(String::from(why));
         }
-        self.put(row, value);
+        self.put(directive, value);
         Ok(())
     }
 
     /// Stores a normalised value.
-    fn put(&mut self, row: &'static Directive, value: Vec<u8>) {
-        match row.support {
+    fn put(&mut self, directive: &'static Directive, value: Vec<u8>) {
+        match directive.support {
             Support::Supported(slot) => (slot.set)(self, &value),
-            _ if value == row.default.as_bytes() => {
-                self.inactive.remove(row.name);
+            _ if value == directive.default.as_bytes() => {
+                self.inactive.remove(directive.name);
             }
             _ => {
-                self.inactive.insert(row.name, value);
+                self.inactive.insert(directive.name, value);
             }
         }
     }
 
     /// The current value, as CONFIG GET returns it.
-    pub fn value(&self, row: &Directive) -> Vec<u8> {
-        match row.support {
+    pub fn value(&self, directive: &Directive) -> Vec<u8> {
+        match directive.support {
             Support::Supported(slot) => (slot.get)(self),
-            Support::Ignored | Support::NotApplicable(_) | Support::Rejected(_) => {
-                self.inactive.get(row.name).map_or_else(|| row.default.into(), Vec::clone)
-            }
+            Support::Ignored | Support::NotApplicable(_) | Support::Rejected(_) => self
+                .inactive
+                .get(directive.name)
+                .map_or_else(|| directive.default.into(), Vec::clone),
         }
     }
 
@@ -601,16 +608,20 @@ mod tests {
     fn the_table_has_one_row_a_name_and_its_defaults_are_those_in_force() {
         let config = Config::default();
         let mut seen = std::collections::BTreeSet::new();
-        for row in rows() {
-            assert_eq!(config.value(row), row.default.as_bytes(), "{}", row.name);
+        for directive in rows() {
+            assert_eq!(config.value(directive), directive.default.as_bytes(), "{}", directive.name);
             let mut other = config.clone();
             // A default of several words comes as one, as from CONFIG SET.
-            let wrong = row.name == "tls-protocols" && row.default.is_empty();
-            assert!(wrong || other.set(row, &[row.default.as_bytes()]).is_ok(), "{}", row.name);
-            assert_eq!(other.value(row), row.default.as_bytes(), "{}", row.name);
+            let wrong = directive.name == "tls-protocols" && directive.default.is_empty();
+            assert!(
+                wrong || other.set(directive, &[directive.default.as_bytes()]).is_ok(),
+                "{}",
+                directive.name
+            );
+            assert_eq!(other.value(directive), directive.default.as_bytes(), "{}", directive.name);
         }
         assert!(names().all(|name| seen.insert(name)));
-        assert!(GROUPS.iter().all(|(_, rows)| rows.is_sorted_by_key(|row| row.name)));
+        assert!(GROUPS.iter().all(|(_, rows)| rows.is_sorted_by_key(|directive| directive.name)));
     }
 
     #[test]

@@ -119,11 +119,11 @@ impl Failover {
     pub(crate) fn begin(
         &mut self,
         request: &FailoverOptions<'_>,
-        (serving, sessions): (&ReplicaLinks, &Sessions),
+        (replica_links, sessions): (&ReplicaLinks, &Sessions),
         now: Instant,
         out: &mut Out,
     ) -> Result<(), &'static str> {
-        if serving.replicas().is_empty() {
+        if replica_links.replicas().is_empty() {
             return Err("ERR FAILOVER requires connected replicas.");
         }
         if request.force && (request.timeout.is_none() || request.target.is_none()) {
@@ -132,7 +132,7 @@ impl Failover {
         }
         let target = match request.target {
             Some((host, port)) => {
-                let found = serving.find(&String::from_utf8_lossy(host), port, sessions);
+                let found = replica_links.find(&String::from_utf8_lossy(host), port, sessions);
                 let Some((target, online)) = found else {
                     return Err("ERR FAILOVER target HOST and PORT is not a replica.");
                 };
@@ -161,7 +161,7 @@ impl Failover {
     pub(crate) fn check(
         &mut self,
         end: u64,
-        (serving, sessions): (&ReplicaLinks, &Sessions),
+        (replica_links, sessions): (&ReplicaLinks, &Sessions),
         now: Instant,
         out: &mut Out,
     ) -> FailoverStep {
@@ -179,7 +179,7 @@ impl Failover {
             );
             target
         } else {
-            let whole = serving.find_caught_up(end, self.target.as_ref(), sessions);
+            let whole = replica_links.find_caught_up(end, self.target.as_ref(), sessions);
             let Some(target) = whole else { return FailoverStep::Wait };
             let Target { host, port } = &target;
             out.log(
@@ -243,12 +243,12 @@ mod tests {
 
     #[test]
     fn who_was_made_a_primary_by_us_is_followed() {
-        let mut handover = handing(1);
-        assert!(matches!(handover.rejected(true), FailoverStep::Abort(_)), "it was one before");
-        let mut handover = handing(1);
-        handover.record_psync_sent();
-        assert_eq!(handover.rejected(true), FailoverStep::Wait, "its first answer was lost");
-        assert!(!handover.requests_promotion() && handover.done() && !handover.is_on());
+        let mut failover = handing(1);
+        assert!(matches!(failover.rejected(true), FailoverStep::Abort(_)), "it was one before");
+        let mut failover = handing(1);
+        failover.record_psync_sent();
+        assert_eq!(failover.rejected(true), FailoverStep::Wait, "its first answer was lost");
+        assert!(!failover.requests_promotion() && failover.done() && !failover.is_on());
     }
 
     #[test]

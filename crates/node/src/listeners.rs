@@ -87,7 +87,7 @@ fn configured_listeners(config: &Config) -> Vec<Listener> {
     if config.port == 0 {
         return Vec::new();
     }
-    let places = config::cluster::bound(&config.bind).map(|(word, must)| {
+    let addresses = config::cluster::bound(&config.bind).map(|(word, must)| {
         let need = if must { BindPolicy::Required } else { BindPolicy::Optional };
         let place = match config::cluster::address(word) {
             Some(ip) => BindAddress::At(SocketAddr::new(ip, config.port)),
@@ -95,7 +95,7 @@ fn configured_listeners(config: &Config) -> Vec<Listener> {
         };
         Listener { address: place, need, is_listening: false }
     });
-    places.collect()
+    addresses.collect()
 }
 
 /// The outcome of a listener event, for the node to act on.
@@ -135,10 +135,10 @@ impl Listeners {
     }
 
     fn open(&mut self, listener: Listener, config: &Config, out: &mut Out) -> Token {
-        let place = listener.address.clone();
+        let address = listener.address.clone();
         let token = self.add(Listener { is_listening: false, ..listener });
         let process = &config.process;
-        let on = match place {
+        let on = match address {
             BindAddress::At(at) => ListenOn::Tcp(at),
             BindAddress::Named(host, _) => {
                 out.act(Action::Resolve { token, host });
@@ -321,8 +321,8 @@ impl Listeners {
 }
 
 /// What went wrong with a listener, and which directive to look at.
-fn bind_error_message(place: &BindAddress, why: NetError, config: &Config) -> String {
-    let (host, port) = match place {
+fn bind_error_message(address: &BindAddress, why: NetError, config: &Config) -> String {
+    let (host, port) = match address {
         BindAddress::Unix => {
             let path = &config.process.unixsocket;
             let why = match why {

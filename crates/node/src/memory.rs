@@ -57,7 +57,7 @@ pub(crate) struct Memory {
 /// The components other than the keyspace that use memory.
 pub(crate) struct MemoryUsers<'n> {
     pub(crate) stream: &'n ReplicationStream,
-    pub(crate) serving: &'n ReplicaLinks,
+    pub(crate) replica_links: &'n ReplicaLinks,
     pub(crate) snapshot: &'n Snapshot,
     pub(crate) scripting: &'n Scripting,
     /// Bytes that wait to be written to the AOF.
@@ -84,12 +84,12 @@ impl Memory {
         &self,
         limit: u64,
         keyspace: &Keyspace,
-        beside: &MemoryUsers<'_>,
+        users: &MemoryUsers<'_>,
         out: &Out,
     ) -> u64 {
         match out.memory() {
             Some(used) if used <= limit => 0,
-            Some(used) => used.saturating_sub(self.not_counted(keyspace, beside, out) + limit),
+            Some(used) => used.saturating_sub(self.not_counted(keyspace, users, out) + limit),
             None => data_bytes(keyspace).saturating_sub(limit),
         }
     }
@@ -97,25 +97,25 @@ impl Memory {
     /// Returns `mem_not_counted_for_evict`, the memory that eviction cannot reduce or that is
     /// released anyway: backlog retained for slow replicas, snapshot data, the AOF buffer, cluster
     /// bus packets, spare reply buffers and pending frees.
-    fn not_counted(&self, keyspace: &Keyspace, beside: &MemoryUsers<'_>, out: &Out) -> u64 {
-        let stream = beside.stream.backlog().map_or(0, |backlog| {
+    fn not_counted(&self, keyspace: &Keyspace, users: &MemoryUsers<'_>, out: &Out) -> u64 {
+        let stream = users.stream.backlog().map_or(0, |backlog| {
             let kept = backlog.footprint() as u64;
             // Slow replicas' queues may hold chunks that have left the backlog. The queues of
             // replicas that receive a snapshot are counted with the snapshot.
-            let replicas = beside.serving.replicas().iter();
-            let replicas = replicas.filter(|(conn, _)| !beside.snapshot.feeds(*conn));
+            let replicas = users.replica_links.replicas().iter();
+            let replicas = replicas.filter(|(conn, _)| !users.snapshot.feeds(*conn));
             let queued = replicas.map(|(conn, _)| out.exclusive(conn) as u64);
             kept.saturating_sub(backlog.limit()) + queued.sum::<u64>()
         });
         let held = keyspace.held_for_snapshot() + keyspace.spare_for_snapshot();
-        let held = held + beside.snapshot.waiting(out);
+        let held = held + users.snapshot.waiting(out);
         let snapshot = held as u64 + self.settling.0;
         let freeing: u64 = self.freeing.iter().map(|(_, bytes)| bytes).sum();
         // Memory released at the end of this iteration counts as freed.
         let freeing = freeing + keyspace.dropped_bytes() as u64;
         let leaving: u64 = self.leaving.iter().sum();
         let spare = out.spare().saturating_sub(ORDINARY_SPARE) as u64;
-        stream + snapshot + beside.aof_buffer + beside.cluster_links + freeing + leaving + spare
+        stream + snapshot + users.aof_buffer + users.cluster_links + freeing + leaving + spare
     }
 }
 

@@ -59,7 +59,7 @@ pub struct Node {
     pub(crate) run_id: String,
     pub(crate) random: Random,
     pub(crate) started: Instant,
-    pub(crate) vitals: ProcessMetrics,
+    pub(crate) metrics: ProcessMetrics,
     /// When the current event-loop iteration began.
     pub(crate) turn_began: Instant,
     pub(crate) next_cron: Instant,
@@ -134,7 +134,7 @@ impl Node {
             run_id: setup.run_id,
             random,
             started: Instant::default(),
-            vitals: ProcessMetrics::default(),
+            metrics: ProcessMetrics::default(),
             turn_began: Instant::default(),
             next_cron: Instant::default(),
             stages: setup.stages,
@@ -229,7 +229,7 @@ impl Node {
                 env!("CARGO_PKG_VERSION"),
                 crate::REDIS_VERSION,
                 self.config.port,
-                self.vitals.pid
+                self.metrics.pid
             ),
         );
     }
@@ -398,7 +398,7 @@ impl Node {
         self.check_clients(now, out);
         self.migrations.drop_idle(now.mono, out);
         let Traffic { repl_input, repl_output, .. } = self.statistics.traffic;
-        let (input, output) = (self.vitals.net_input, self.vitals.net_output);
+        let (input, output) = (self.metrics.net_input, self.metrics.net_output);
         let totals = [self.statistics.processed, input, output, repl_input, repl_output];
         self.statistics.rates.sample(now.mono, totals);
         if let Some(clustering) = &mut self.clustering {
@@ -436,11 +436,11 @@ impl Node {
         }
     }
 
-    fn take_vitals(&mut self, vitals: &ProcessMetrics, out: &mut Out) {
+    fn take_vitals(&mut self, process_metrics: &ProcessMetrics, out: &mut Out) {
         let peak = &mut self.statistics.memory_peak;
-        *peak = vitals.memory_allocated.max(*peak);
-        let first = self.vitals.pid == 0 && vitals.pid != 0;
-        self.vitals = vitals.clone();
+        *peak = process_metrics.memory_allocated.max(*peak);
+        let first = self.metrics.pid == 0 && process_metrics.pid != 0;
+        self.metrics = process_metrics.clone();
         self.memory.reported();
         if first {
             self.log_banner(out);
@@ -477,7 +477,7 @@ impl Machine for Node {
                 let listened = self.listeners.failed(token, why, &self.config, out);
                 self.handle_listen_outcome(listened, out);
             }
-            Event::ProcessMetrics(vitals) => self.take_vitals(vitals, out),
+            Event::ProcessMetrics(process_metrics) => self.take_vitals(process_metrics, out),
             Event::Signal(signal) => self.signal(signal, now, out),
             Event::FileDone { ticket, result } => self.file_done(ticket, result, now, out),
             Event::JobDone { ticket, result } => self.job_done(ticket, result, now, out),

@@ -189,7 +189,7 @@ impl ReplicaLinks {
     /// been enough.
     pub(crate) fn refused_partial(
         &mut self,
-        who: &str,
+        replica_name: &str,
         asked: Option<(ReplicationId, u64)>,
         stream: &ReplicationStream,
         out: &mut Out,
@@ -201,15 +201,15 @@ impl ReplicaLinks {
             out.log(
                 Level::Notice,
                 format_args!(
-                    "Unable to partial resync with replica {who} for lack of backlog (Replica \
-                     request was: {}). A repl-backlog-size of {missing} bytes would have been \
-                     enough.",
+                    "Unable to partial resync with replica {replica_name} for lack of backlog \
+                     (Replica request was: {}). A repl-backlog-size of {missing} bytes would have \
+                     been enough.",
                     position + 1
                 ),
             );
             return;
         }
-        let ReplicationIds { id: ours, previous, .. } = stream.identity();
+        let ReplicationIds { id: own_id, previous, .. } = stream.identity();
         let why = match previous {
             Some((previous, upto)) if previous == id => format!(
                 "Requested offset for second ID was {}, but I can reply up to {}",
@@ -220,7 +220,7 @@ impl ReplicaLinks {
                 let second = previous.map_or_else(|| "0".repeat(40), |(id, _)| id.to_string());
                 format!(
                     "Replication ID mismatch (Replica asked for '{id}', my replication IDs are \
-                     '{ours}' and '{second}')"
+                     '{own_id}' and '{second}')"
                 )
             }
         };
@@ -273,10 +273,10 @@ impl ReplicaLinks {
             let replica = self.replicas.get(conn);
             let streaming = replica.is_some_and(|replica| replica.stage == ReplicaState::Online);
             let what = if streaming { "streaming" } else { "full" };
-            let who = session.map(|session| self.name(session)).unwrap_or_default();
+            let replica_name = session.map(|session| self.name(session)).unwrap_or_default();
             out.log(
                 Level::Warning,
-                format_args!("Disconnecting timedout replica ({what} sync): {who}"),
+                format_args!("Disconnecting timedout replica ({what} sync): {replica_name}"),
             );
             out.close(conn);
         }

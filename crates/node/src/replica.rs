@@ -132,7 +132,7 @@ impl PrimaryLink {
     /// Runs the link's timers. Returns true if the link timed out.
     pub(crate) fn tick(
         &mut self,
-        terms: &LinkOptions,
+        link_options: &LinkOptions,
         reached: AckOffsets,
         held_up: bool,
         now: Instant,
@@ -146,14 +146,14 @@ impl PrimaryLink {
         if link.is_streaming() {
             self.last_contact = Some(link.last_io());
         }
-        link.tick(terms, reached, now, out)
+        link.tick(link_options, reached, now, out)
     }
 
     /// Returns the link's next timer deadline.
     pub(crate) fn deadline(&self, config: &Config) -> Option<Instant> {
-        let terms =
+        let link_options =
             LinkOptions { timeout: Span::secs(config.repl_timeout), ..LinkOptions::default() };
-        self.link.as_ref().map(|link| link.deadline(&terms))
+        self.link.as_ref().map(|link| link.deadline(&link_options))
     }
 
     /// Handles the result of resolving the primary's host name.
@@ -190,14 +190,14 @@ impl PrimaryLink {
     pub(crate) fn received<'b>(
         &mut self,
         bytes: &'b [u8],
-        terms: &LinkOptions,
-        place: Option<(ReplicationId, u64)>,
+        link_options: &LinkOptions,
+        resume_from: Option<(ReplicationId, u64)>,
         now: Instant,
         out: &mut Out,
     ) -> (usize, LinkEvent<'b>, bool) {
         let Some(link) = &mut self.link else { return (0, LinkEvent::NeedMore, false) };
         let before = link.awaits_psync_reply();
-        let (taken, notice) = link.received(bytes, terms, place, now, out);
+        let (taken, notice) = link.received(bytes, link_options, resume_from, now, out);
         (taken, notice, link.awaits_psync_reply() && !before)
     }
 

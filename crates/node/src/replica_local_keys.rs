@@ -24,8 +24,14 @@ pub(crate) struct LocalKeys {
 impl LocalKeys {
     /// Records the keys with a TTL that a client's command has written.
     #[cold]
-    pub(crate) fn remember(&mut self, row: &Command, db: u32, args: &[&[u8]], keyspace: &Keyspace) {
-        for key in command::key_positions(row, args) {
+    pub(crate) fn remember(
+        &mut self,
+        spec: &Command,
+        db: u32,
+        args: &[&[u8]],
+        keyspace: &Keyspace,
+    ) {
+        for key in command::key_positions(spec, args) {
             let Some(key) = args.get(key.index) else { continue };
             let entry = keyspace.find(db, key);
             let volatile = entry.is_some_and(|entry| entry.expires().is_some());
@@ -52,10 +58,10 @@ impl LocalKeys {
             if at.is_some_and(|at| at >= now) {
                 continue;
             }
-            let place = DbSlot::new(db, if keyspace.is_slotted() { slot(&key) } else { 0 });
+            let db_slot = DbSlot::new(db, if keyspace.is_slotted() { slot(&key) } else { 0 });
             let hash = keyspace.hash(&key);
             if at.is_some()
-                && let Some(mut edit) = keyspace.edit_existing(place, hash, &key)
+                && let Some(mut edit) = keyspace.edit_existing(db_slot, hash, &key)
             {
                 edit.remove();
                 removed.push((db, key.clone()));

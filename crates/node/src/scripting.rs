@@ -159,8 +159,8 @@ impl Scripting {
     }
 
     /// Records that the script returns a command's error that has already been counted.
-    pub(crate) fn set_error_counted(&mut self, told: bool) {
-        self.error_counted = told;
+    pub(crate) fn set_error_counted(&mut self, counted: bool) {
+        self.error_counted = counted;
     }
 
     /// Returns and clears that flag.
@@ -169,8 +169,8 @@ impl Scripting {
     }
 
     /// Defers a control plane message until the script has ended.
-    pub(crate) fn defer_message(&mut self, letter: ToNode) {
-        self.deferred_messages.push(letter);
+    pub(crate) fn defer_message(&mut self, message: ToNode) {
+        self.deferred_messages.push(message);
     }
 
     /// Takes the deferred messages.
@@ -208,9 +208,9 @@ impl Scripting {
     }
 
     /// Returns when the paused script exceeds the busy threshold, given in milliseconds (0: never).
-    pub(crate) fn deadline(&self, patience: u64) -> Option<Instant> {
-        let run = self.run.as_ref().filter(|_| !self.slow && patience > 0)?;
-        Some(run.began.mono + machine::Span::millis(patience))
+    pub(crate) fn deadline(&self, timeout: u64) -> Option<Instant> {
+        let run = self.run.as_ref().filter(|_| !self.slow && timeout > 0)?;
+        Some(run.began.mono + machine::Span::millis(timeout))
     }
 
     /// Returns the memory used by function libraries.

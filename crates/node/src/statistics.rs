@@ -199,7 +199,7 @@ impl Statistics {
     pub(crate) fn used(&self) -> impl Iterator<Item = (&'static command::Command, &CommandStats)> {
         command::all()
             .iter()
-            .map(|row| (row, &self.commands[row.id as usize]))
+            .map(|spec| (spec, &self.commands[spec.id as usize]))
             .filter(|(_, stats)| stats.calls + stats.rejected + stats.failed > 0)
     }
 
@@ -263,21 +263,21 @@ impl Statistics {
 
     /// LATENCY HISTOGRAM of these commands, or of all.
     pub(crate) fn histograms(&self, names: &[&[u8]], reply: &mut Reply<'_>) {
-        let wanted = |row: &command::Command| {
+        let wanted = |spec: &command::Command| {
             let is = |name: String| {
                 names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name.as_bytes()))
             };
             // A command's name stands for all its subcommands.
-            let parent = row.parent.map(command::get);
+            let parent = spec.parent.map(command::get);
             names.is_empty()
-                || is(row.full_name().to_string())
+                || is(spec.full_name().to_string())
                 || parent.is_some_and(|parent| is(parent.full_name().to_string()))
         };
         let rows: Vec<_> =
-            self.used().filter(|(row, stats)| stats.calls > 0 && wanted(row)).collect();
+            self.used().filter(|(spec, stats)| stats.calls > 0 && wanted(spec)).collect();
         reply.map(rows.len());
-        for (row, stats) in rows {
-            reply.bulk(row.full_name().to_string().as_bytes());
+        for (spec, stats) in rows {
+            reply.bulk(spec.full_name().to_string().as_bytes());
             reply.map(2);
             reply.bulk(b"calls");
             reply.integer(stats.calls as i64);

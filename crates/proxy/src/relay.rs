@@ -250,27 +250,33 @@ impl Relay {
         self.sessions.len() + self.links.len() < self.setup.files
     }
 
-    fn mail(&mut self, from: machine::Address, letter: AnyMessage, now: Instant, out: &mut Out) {
-        if let Some(admission) = letter.downcast_ref::<Admission>() {
+    fn on_message(
+        &mut self,
+        from: machine::Address,
+        message: AnyMessage,
+        now: Instant,
+        out: &mut Out,
+    ) {
+        if let Some(admission) = message.downcast_ref::<Admission>() {
             self.setup.frontends[0].admission = admission.clone();
-        } else if let Some(SlotMap(map)) = letter.downcast_ref() {
+        } else if let Some(SlotMap(map)) = message.downcast_ref() {
             if let Backend::Cluster(cluster) = &mut self.backends[0] {
                 cluster.own_map = Some(map.clone());
             }
             self.refresh_slots(0, now, out);
         } else {
-            if let Ok(settings) = letter.downcast::<Result<Vec<Frontend>, String>>() {
+            if let Ok(settings) = message.downcast::<Result<Vec<Frontend>, String>>() {
                 self.reload(*settings, out);
             }
             return;
         }
         // The node frees what it has allocated, because `used_memory` is counted by thread.
-        out.send_message(from, letter);
+        out.send_message(from, message);
     }
 
     /// Returns the client, unless its connection ID has been reused.
-    fn client_of(&mut self, conn: ConnId, birth: u32) -> Option<&mut Client> {
-        self.client_mut(conn).filter(|client| client.replies.generation == birth)
+    fn client_of(&mut self, conn: ConnId, generation: u32) -> Option<&mut Client> {
+        self.client_mut(conn).filter(|client| client.replies.generation == generation)
     }
 
     fn client_mut(&mut self, conn: ConnId) -> Option<&mut Client> {
@@ -317,7 +323,7 @@ impl Machine for Relay {
             Event::HalfClosed { conn } => self.finished(conn, out),
             Event::Drained { conn } => self.drained(conn, out),
             Event::ListenFailed { token, why } => self.listen_failed(token, why, out),
-            Event::Message { from, letter } => self.mail(from, letter, mono, out),
+            Event::Message { from, letter } => self.on_message(from, letter, mono, out),
             Event::Signal(_) => out.act(machine::Action::Exit { status: 0 }),
             Event::Wake => self.wake(now, out),
             Event::TurnEnd { .. } => {
@@ -329,7 +335,7 @@ impl Machine for Relay {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let questions = self.backends.iter().filter_map(|behind| match behind {
+        let questions = self.backends.iter().filter_map(|backend| match backend {
             Backend::Cluster(cluster) => Some(cluster.deadline()),
             Backend::Pool(members) => members.next_restore,
         });

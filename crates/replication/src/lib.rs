@@ -2,8 +2,8 @@
 //!
 //! The replication stream is the byte sequence of write commands. An offset is the number of bytes
 //! that precede a point in it; on the wire, PSYNC requests offset + 1. Offsets are relative to a
-//! replication ID ([`ReplicationIds`]). [`Backlog`] retains the most recent bytes, [`Replicas`] is the
-//! primary's side, and [`Link`] is the replica's side.
+//! replication ID ([`ReplicationIds`]). [`Backlog`] retains the most recent bytes, [`Replicas`] is
+//! the primary's side, and [`Link`] is the replica's side.
 //!
 //! This crate does not deal with keys, data commands or files: the caller produces and loads
 //! snapshots.

@@ -6,9 +6,9 @@
 //!    └──────────────────────── any failure ────────────────────────────────────────────┘
 //! ```
 //!
-//! The caller passes the connection's input to [`Link::received`] until it returns [`Notice::NeedMore`]
-//! and acts on each [`Notice`]. Once the link is streaming, the caller applies the replication
-//! stream itself.
+//! The caller passes the connection's input to [`Link::received`] until it returns
+//! [`Notice::NeedMore`] and acts on each [`Notice`]. Once the link is streaming, the caller applies
+//! the replication stream itself.
 
 use crate::ack::{AckOffsets, PendingFack};
 use crate::data_report::{Claim, parse_loss};
@@ -266,12 +266,12 @@ impl Link {
     }
 
     /// Returns the time by which [`Link::tick`] must be called.
-    pub fn deadline(&self, terms: &LinkOptions) -> Instant {
+    pub fn deadline(&self, options: &LinkOptions) -> Instant {
         match self.state {
             State::Backoff { until } => until,
             State::Receiving(..) | State::Loading(_) => self.newline + KEEPALIVE_PERIOD,
-            State::Streaming(_) => (self.last_io + terms.timeout).min(self.acked + self.period()),
-            _ => self.last_io + terms.timeout,
+            State::Streaming(_) => (self.last_io + options.timeout).min(self.acked + self.period()),
+            _ => self.last_io + options.timeout,
         }
     }
 
@@ -279,14 +279,14 @@ impl Link {
     /// out.
     pub fn tick(
         &mut self,
-        terms: &LinkOptions,
+        options: &LinkOptions,
         reached: AckOffsets,
         now: Instant,
         out: &mut Out,
     ) -> bool {
         if let State::Backoff { until } = self.state {
             if until <= now {
-                self.attempt(terms.source, now, out);
+                self.attempt(options.source, now, out);
             }
             return false;
         }
@@ -300,7 +300,7 @@ impl Link {
             self.acknowledge(reached, now, out);
         }
         // Time spent loading does not count against the primary.
-        let silent = now.since(self.last_io) > terms.timeout;
+        let silent = now.since(self.last_io) > options.timeout;
         if silent && !matches!(self.state, State::Loading(_)) {
             let what = if self.is_streaming() {
                 "MASTER timeout: no data nor PING received..."
@@ -459,7 +459,7 @@ impl Link {
     pub fn received<'b>(
         &mut self,
         bytes: &'b [u8],
-        terms: &LinkOptions,
+        options: &LinkOptions,
         at: Option<(ReplicationId, u64)>,
         now: Instant,
         out: &mut Out,
@@ -492,7 +492,7 @@ impl Link {
             return (0, LinkEvent::NeedMore);
         }
         match client::line(bytes, LINE_MAX) {
-            Ok(Some((line, taken))) => (taken, self.line(line, terms, at, now, out)),
+            Ok(Some((line, taken))) => (taken, self.line(line, options, at, now, out)),
             Ok(None) => (0, LinkEvent::NeedMore),
             Err(LineTooLong) => (0, self.bad("MASTER sent an overlong handshake line", now, out)),
         }
@@ -501,7 +501,7 @@ impl Link {
     fn line<'b>(
         &mut self,
         line: &[u8],
-        terms: &LinkOptions,
+        options: &LinkOptions,
         at: Option<(ReplicationId, u64)>,
         now: Instant,
         out: &mut Out,
@@ -526,21 +526,21 @@ impl Link {
                     Level::Notice,
                     format_args!("Master replied to PING, replication can continue..."),
                 );
-                let awaited = send_handshake(conn, terms, at, out);
+                let awaited = send_handshake(conn, options, at, out);
                 self.state = State::AwaitReplconf { conn, awaited };
                 LinkEvent::Again
             }
             State::AwaitReplconf { conn, awaited } => {
                 let conn = *conn;
                 // A recovering primary only guesses that its replica has a password.
-                let required = awaited.first() == Some(&PendingReply::Auth) && !terms.recovering;
+                let required = awaited.first() == Some(&PendingReply::Auth) && !options.recovering;
                 if line.first() == Some(&b'-') && required {
                     return self.refused("Unable to AUTH to MASTER", line, now, out);
                 }
                 // An old primary may not know a REPLCONF; it still can replicate.
                 awaited.remove(0);
                 if awaited.is_empty() {
-                    send_psync(conn, at, terms.failover, out);
+                    send_psync(conn, at, options.failover, out);
                     self.state = State::AwaitPsync(conn);
                 }
                 LinkEvent::Again
@@ -640,33 +640,33 @@ pub(crate) fn parse_offset_capa(word: &[u8]) -> Option<(ReplicationId, u64)> {
 /// Sends AUTH and REPLCONF. Returns the replies to expect.
 fn send_handshake(
     conn: ConnId,
-    terms: &LinkOptions,
+    options: &LinkOptions,
     at: Option<(ReplicationId, u64)>,
     out: &mut Out,
 ) -> Vec<PendingReply> {
     let (mut request, mut awaited) = (Vec::new(), Vec::new());
-    if let Some(password) = &terms.password {
-        let credentials = Credentials { user: terms.user.clone(), password: password.clone() };
+    if let Some(password) = &options.password {
+        let credentials = Credentials { user: options.user.clone(), password: password.clone() };
         credentials.encode(&mut request);
         awaited.push(PendingReply::Auth);
     }
-    encode(&["REPLCONF", "listening-port", &terms.port.to_string()], &mut request);
+    encode(&["REPLCONF", "listening-port", &options.port.to_string()], &mut request);
     awaited.push(PendingReply::Replconf);
-    if let Some(ip) = &terms.announce_ip {
+    if let Some(ip) = &options.announce_ip {
         encode(&["REPLCONF", "ip-address", ip], &mut request);
         awaited.push(PendingReply::Replconf);
     }
     // In a request of its own: a server closes the connection of an unauthenticated client that
     // sends more than ten words, and the replica would never read NOAUTH.
-    if let Some(claim) = terms.claim {
+    if let Some(claim) = options.claim {
         encode(&["REPLCONF", "capa", &claim.encode()], &mut request);
         awaited.push(PendingReply::Replconf);
     }
     // Servers ignore capabilities that they do not know.
     let mut words = Vec::from(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "holdfast"]);
-    let place = at.map(|(id, position)| format!("{OFFSET_CAPA_PREFIX}{id}:{position}"));
-    words.extend(place.iter().flat_map(|place| ["capa", place.as_str()]));
-    words.extend(terms.recovering.then_some(["capa", "returned"]).into_iter().flatten());
+    let offset_capa = at.map(|(id, position)| format!("{OFFSET_CAPA_PREFIX}{id}:{position}"));
+    words.extend(offset_capa.iter().flat_map(|offset_capa| ["capa", offset_capa.as_str()]));
+    words.extend(options.recovering.then_some(["capa", "returned"]).into_iter().flatten());
     encode(&words, &mut request);
     awaited.push(PendingReply::Replconf);
     out.queue(conn, &request);

@@ -185,8 +185,8 @@ impl Replicas {
                 b"holdfast" => replica.holdfast = true,
                 b"returned" => replica.handshake.recovering = true,
                 word => {
-                    let place = crate::link::parse_offset_capa(word);
-                    replica.handshake.data_offset = place.or(replica.handshake.data_offset);
+                    let resume_from = crate::link::parse_offset_capa(word);
+                    replica.handshake.data_offset = resume_from.or(replica.handshake.data_offset);
                     replica.handshake.claim = Claim::parse(word).or(replica.handshake.claim);
                 }
             },

@@ -59,8 +59,8 @@ impl Sentinel {
         session.times.active = now.mono;
         let mut buffer = out.take_reply(conn);
         let before = buffer.len();
-        let mut visit = RequestContext { now, out, buffer: &mut buffer };
-        let consumed = self.decode(&mut session, bytes, &mut visit);
+        let mut cx = RequestContext { now, out, buffer: &mut buffer };
+        let consumed = self.decode(&mut session, bytes, &mut cx);
         out.consumed(consumed);
         out.put_reply(conn, buffer, before);
         if session.closing {
@@ -74,7 +74,7 @@ impl Sentinel {
         &mut self,
         session: &mut Session,
         bytes: &[u8],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
@@ -93,7 +93,7 @@ impl Sentinel {
                             return batch.raw(index).as_ptr() as usize - bytes.as_ptr() as usize;
                         }
                         if !session.closing {
-                            self.run(session, batch.args(index), visit);
+                            self.run(session, batch.args(index), cx);
                         }
                     }
                     at += consumed;
@@ -101,14 +101,14 @@ impl Sentinel {
                 Ok(Progress::Assembled { consumed, request }) => {
                     at += consumed;
                     let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
-                    self.run(session, &args, visit);
+                    self.run(session, &args, cx);
                 }
                 // No valid request is this large.
                 Ok(Progress::Want { .. }) => session.closing = true,
                 Err(error) => {
                     session.closing = true;
                     let text = format!("ERR Protocol error: {error}");
-                    Reply::new(visit.buffer, session.protocol).error(&text);
+                    Reply::new(cx.buffer, session.protocol).error(&text);
                 }
             }
         }
@@ -116,35 +116,35 @@ impl Sentinel {
     }
 
     /// Runs a request. If it changes saved state, the reply waits for the save.
-    fn run(&mut self, session: &mut Session, args: &[&[u8]], visit: &mut RequestContext<'_>) {
+    fn run(&mut self, session: &mut Session, args: &[&[u8]], cx: &mut RequestContext<'_>) {
         self.stats.commands += 1;
-        let row = match self.admit(args, session) {
-            Ok(row) => row,
-            Err(_) if admission::reject_http(args[0], session, visit.out) => return,
-            Err(text) => return Reply::new(visit.buffer, session.protocol).error(&text),
+        let spec = match self.admit(args, session) {
+            Ok(spec) => spec,
+            Err(_) if admission::reject_http(args[0], session, cx.out) => return,
+            Err(text) => return Reply::new(cx.buffer, session.protocol).error(&text),
         };
-        session.last = Some(row.id);
+        session.last = Some(spec.id);
         if self.subscriptions.has_pending() {
-            self.send_to(Some((session.id, visit.buffer)), visit.out);
+            self.send_to(Some((session.id, cx.buffer)), cx.out);
         }
-        let (start, changes) = (visit.buffer.len(), self.state.changes());
-        self.execute(row.id, args, session, visit);
+        let (start, changes) = (cx.buffer.len(), self.state.changes());
+        self.execute(spec.id, args, session, cx);
         // Subscription confirmations are messages, which CLIENT REPLY does not affect.
         match session.modes.replies {
-            _ if topic(row.id).is_some() => {}
+            _ if topic(spec.id).is_some() => {}
             Replies::All => {}
             Replies::SkipNext => session.modes.replies = Replies::Skip,
-            Replies::None => visit.buffer.truncate(start),
+            Replies::None => cx.buffer.truncate(start),
             Replies::Skip => {
-                visit.buffer.truncate(start);
+                cx.buffer.truncate(start);
                 session.modes.replies = Replies::All;
             }
         }
         if self.state.changes() > changes {
-            let reply = visit.buffer.split_off(start);
+            let reply = cx.buffer.split_off(start);
             // A vote or hello takes effect even if it cannot be saved.
             let strict = !matches!(
-                row.id,
+                spec.id,
                 CommandId::Publish
                     | CommandId::SentinelIsMasterDownByAddr
                     | CommandId::SentinelReset
@@ -157,9 +157,10 @@ impl Sentinel {
     /// The command of a request that the session may run, or the error reply.
     fn admit(&self, args: &[&[u8]], session: &Session) -> Result<&'static Command, String> {
         let admission = &self.server_config.admission;
-        let is_ours = |row: &Command| exists(row, Mode::Sentinel) || row.id == CommandId::Quit;
-        let row = admission::resolve(admission.renames.find(args[0]), args, is_ours)?;
-        admission.authorize(row, args, session).map(|()| row)
+        let is_supported =
+            |spec: &Command| exists(spec, Mode::Sentinel) || spec.id == CommandId::Quit;
+        let spec = admission::resolve(admission.renames.find(args[0]), args, is_supported)?;
+        admission.authorize(spec, args, session).map(|()| spec)
     }
 
     fn execute(
@@ -167,10 +168,10 @@ impl Sentinel {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
-        let Some(topic) = topic(id) else { return self.other(id, args, session, visit) };
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let Some(topic) = topic(id) else { return self.other(id, args, session, cx) };
         if matches!(id, CommandId::Subscribe | CommandId::Psubscribe) {
             self.subscriptions.subscribe(topic, &args[1..], session, &mut reply);
         } else {
@@ -183,19 +184,19 @@ impl Sentinel {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
             CommandId::Publish if args[1] != wire::sentinel::HELLO_CHANNEL.as_bytes() => {
                 reply.error("ERR Only HELLO messages are accepted by Sentinel instances.");
             }
             CommandId::Publish => {
-                self.handle_hello(args[2], visit.now.mono, visit.out);
+                self.handle_hello(args[2], cx.now.mono, cx.out);
                 reply.integer(1);
             }
             CommandId::Info => {
-                let text = self.info(&args[1..], visit.now);
+                let text = self.info(&args[1..], cx.now);
                 reply.verbatim(*b"txt", text.as_bytes());
             }
             CommandId::Role => {
@@ -207,12 +208,12 @@ impl Sentinel {
             CommandId::Shutdown => match check_shutdown(&args[1..]) {
                 Ok(()) => {
                     session.closing = true;
-                    visit.out.act(Action::Exit { status: 0 });
+                    cx.out.act(Action::Exit { status: 0 });
                 }
                 Err(text) => reply.error(text),
             },
             CommandId::ClientList | CommandId::ClientInfo | CommandId::ClientKill => {
-                self.clients(id, args, session, visit);
+                self.clients(id, args, session, cx);
             }
             _ => {
                 let login = ServerContext {
@@ -222,11 +223,11 @@ impl Sentinel {
                     role: "",
                     version: self.server_config.version,
                 };
-                let spoke = session.protocol;
+                let previous_protocol = session.protocol;
                 if front::connection_command(id, args, session, login, &mut reply) == Handled::No {
-                    self.sentinel(id, args, session, visit);
+                    self.sentinel(id, args, session, cx);
                 }
-                if session.protocol != spoke {
+                if session.protocol != previous_protocol {
                     self.subscriptions.update_protocol(session);
                 }
             }
@@ -239,10 +240,10 @@ impl Sentinel {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let now = visit.now.mono;
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let now = cx.now.mono;
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let filter = match id {
             CommandId::ClientKill => ClientFilter::parse_kill(&args[2..]),
             CommandId::ClientList => ClientFilter::parse_list(&args[2..]),
@@ -261,12 +262,12 @@ impl Sentinel {
         if id != CommandId::ClientKill {
             let mut text = Vec::new();
             for other in others.chain(own.then_some(&*session)) {
-                describe(other, &figures(other, visit.out), now, &mut text);
+                describe(other, &figures(other, cx.out), now, &mut text);
             }
             return reply.verbatim(*b"txt", &text);
         }
         let others: Vec<ConnId> = others.map(|other| other.conn).collect();
-        others.iter().for_each(|conn| self.sessions.disconnect(*conn, visit.out));
+        others.iter().for_each(|conn| self.sessions.disconnect(*conn, cx.out));
         session.closing |= own;
         match (args.len(), others.len() + usize::from(own)) {
             (3, 0) => reply.error("ERR No such client"),

@@ -29,10 +29,10 @@ impl Sentinel {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
-        let (now, out) = (visit.now.mono, &mut *visit.out);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let (now, out) = (cx.now.mono, &mut *cx.out);
         let words = args.get(2..).unwrap_or_default();
         match id {
             CommandId::SentinelMyid => reply.bulk(self.settings.id.as_bytes()),
@@ -65,7 +65,7 @@ impl Sentinel {
                 }
                 None => reply.null_array(),
             },
-            CommandId::SentinelMonitor => self.monitor(words, session, visit),
+            CommandId::SentinelMonitor => self.monitor(words, session, cx),
             CommandId::SentinelFlushconfig => {
                 self.state.save();
                 reply.ok();
@@ -79,7 +79,7 @@ impl Sentinel {
                 Ok(()) => reply.ok(),
                 Err(text) => reply.error(&text),
             },
-            CommandId::SentinelSet => self.set(words, session, visit),
+            CommandId::SentinelSet => self.set(words, session, cx),
             _ => self.group_subcommand(id, words, now, &mut reply, out),
         }
     }
@@ -119,8 +119,8 @@ impl Sentinel {
             }
             CommandId::SentinelSentinels => {
                 reply.array(group.peers.len());
-                for (id, fellow) in &group.peers {
-                    self.write_peer((id, fellow), group, now, reply);
+                for (id, peer) in &group.peers {
+                    self.write_peer((id, peer), group, now, reply);
                 }
             }
             CommandId::SentinelCkquorum => check_quorum(group, reply),
@@ -157,8 +157,8 @@ impl Sentinel {
     /// Disconnects from a group's servers, and from peers that share no other group.
     fn leave(&mut self, group: &mut Group, out: &mut Out) {
         self.forget_servers(group, out);
-        let fellows: Vec<String> = std::mem::take(&mut group.peers).into_keys().collect();
-        self.drop_unused_peers(&fellows, group, out);
+        let peer_ids: Vec<String> = std::mem::take(&mut group.peers).into_keys().collect();
+        self.drop_unused_peers(&peer_ids, group, out);
     }
 
     fn reset(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
@@ -282,7 +282,7 @@ impl Sentinel {
 
 /// SENTINEL CKQUORUM: whether enough Sentinels are up for the quorum and for a majority.
 fn check_quorum(group: &Group, reply: &mut Reply<'_>) {
-    let usable = 1 + group.peers.values().filter(|fellow| fellow.sdown.now.is_none()).count();
+    let usable = 1 + group.peers.values().filter(|peer| peer.sdown.now.is_none()).count();
     let mut missing = Vec::new();
     if usable < group.quorum {
         missing

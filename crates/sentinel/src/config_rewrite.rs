@@ -277,28 +277,33 @@ impl Sentinel {
         };
         let primary = group.address();
         let (port, quorum) = (primary.port.to_string(), group.quorum.to_string());
-        let place = [primary.announced_host(names).as_bytes(), port.as_bytes(), quorum.as_bytes()];
-        add("monitor", &place, true);
-        let (terms, usual) = (&group.settings, crate::group::GroupSettings::default());
+        let monitor_args =
+            [primary.announced_host(names).as_bytes(), port.as_bytes(), quorum.as_bytes()];
+        add("monitor", &monitor_args, true);
+        let (settings, usual) = (&group.settings, crate::group::GroupSettings::default());
         for (name, span, usual) in [
-            ("down-after-milliseconds", terms.down_after, usual.down_after),
-            ("failover-timeout", terms.failover_timeout, usual.failover_timeout),
-            ("master-reboot-down-after-period", terms.reboot_down_after, usual.reboot_down_after),
+            ("down-after-milliseconds", settings.down_after, usual.down_after),
+            ("failover-timeout", settings.failover_timeout, usual.failover_timeout),
+            (
+                "master-reboot-down-after-period",
+                settings.reboot_down_after,
+                usual.reboot_down_after,
+            ),
         ] {
             add(name, &[millis(span).as_bytes()], span != usual);
         }
         // Redis Sentinel rejects these directives, so they are written only when not default.
-        if !terms.down_when_refused {
+        if !settings.down_when_refused {
             add("down-when-refused", &[yes_or_no(false)], true);
         }
-        if terms.proxy_port > 0 {
-            add("proxy-port", &[terms.proxy_port.to_string().as_bytes()], true);
+        if settings.proxy_port > 0 {
+            add("proxy-port", &[settings.proxy_port.to_string().as_bytes()], true);
         }
-        let syncs = terms.parallel_syncs.to_string();
-        add("parallel-syncs", &[syncs.as_bytes()], terms.parallel_syncs != usual.parallel_syncs);
+        let syncs = settings.parallel_syncs.to_string();
+        add("parallel-syncs", &[syncs.as_bytes()], settings.parallel_syncs != usual.parallel_syncs);
         for (name, script) in [
-            ("notification-script", &terms.notification_script),
-            ("client-reconfig-script", &terms.reconfig_script),
+            ("notification-script", &settings.notification_script),
+            ("client-reconfig-script", &settings.reconfig_script),
         ] {
             if !script.is_empty() {
                 add(name, &[script.as_bytes()], true);
@@ -319,10 +324,10 @@ impl Sentinel {
             let (host, port) = (peer.address.announced_host(names), peer.address.port.to_string());
             add("known-sentinel", &[host.as_bytes(), port.as_bytes(), id.as_bytes()], true);
         }
-        for (old, new) in &terms.renamed {
+        for (old, new) in &settings.renamed {
             add("rename-command", &[old.as_bytes(), new.as_bytes()], true);
         }
-        lines.login(["auth-user", "auth-pass"], &group.name, &terms.login);
+        lines.login(["auth-user", "auth-pass"], &group.name, &settings.login);
     }
 }
 

@@ -39,12 +39,12 @@ impl Sentinel {
     /// Connects to a server, and sends the INFO, PING and hello that are due.
     fn poll_server(&mut self, group: &mut Group, member: &Member, now: Instant, out: &mut Out) {
         let urgent = group.odown.now.is_some() || group.failover.is_some();
-        let (name, news) = (group.name.clone(), group.info_needed_since(member, now));
+        let (name, needed_since) = (group.name.clone(), group.info_needed_since(member, now));
         // Poll fast: a server that has exited may be back at any moment, cancelling the failover.
         let is_urgent = group.is_urgent(now) || group.is_being_demoted(member, now);
         let pace = if is_urgent { Span::millis(50) } else { self.periods.ping };
         let needs_free_link = group.needs_free_link(member, now);
-        let Some((terms, server)) = group.settings_and_server(member) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         let said = Request::Hello(name.clone());
         let is_blocked = now.since(server.link.hello_sent) > HELLO_BLOCKED;
         if needs_free_link && is_blocked && server.link.awaits(&said) {
@@ -65,21 +65,21 @@ impl Sentinel {
             true => self.periods.info.min(Span::secs(1)),
             false => self.periods.info,
         };
-        let news = news.unwrap_or_default().max(server.link.since());
-        let is_old = |at| now.since(at) > info || at < news;
+        let needed_since = needed_since.unwrap_or_default().max(server.link.since());
+        let is_old = |at| now.since(at) > info || at < needed_since;
         let is_old = server.refreshed.is_none_or(is_old);
         if is_old && !server.link.awaits(&Request::Info) {
-            server.link.send(&[terms.name("INFO")], Request::Info, out);
+            server.link.send(&[settings.name("INFO")], Request::Info, out);
         }
-        let period = self.periods.ping.min(Span(terms.down_after.0 / 16));
-        server.link.ping_if_due(terms.name("PING"), period, now, out);
+        let period = self.periods.ping.min(Span(settings.down_after.0 / 16));
+        server.link.ping_if_due(settings.name("PING"), period, now, out);
         let greeted =
             server.hello_published.is_some_and(|at| now.since(at) <= self.periods.publish);
         if !greeted && !needs_free_link && !server.link.awaits(&said) {
             let local = server.link.local;
             let hello = self.hello(group, local);
-            if let Some((terms, server)) = group.settings_and_server(member) {
-                server.link.send(&[terms.name("PUBLISH"), HELLO_CHANNEL, &hello], said, out);
+            if let Some((settings, server)) = group.settings_and_server(member) {
+                server.link.send(&[settings.name("PUBLISH"), HELLO_CHANNEL, &hello], said, out);
                 server.link.hello_sent = now;
             }
         }
@@ -90,20 +90,20 @@ impl Sentinel {
         let is_primary = *member == Member::Primary;
         let is_refused = is_primary && group.is_refused();
         let leads = is_primary || group.is_promoted(member);
-        let Some((terms, server)) = group.settings_and_server(member) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         if server.address.ip.is_empty() && self.connections.names.is_pending(&server.address.host) {
             return;
         }
-        let (after, reboot) = (terms.down_after, terms.reboot_down_after);
-        let has_ended = leads && terms.down_when_refused && server.link.has_crashed();
+        let (after, reboot) = (settings.down_after, settings.reboot_down_after);
+        let has_ended = leads && settings.down_when_refused && server.link.has_crashed();
         server.link.close_stale(after, &self.periods, now, (&mut self.connections, out));
-        let patience = match server.demoted_at_start {
+        let timeout = match server.demoted_at_start {
             true => Span(0),
             false => Span(after.0 + self.periods.info.0 * 2),
         };
         // While it loads, a restarted primary may replicate from its own replica to recover data.
         let is_replica = server.role == Role::Replica && !server.info.dataset.loading;
-        let strayed = is_replica && now.since(server.role_since) > patience;
+        let strayed = is_replica && now.since(server.role_since) > timeout;
         let rebooted = server.rebooted.is_some_and(|since| now.since(since) > reboot);
         let is_lost = is_refused || strayed || rebooted;
         let is_down = server.link.silence(now) > after || has_ended || is_primary && is_lost;
@@ -123,9 +123,9 @@ impl Sentinel {
     fn check_odown(&mut self, group: &mut Group, out: &mut Out, now: Instant) {
         if group.primary.sdown.now.is_none() {
             // Replies about an earlier outage do not count for the next one.
-            group.peers.values_mut().for_each(|fellow| fellow.primary_down = false);
+            group.peers.values_mut().for_each(|peer| peer.primary_down = false);
         }
-        let agree = 1 + group.peers.values().filter(|fellow| fellow.primary_down).count();
+        let agree = 1 + group.peers.values().filter(|peer| peer.primary_down).count();
         let is_lost = group.primary.sdown.now.is_some() && agree >= group.quorum;
         if is_lost == group.odown.now.is_some() {
             return;

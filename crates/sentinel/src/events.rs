@@ -20,9 +20,9 @@ pub(crate) const PRIMARY: Subject<'static> = Subject::Server(&Member::Primary);
 impl Group {
     /// Formats an event's subject as Redis's "instance details".
     fn describe(&self, about: Subject<'_>, names: bool) -> String {
-        let place =
+        let describe_address =
             |address: &Address| format!("{} {}", address.announced_host(names), address.port);
-        let (name, primary) = (&self.name, place(&self.primary.address));
+        let (name, primary) = (&self.name, describe_address(&self.primary.address));
         let (kind, word, address) = match about {
             Subject::Server(Member::Primary) => return format!("master {name} {primary}"),
             Subject::Server(Member::Replica(key)) => {
@@ -31,7 +31,7 @@ impl Group {
             }
             Subject::Peer(id, address) => ("sentinel", id.into(), Some(address)),
         };
-        let address = address.map(place).unwrap_or_default();
+        let address = address.map(describe_address).unwrap_or_default();
         format!("{kind} {word} {address} @ {name} {primary}")
     }
 }

@@ -80,28 +80,28 @@ impl Failover {
 /// its clients, so that they ask for the primary again. Returns whether the commands were sent; the
 /// INFO that follows them shows the result.
 pub(crate) fn send_replicaof(
-    terms: &GroupSettings,
+    settings: &GroupSettings,
     server: &mut Server,
-    whom: Option<(&str, u16)>,
+    target: Option<(&str, u16)>,
     out: &mut Out,
 ) -> bool {
-    let (host, port) = match whom {
+    let (host, port) = match target {
         Some((host, port)) => (host, port.to_string()),
         None => ("NO", String::from("ONE")),
     };
-    let client = terms.name("CLIENT");
+    let client = settings.name("CLIENT");
     let steps: [&[&str]; 6] = [
-        &[terms.name("MULTI")],
-        &[terms.name("SLAVEOF"), host, &port],
-        &[terms.name("CONFIG"), "REWRITE"],
+        &[settings.name("MULTI")],
+        &[settings.name("SLAVEOF"), host, &port],
+        &[settings.name("CONFIG"), "REWRITE"],
         &[client, "KILL", "TYPE", "normal"],
         &[client, "KILL", "TYPE", "pubsub"],
-        &[terms.name("EXEC")],
+        &[settings.name("EXEC")],
     ];
     let [first @ .., last] = &steps;
     first.iter().all(|words| server.link.send(words, Request::Ignored, out))
         && server.link.send(last, Request::ReplicaOf, out)
-        && server.link.send(&[terms.name("INFO")], Request::Info, out)
+        && server.link.send(&[settings.name("INFO")], Request::Info, out)
 }
 
 /// Selects the replica to promote among the healthy ones with recent data: lowest priority value,
@@ -109,8 +109,8 @@ pub(crate) fn send_replicaof(
 pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> Option<String> {
     let down = group.primary.sdown.now;
     // If this Sentinel never reached the primary, take the outage's length from the replicas.
-    let heard = group.replicas.values().filter(|server| server.refreshed.is_some());
-    let replicas = heard.map(|server| server.info.link_down.0).filter(|down| *down != u64::MAX);
+    let refreshed = group.replicas.values().filter(|server| server.refreshed.is_some());
+    let replicas = refreshed.map(|server| server.info.link_down.0).filter(|down| *down != u64::MAX);
     let before =
         if group.primary.link.was_ever_connected() { 0 } else { replicas.min().unwrap_or(0) };
     let known = down.map_or(0, |since| now.since(since).0);
@@ -134,16 +134,16 @@ pub(crate) fn select_replica(group: &Group, periods: &Periods, now: Instant) -> 
     };
     let good = group.replicas.iter().filter(|(_, server)| is_good(server));
     let best = good.min_by_key(|(_, server)| {
-        let says = &server.info;
+        let info = &server.info;
         // A replica that reports the primary role may have diverged from the others.
         let strayed = server.role == Role::Primary;
-        let last_resort = (says.diverged, strayed);
+        let last_resort = (info.diverged, strayed);
         (
             last_resort,
-            says.priority,
-            Reverse(says.offset),
-            says.run_id.is_none(),
-            says.run_id.clone(),
+            info.priority,
+            Reverse(info.offset),
+            info.run_id.is_none(),
+            info.run_id.clone(),
         )
     });
     best.map(|(word, _)| word.clone())
@@ -195,8 +195,8 @@ impl Sentinel {
     /// The delay that lets peers with smaller IDs go first. All Sentinels see a process exit at the
     /// same moment, and simultaneous requests would split the vote.
     fn start_delay(&self, group: &Group) -> Span {
-        let is_first = |(id, fellow): &(&String, &PeerState)| {
-            fellow.sdown.now.is_none() && **id < self.settings.id
+        let is_first = |(id, peer): &(&String, &PeerState)| {
+            peer.sdown.now.is_none() && **id < self.settings.id
         };
         Span::millis(200 * group.peers.iter().filter(is_first).count() as u64)
     }
@@ -222,8 +222,8 @@ impl Sentinel {
         let Some(Failover { epoch, forced, .. }) = group.failover else { return };
         let leader = self.leader(group, epoch, now, out);
         if leader.as_ref() != Some(&self.settings.id) && !forced {
-            let patience = self.periods.election.min(group.settings.failover_timeout);
-            if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > patience) {
+            let timeout = self.periods.election.min(group.settings.failover_timeout);
+            if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > timeout) {
                 self.abort_failover(group, "-failover-abort-not-elected", out);
             }
             return;
@@ -268,11 +268,12 @@ impl Sentinel {
         let is_sent = if group.needs_failover_command() {
             self.send_failover_command(group, out)
         } else {
-            let Some((terms, server)) = group.settings_and_server(&Member::Replica(word.clone()))
+            let Some((settings, server)) =
+                group.settings_and_server(&Member::Replica(word.clone()))
             else {
                 return;
             };
-            !server.link.is_down() && send_replicaof(terms, server, None, out)
+            !server.link.is_down() && send_replicaof(settings, server, None, out)
         };
         if !is_sent {
             let is_drained =
@@ -338,10 +339,10 @@ impl Sentinel {
             return;
         }
         let names = self.settings.announce_names;
-        let place =
+        let host_and_port =
             |address: &Address| [address.announced_host(names).into(), address.port.to_string()];
         let mut words = [script, &group.name, role, "start"].map(String::from).to_vec();
-        words.extend(place(from).into_iter().chain(place(to)));
+        words.extend(host_and_port(from).into_iter().chain(host_and_port(to)));
         self.scripts.push(words);
     }
 
@@ -359,7 +360,7 @@ impl Sentinel {
         let others = group.replicas.keys().filter(|word| Some(*word) != failover.promoted.as_ref());
         for word in others.cloned().collect::<Vec<String>>() {
             let member = Member::Replica(word);
-            let Some((terms, server)) = group.settings_and_server(&member) else { continue };
+            let Some((settings, server)) = group.settings_and_server(&member) else { continue };
             if let Reconf::Sent(at) = server.reconf
                 && now.since(at) > self.periods.reconf
             {
@@ -369,11 +370,11 @@ impl Sentinel {
                 self.event(event, (group, Subject::Server(&member)), "", out);
                 continue;
             }
-            let whom = Some((primary.announced_host(names), primary.port));
+            let target = Some((primary.announced_host(names), primary.port));
             // Until its run ID is known, it may be the new primary under another address.
             let is_ready = !server.link.is_down() && server.is_identified();
             let waits = server.reconf == Reconf::No && is_ready;
-            if waits && (free > 0 || late) && send_replicaof(terms, server, whom, out) {
+            if waits && (free > 0 || late) && send_replicaof(settings, server, target, out) {
                 server.reconf = Reconf::Sent(now);
                 free = free.saturating_sub(1);
                 let event = if late { "+slave-reconf-sent-be" } else { "+slave-reconf-sent" };
@@ -437,9 +438,9 @@ impl Sentinel {
         // Other Sentinels may announce the IP address of a server whose name is known.
         let mut known = group.replicas.values().map(|server| &server.address);
         let to = known.find(|at| !to.is_hostname() && at.is_same(&to)).cloned().unwrap_or(to);
-        let place =
+        let host_and_port =
             |address: &Address| format!("{} {}", address.announced_host(names), address.port);
-        let text = format!("{} {} {}", group.name, place(&old), place(&to));
+        let text = format!("{} {} {}", group.name, host_and_port(&old), host_and_port(&to));
         self.report((Level::Warning, "+switch-master"), group, &text, out);
         let mut replicas: Vec<Address> =
             group.replicas.values().map(|server| server.address.clone()).collect();

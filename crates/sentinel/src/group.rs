@@ -231,9 +231,9 @@ impl Group {
     /// Whether all reachable Sentinels, and a majority, have sent a hello since then. Any failover
     /// would have been announced by one of them.
     pub(crate) fn all_hellos_since(&self, since: Instant) -> bool {
-        let mut well = self.peers.values().filter(|fellow| fellow.sdown.now.is_none());
+        let mut well = self.peers.values().filter(|peer| peer.sdown.now.is_none());
         let count = 1 + well.clone().count();
-        count > self.voters() / 2 && well.all(|fellow| fellow.hello_received > since)
+        count > self.voters() / 2 && well.all(|peer| peer.hello_received > since)
     }
 
     /// Whether the primary has lost data that it does not recover by itself, and a Holdfast replica
@@ -292,11 +292,11 @@ impl Group {
 
     /// Whether a server restarted empty and has not synced, while others, which may come back, had
     /// keys when last seen.
-    pub(crate) fn is_emptied(&self, says: &ServerInfo) -> bool {
-        let strayed = says.role == Some(Role::Primary);
+    pub(crate) fn is_emptied(&self, info: &ServerInfo) -> bool {
+        let strayed = info.role == Some(Role::Primary);
         // Writes that it has accepted since do not justify discarding the others' data.
-        let emptied = (says.never_synced || strayed) && !says.has_keys
-            || strayed && says.dataset.previous.is_none();
+        let emptied = (info.never_synced || strayed) && !info.has_keys
+            || strayed && info.dataset.previous.is_none();
         emptied && self.servers().any(|server| server.info.has_keys)
     }
 
@@ -310,16 +310,16 @@ impl Group {
     /// Whether the primary is up and has recently reported the primary role.
     pub(crate) fn is_sane(&self, info: Span, now: Instant) -> bool {
         let primary = &self.primary;
-        let heard = primary.refreshed.is_some_and(|at| now.since(at) < Span(info.0 * 2));
+        let is_fresh = primary.refreshed.is_some_and(|at| now.since(at) < Span(info.0 * 2));
         let down = primary.sdown.now.is_some() || self.odown.now.is_some();
-        primary.role == Role::Primary && heard && !down
+        primary.role == Role::Primary && is_fresh && !down
     }
 
     /// Makes a hello due at once for all servers and peers.
     pub(crate) fn hurry_hello(&mut self) {
         self.primary.hello_published = None;
         self.replicas.values_mut().for_each(|server| server.hello_published = None);
-        self.peers.values_mut().for_each(|fellow| fellow.hello_sent = None);
+        self.peers.values_mut().for_each(|peer| peer.hello_sent = None);
     }
 }
 

@@ -144,20 +144,25 @@ impl Sentinel {
     /// no votes and may run across a partition. The primary with the higher address wins.
     fn settle_tie(
         &mut self,
-        theirs: Address,
+        announced: Address,
         from: Subject<'_>,
         group: &mut Group,
         now: Instant,
         out: &mut Out,
     ) {
-        let place = |address: &Address| Some((address.ip.parse::<IpAddr>().ok()?, address.port));
-        let (Some(other), Some(own)) = (place(&theirs), place(group.address())) else { return };
+        let socket_address =
+            |address: &Address| Some((address.ip.parse::<IpAddr>().ok()?, address.port));
+        let (Some(other), Some(own)) =
+            (socket_address(&announced), socket_address(group.address()))
+        else {
+            return;
+        };
         // In epoch 0 the difference comes from an operator configuring one Sentinel at a time.
-        if group.config_epoch == 0 || other == own || theirs.is_same(group.address()) {
+        if group.config_epoch == 0 || other == own || announced.is_same(group.address()) {
             return;
         }
         if other > own {
-            return self.adopt_primary(theirs, from, group, now, out);
+            return self.adopt_primary(announced, from, group, now, out);
         }
         // Redis Sentinel yields only to a higher epoch.
         self.adopt_epoch(self.settings.epoch + 1, group, out);
@@ -240,9 +245,9 @@ pub(crate) mod tests {
     pub(crate) fn sentinel(text: &str) -> Sentinel {
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
         let lines: Vec<Words> = text.lines().map(words).collect();
-        let place = ServerConfig { port: 26379, ..ServerConfig::default() };
+        let socket_address = ServerConfig { port: 26379, ..ServerConfig::default() };
         let settings = Settings::read(&lines, &|_| true).expect("settings");
-        let mut sentinel = Sentinel::new(Setup { settings, server: place, seed: 7 });
+        let mut sentinel = Sentinel::new(Setup { settings, server: socket_address, seed: 7 });
         sentinel.begin(Instant(0));
         sentinel
     }

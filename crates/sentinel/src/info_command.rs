@@ -15,7 +15,7 @@ pub(crate) struct Stats {
     pub(crate) connections: u64,
     pub(crate) rejected: u64,
     pub(crate) commands: u64,
-    pub(crate) vitals: ProcessMetrics,
+    pub(crate) metrics: ProcessMetrics,
 }
 
 const SECTIONS: [&str; 5] = ["server", "clients", "cpu", "stats", "sentinel"];
@@ -50,8 +50,8 @@ impl Sentinel {
                 "stats" => {
                     field("total_connections_received", &self.stats.connections);
                     field("total_commands_processed", &self.stats.commands);
-                    field("total_net_input_bytes", &self.stats.vitals.net_input);
-                    field("total_net_output_bytes", &self.stats.vitals.net_output);
+                    field("total_net_input_bytes", &self.stats.metrics.net_input);
+                    field("total_net_output_bytes", &self.stats.metrics.net_output);
                     field("rejected_connections", &self.stats.rejected);
                     let [channels, patterns, _] = self.subscriptions.counts();
                     field("pubsub_channels", &channels);
@@ -64,31 +64,31 @@ impl Sentinel {
     }
 
     fn server_section(&self, now: Now, field: &mut Field<'_>) {
-        let vitals = &self.stats.vitals;
+        let metrics = &self.stats.metrics;
         let uptime = now.mono.since(self.stats.since).as_millis() / 1000;
         field("redis_version", &self.server_config.version);
         field("server_name", &"holdfast");
         field("holdfast_version", &env!("CARGO_PKG_VERSION"));
         field("redis_mode", &Mode::Sentinel.name());
-        field("os", &vitals.os);
+        field("os", &metrics.os);
         field("arch_bits", &usize::BITS);
-        field("process_id", &vitals.pid);
+        field("process_id", &metrics.pid);
         field("run_id", &self.server_config.run_id);
         field("tcp_port", &self.server_config.port);
         field("server_time_usec", &now.wall.0);
         field("uptime_in_seconds", &uptime);
         field("uptime_in_days", &(uptime / 86_400));
-        field("executable", &vitals.executable);
+        field("executable", &metrics.executable);
         field("config_file", &self.server_config.path);
     }
 
     fn cpu_section(&self, field: &mut Field<'_>) {
-        let vitals = &self.stats.vitals;
+        let metrics = &self.stats.metrics;
         for (name, micros) in [
-            ("used_cpu_sys", vitals.cpu_system_us),
-            ("used_cpu_user", vitals.cpu_user_us),
-            ("used_cpu_sys_main_thread", vitals.cpu_system_thread_us),
-            ("used_cpu_user_main_thread", vitals.cpu_user_thread_us),
+            ("used_cpu_sys", metrics.cpu_system_us),
+            ("used_cpu_user", metrics.cpu_user_us),
+            ("used_cpu_sys_main_thread", metrics.cpu_system_thread_us),
+            ("used_cpu_user_main_thread", metrics.cpu_user_thread_us),
         ] {
             field(name, &format_args!("{}.{:06}", micros / 1_000_000, micros % 1_000_000));
         }

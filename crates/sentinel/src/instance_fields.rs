@@ -111,7 +111,7 @@ impl Sentinel {
     /// Writes the fields of a peer Sentinel.
     pub(crate) fn write_peer(
         &self,
-        (id, fellow): (&str, &PeerState),
+        (id, peer): (&str, &PeerState),
         group: &Group,
         now: Instant,
         reply: &mut Reply<'_>,
@@ -124,21 +124,21 @@ impl Sentinel {
         fields.add("port", address.port);
         fields.add("runid", id);
         let flags = [
-            (fellow.sdown.now.is_some(), "s_down"),
+            (peer.sdown.now.is_some(), "s_down"),
             (true, "sentinel"),
             (link.is_down(), "disconnected"),
-            (fellow.primary_down, "master_down"),
+            (peer.primary_down, "master_down"),
         ];
         fields.add("flags", self::flags(&flags));
         fields.add("link-pending-commands", link.pending());
         fields.add("link-refcount", sharing);
         fields.link(link, now);
-        if let Some(since) = fellow.sdown.now {
+        if let Some(since) = peer.sdown.now {
             fields.since("s-down-time", since, now);
         }
         fields.add("down-after-milliseconds", group.settings.down_after.as_millis());
-        fields.since("last-hello-message", fellow.hello_received, now);
-        let (leader, epoch) = fellow.vote.clone().unwrap_or_else(|| ("?".into(), 0));
+        fields.since("last-hello-message", peer.hello_received, now);
+        let (leader, epoch) = peer.vote.clone().unwrap_or_else(|| ("?".into(), 0));
         fields.add("voted-leader", leader);
         fields.add("voted-leader-epoch", epoch);
         fields.write(reply);
@@ -163,15 +163,15 @@ fn of_primary(group: &Group, fields: &mut Fields) {
 }
 
 fn of_replica(server: &Server, fields: &mut Fields) {
-    let says = &server.info;
-    let (host, port) = says.primary.as_ref().map_or(("?", 0), |at| (at.host.as_str(), at.port));
-    fields.add("master-link-down-time", says.link_down.as_millis());
-    fields.add("master-link-status", if says.link_up { "ok" } else { "err" });
+    let info = &server.info;
+    let (host, port) = info.primary.as_ref().map_or(("?", 0), |at| (at.host.as_str(), at.port));
+    fields.add("master-link-down-time", info.link_down.as_millis());
+    fields.add("master-link-status", if info.link_up { "ok" } else { "err" });
     fields.add("master-host", host);
     fields.add("master-port", port);
-    fields.add("slave-priority", says.priority);
-    fields.add("slave-repl-offset", says.offset);
-    fields.add("replica-announced", u8::from(says.announced));
+    fields.add("slave-priority", info.priority);
+    fields.add("slave-repl-offset", info.offset);
+    fields.add("replica-announced", u8::from(info.announced));
 }
 
 /// SENTINEL DEBUG without arguments.

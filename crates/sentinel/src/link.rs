@@ -130,7 +130,7 @@ pub(crate) struct Link {
     pub(crate) unanswered: Option<Instant>,
     pub(crate) pinged: Option<Instant>,
     /// When the last message arrived on the Pub/Sub connection.
-    pub(crate) heard: Instant,
+    pub(crate) last_message: Instant,
     /// When the last hello message was sent.
     pub(crate) hello_sent: Instant,
 }
@@ -158,7 +158,7 @@ impl Link {
             last_reply: now,
             unanswered: Some(now),
             pinged: None,
-            heard: now,
+            last_message: now,
             hello_sent: now,
         }
     }
@@ -295,7 +295,7 @@ impl Link {
         wires.conns.insert(conn, (owner, channel));
         out.queue(conn, greeting);
         if channel {
-            self.heard = now;
+            self.last_message = now;
         } else {
             self.requests = std::iter::repeat_n(Request::Ignored, replies).collect();
             if replies > 1 {
@@ -376,7 +376,7 @@ impl Link {
         if old(&self.command) && unanswered && now.since(self.last_reply) > half {
             self.close_connection(false, wires, out);
         }
-        let silent = now.since(self.heard) > Span(periods.publish.0 * 3);
+        let silent = now.since(self.last_message) > Span(periods.publish.0 * 3);
         if self.channel.as_ref().is_some_and(old) && silent {
             self.close_connection(true, wires, out);
         }

@@ -26,16 +26,16 @@ impl Sentinel {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match self.parse_monitor(session.conn, words) {
             Err(text) => reply.error(&text),
             Ok(request) if !request.address.is_hostname() => {
-                self.add_group(request, visit.now.mono, visit.out);
+                self.add_group(request, cx.now.mono, cx.out);
                 reply.ok();
             }
-            Ok(request) if self.connections.names.look_up(&request.address.host, visit.out) => {
+            Ok(request) if self.connections.names.look_up(&request.address.host, cx.out) => {
                 session.waiting.begin(Awaited::Directory);
                 self.checks.monitors.push(request);
             }

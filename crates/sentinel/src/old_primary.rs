@@ -37,7 +37,7 @@ pub(crate) struct Replaced {
     epoch: u64,
     until: Instant,
     /// When it was last told to replicate from the new primary.
-    told: Option<Instant>,
+    last_sent: Option<Instant>,
     /// This Sentinel has paused its writes.
     paused: bool,
 }
@@ -104,9 +104,9 @@ impl Sentinel {
         let (primary, names) = (group.primary.address.clone(), self.settings.announce_names);
         let member = Member::Replica(key.unwrap_or_default());
         // Without a link it is converted later, like any other server with the wrong role.
-        if let Some((terms, server)) = group.settings_and_server(&member)
+        if let Some((settings, server)) = group.settings_and_server(&member)
             && send_replicaof(
-                terms,
+                settings,
                 server,
                 Some((primary.announced_host(names), primary.port)),
                 out,
@@ -122,7 +122,7 @@ impl Sentinel {
         let Some(failover) = &group.failover else { return };
         let (epoch, paused) = (failover.epoch, failover.pause != Pause::No);
         let (address, until) = (group.primary.address.clone(), now + DEMOTION_WINDOW);
-        group.replaced = Some(Replaced { address, epoch, until, told: None, paused });
+        group.replaced = Some(Replaced { address, epoch, until, last_sent: None, paused });
         // After FAILOVER it is a replica already, but its clients have to be disconnected.
         if paused {
             self.demote(group, &Member::Primary, now, out);
@@ -147,14 +147,14 @@ impl Sentinel {
         let is_current = replaced.epoch == self.settings.epoch;
         let loading = server.info.dataset.loading;
         // Commands on an earlier connection may never have been sent.
-        let told = replaced.told.filter(|at| *at > server.link.since());
-        let holds_clients = replaced.paused && told.is_none();
+        let last_sent = replaced.last_sent.filter(|at| *at > server.link.since());
+        let holds_clients = replaced.paused && last_sent.is_none();
         if !is_current || server.role == Role::Replica && !loading && !holds_clients {
             let paused = group.replaced.take().is_some_and(|replaced| replaced.paused);
-            if let Some((terms, server)) = group.settings_and_server(member).filter(|_| paused) {
-                pause::resume(terms, server, out);
+            if let Some((settings, server)) = group.settings_and_server(member).filter(|_| paused) {
+                pause::resume(settings, server, out);
             }
-        } else if told.is_none_or(|at| now.since(at) >= DEMOTION_RETRY) {
+        } else if last_sent.is_none_or(|at| now.since(at) >= DEMOTION_RETRY) {
             self.demote(group, member, now, out);
         }
     }
@@ -166,16 +166,16 @@ impl Sentinel {
             return;
         }
         let (to, names) = (new.address.clone(), self.settings.announce_names);
-        let Some((terms, server)) = group.settings_and_server(member) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         // A loading server rejects REPLICAOF, and would accept writes as soon as it has loaded.
-        let paused = server.info.dataset.loading && pause::request(terms, server, out);
+        let paused = server.info.dataset.loading && pause::request(settings, server, out);
         let was_primary = server.role == Role::Primary && *member != Member::Primary;
-        if !send_replicaof(terms, server, Some((to.announced_host(names), to.port)), out) {
+        if !send_replicaof(settings, server, Some((to.announced_host(names), to.port)), out) {
             return;
         }
         server.corrected = Some(now);
         if let Some(replaced) = &mut group.replaced {
-            (replaced.told, replaced.paused) = (Some(now), replaced.paused || paused);
+            (replaced.last_sent, replaced.paused) = (Some(now), replaced.paused || paused);
         }
         if was_primary {
             let event = (Level::Notice, "+convert-to-slave");

@@ -23,14 +23,14 @@ pub(crate) enum Pause {
 }
 
 /// Pauses a server's writes; whether the command could be sent.
-pub(crate) fn request(terms: &GroupSettings, server: &mut Server, out: &mut Out) -> bool {
+pub(crate) fn request(settings: &GroupSettings, server: &mut Server, out: &mut Out) -> bool {
     let millis = DURATION.as_millis().to_string();
-    server.link.send(&[terms.name("CLIENT"), "PAUSE", &millis, "WRITE"], Request::Pause, out)
+    server.link.send(&[settings.name("CLIENT"), "PAUSE", &millis, "WRITE"], Request::Pause, out)
 }
 
 /// Ends the pause. Without a connection it ends by itself.
-pub(crate) fn resume(terms: &GroupSettings, server: &mut Server, out: &mut Out) {
-    server.link.send(&[terms.name("CLIENT"), "UNPAUSE"], Request::Resume, out);
+pub(crate) fn resume(settings: &GroupSettings, server: &mut Server, out: &mut Out) {
+    server.link.send(&[settings.name("CLIENT"), "UNPAUSE"], Request::Resume, out);
 }
 
 /// Whether a pause that was requested at this time can no longer be relied on.

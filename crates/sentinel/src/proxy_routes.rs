@@ -31,15 +31,15 @@ impl Sentinel {
         let wanted = self.groups.values().filter(|group| group.settings.proxy_port > 0);
         let wanted: BTreeMap<String, Route> =
             wanted.map(|group| (group.name.clone(), route(group))).collect();
-        let told = std::mem::replace(&mut self.routes.sent, wanted);
+        let previous = std::mem::replace(&mut self.routes.sent, wanted);
         let wanted = &self.routes.sent;
-        for (name, old) in &told {
+        for (name, old) in &previous {
             if !wanted.contains_key(name) {
                 out.send_message(to, Box::new(Route { port: 0, ..old.clone() }));
             }
         }
         for (name, new) in wanted {
-            if told.get(name) != Some(new) {
+            if previous.get(name) != Some(new) {
                 out.send_message(to, Box::new(new.clone()));
             }
         }

@@ -31,7 +31,7 @@ impl Sentinel {
         now: Instant,
         out: &mut Out,
     ) {
-        let Some((terms, server)) = group.settings_and_server(member) else { return };
+        let Some((settings, server)) = group.settings_and_server(member) else { return };
         match (server.link.pop_request(), reply) {
             (Some(Request::Ping), Value::Simple(text) | Value::Error(text)) => {
                 let is_busy = text.starts_with(b"BUSY");
@@ -47,9 +47,9 @@ impl Sentinel {
                 server.busy = match server.busy {
                     _ if !is_busy => Busy::No,
                     Busy::No => Busy::Since(now),
-                    Busy::Since(since) if now.since(since) > terms.down_after => {
+                    Busy::Since(since) if now.since(since) > settings.down_after => {
                         server.link.send(
-                            &[terms.name(kill_command(text)), "KILL"],
+                            &[settings.name(kill_command(text)), "KILL"],
                             Request::Ignored,
                             out,
                         );
@@ -66,9 +66,9 @@ impl Sentinel {
                 server.hello_published = Some(now);
             }
             (Some(Request::Auth), Value::Error(why)) => {
-                let (place, why) = (server.address.host_port(true), String::from_utf8_lossy(why));
+                let (address, why) = (server.address.host_port(true), String::from_utf8_lossy(why));
                 let text = format_args!(
-                    "{place} rejected the password of 'sentinel auth-pass {}': {why}",
+                    "{address} rejected the password of 'sentinel auth-pass {}': {why}",
                     group.name
                 );
                 out.log(Level::Warning, text);
@@ -121,7 +121,7 @@ impl Sentinel {
             server.demoted_at_start = rebooted && role == Role::Replica;
         }
         let upstream =
-            |says: &server_info::ServerInfo| says.primary.as_ref().map(|at| at.host_port(true));
+            |info: &server_info::ServerInfo| info.primary.as_ref().map(|at| at.host_port(true));
         if role == Role::Replica && (changed || upstream(&report) != upstream(&server.info)) {
             server.follows_since = now;
         }
@@ -140,8 +140,8 @@ impl Sentinel {
             self.discover_replicas(group, now, out);
         }
         if changed {
-            let is_ours = (role == Role::Primary) == (*member == Member::Primary);
-            let event = if is_ours { "+role-change" } else { "-role-change" };
+            let role_matches = (role == Role::Primary) == (*member == Member::Primary);
+            let event = if role_matches { "+role-change" } else { "-role-change" };
             let more = format!(" new reported role is {}", role.word());
             self.event((Level::Verbose, event), (group, about), &more, out);
         }
@@ -209,13 +209,13 @@ impl Sentinel {
         let primary = group.primary.address.clone();
         let names = self.settings.announce_names;
         let member = Member::Replica(word.into());
-        let Some((terms, server)) = group.settings_and_server(&member) else { return };
+        let Some((settings, server)) = group.settings_and_server(&member) else { return };
         // It may reject the command at first, so retry every second.
         let again = server.corrected.is_none_or(|at| now.since(at) >= Span::secs(1));
         let is_due = is_sane && server.sdown.is_past(wait, now) && now.since(since) > wait && again;
         if is_due
             && send_replicaof(
-                terms,
+                settings,
                 server,
                 Some((primary.announced_host(names), primary.port)),
                 out,

@@ -211,27 +211,27 @@ impl Sentinel {
     /// The first commands on a new connection, and the number of replies to AUTH and SETNAME.
     fn greeting(&self, owner: &Owner, channel: bool) -> (Vec<u8>, usize) {
         let mut bytes = Vec::new();
-        let terms = match owner {
+        let settings = match owner {
             Owner::Server(name, _) => self.groups.get(name).map(|group| &group.settings),
             Owner::Peer(_) => None,
         };
-        let name = |command| terms.map_or(command, |terms| terms.name(command));
-        let login = match terms {
-            Some(terms) => terms.login.clone(),
+        let name = |command| settings.map_or(command, |settings| settings.name(command));
+        let login = match settings {
+            Some(settings) => settings.login.clone(),
             None if self.settings.login.password.is_empty() => {
                 let (user, password) = (Vec::new(), self.server_config.admission.password.clone());
                 crate::group::Credentials { user, password }
             }
             None => self.settings.login.clone(),
         };
-        let said = login.encode(name("AUTH"), &mut bytes);
+        let auth_sent = login.encode(name("AUTH"), &mut bytes);
         let kind = if channel { "pubsub" } else { "cmd" };
         let id = self.settings.id.get(..8).unwrap_or_default();
         encode(&[name("CLIENT"), "SETNAME", &format!("sentinel-{id}-{kind}")], &mut bytes);
         if channel {
             encode(&[name("SUBSCRIBE"), HELLO_CHANNEL], &mut bytes);
         }
-        (bytes, 1 + usize::from(said))
+        (bytes, 1 + usize::from(auth_sent))
     }
 
     fn connected(&mut self, conn: ConnId, token: Token, ends: &Ends, now: Instant, out: &mut Out) {
@@ -328,7 +328,7 @@ impl Sentinel {
                 self.link(owner, |link, wires| link.close_connection(true, wires, out));
             }
             Owner::Server(_, _) if channel => {
-                self.link(owner, |link, _| link.heard = now);
+                self.link(owner, |link, _| link.last_message = now);
                 if let Value::Array(parts) = reply
                     && let [Value::Bulk(kind), _, Value::Bulk(text)] = &parts[..]
                     && kind == b"message"
@@ -392,7 +392,7 @@ impl Machine for Sentinel {
             Event::Program { ticket, course } => {
                 self.handle_script_event(ticket, course, mono, out)
             }
-            Event::ProcessMetrics(vitals) => self.stats.vitals = vitals.clone(),
+            Event::ProcessMetrics(metrics) => self.stats.metrics = metrics.clone(),
             Event::Signal(signal) => {
                 let name = if signal == Signal::Interrupt { "SIGINT" } else { "SIGTERM" };
                 out.log(Level::Warning, format_args!("Received {name}, exiting..."));

@@ -31,16 +31,16 @@ impl Sentinel {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let outcome = self.change_group(words, false, visit.out);
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let outcome = self.change_group(words, false, cx.out);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match outcome {
             Outcome::Done => reply.ok(),
             Outcome::Refused(text) => reply.error(&text),
             Outcome::CheckScripts(scripts) => {
                 session.waiting.begin(Awaited::Directory);
-                self.checks.begin(session.conn, words, scripts, visit.out);
+                self.checks.begin(session.conn, words, scripts, cx.out);
             }
         }
     }
@@ -55,30 +55,36 @@ impl Sentinel {
         let name = words.first().map(|name| String::from_utf8_lossy(name).into_owned());
         let denied = self.settings.deny_scripts;
         let outcome = self.with_group(&name.unwrap_or_default(), |sentinel, group| {
-            let (mut terms, mut quorum) = (group.settings.clone(), group.quorum);
-            let told = match change(&words[1..], denied, (&mut terms, &mut quorum)) {
-                Ok(told) => told,
+            let (mut settings, mut quorum) = (group.settings.clone(), group.quorum);
+            let events = match change(&words[1..], denied, (&mut settings, &mut quorum)) {
+                Ok(events) => events,
                 Err(text) => return Outcome::Refused(text),
             };
-            let scripts = new_scripts(&group.settings, &terms);
+            let scripts = new_scripts(&group.settings, &settings);
             if !checked && !scripts.is_empty() {
                 return Outcome::CheckScripts(scripts);
             }
-            let stranger = terms.login != group.settings.login;
-            (group.settings, group.quorum) = (terms, quorum);
-            sentinel.changed(group, &told, stranger, out);
+            let login_changed = settings.login != group.settings.login;
+            (group.settings, group.quorum) = (settings, quorum);
+            sentinel.changed(group, &events, login_changed, out);
             sentinel.state.save();
             Outcome::Done
         });
         outcome.unwrap_or_else(|| Outcome::Refused("ERR No such master with that name".into()))
     }
 
-    /// Emits the `+set` events. Reconnects if the credentials have changed (`stranger`).
-    fn changed(&mut self, group: &mut Group, told: &SetEvents, stranger: bool, out: &mut Out) {
-        for text in told {
+    /// Emits the `+set` events. Reconnects if the credentials have changed (`login_changed`).
+    fn changed(
+        &mut self,
+        group: &mut Group,
+        events: &SetEvents,
+        login_changed: bool,
+        out: &mut Out,
+    ) {
+        for text in events {
             self.event((Level::Warning, "+set"), (group, PRIMARY), text, out);
         }
-        if stranger {
+        if login_changed {
             for member in group.members() {
                 if let Some((_, server)) = group.settings_and_server(&member) {
                     server.link.close(&mut self.connections, out);
@@ -90,7 +96,7 @@ impl Sentinel {
     /// SENTINEL CONFIG.
     pub(crate) fn config(&mut self, words: &[&[u8]], reply: &mut Reply<'_>, out: &mut Out) {
         match words {
-            [verb, name, value] if verb.eq_ignore_ascii_case(b"set") => {
+            [subcommand, name, value] if subcommand.eq_ignore_ascii_case(b"set") => {
                 match self.set_global(name, value, out) {
                     Ok(()) => {
                         self.state.save();
@@ -99,7 +105,7 @@ impl Sentinel {
                     Err(text) => reply.error(&text),
                 }
             }
-            [verb, pattern] if verb.eq_ignore_ascii_case(b"get") => {
+            [subcommand, pattern] if subcommand.eq_ignore_ascii_case(b"get") => {
                 let mut found = self.global_settings();
                 found.retain(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
                 reply.map(found.len());
@@ -175,9 +181,9 @@ fn new_scripts(old: &GroupSettings, new: &GroupSettings) -> Vec<(&'static str, S
 fn change(
     mut words: &[&[u8]],
     denied: bool,
-    (terms, quorum): (&mut GroupSettings, &mut usize),
+    (settings, quorum): (&mut GroupSettings, &mut usize),
 ) -> Result<SetEvents, String> {
-    let mut told = SetEvents::new();
+    let mut events = SetEvents::new();
     while let [option, rest @ ..] = words {
         let name = String::from_utf8_lossy(option).to_ascii_lowercase();
         let takes = if name == "rename-command" { 2 } else { 1 };
@@ -194,36 +200,38 @@ fn change(
             number.map(|number| number as u64).ok_or_else(|| bad(&shown[0]))
         };
         match name.as_str() {
-            "down-after-milliseconds" => terms.down_after = Span::millis(number(1)?),
-            "failover-timeout" => terms.failover_timeout = Span::millis(number(1)?),
-            "parallel-syncs" => terms.parallel_syncs = number(1)? as usize,
+            "down-after-milliseconds" => settings.down_after = Span::millis(number(1)?),
+            "failover-timeout" => settings.failover_timeout = Span::millis(number(1)?),
+            "parallel-syncs" => settings.parallel_syncs = number(1)? as usize,
             "quorum" => *quorum = number(1)? as usize,
-            "master-reboot-down-after-period" => terms.reboot_down_after = Span::millis(number(0)?),
-            "down-when-refused" => {
-                terms.down_when_refused = yes_or_no(values[0]).ok_or_else(|| bad(&shown[0]))?;
+            "master-reboot-down-after-period" => {
+                settings.reboot_down_after = Span::millis(number(0)?)
             }
-            "proxy-port" => terms.proxy_port = port(values[0]).map_err(|_| bad(&shown[0]))?,
-            "auth-pass" => terms.login.password = values[0].into(),
-            "auth-user" => terms.login.user = values[0].into(),
+            "down-when-refused" => {
+                settings.down_when_refused = yes_or_no(values[0]).ok_or_else(|| bad(&shown[0]))?;
+            }
+            "proxy-port" => settings.proxy_port = port(values[0]).map_err(|_| bad(&shown[0]))?,
+            "auth-pass" => settings.login.password = values[0].into(),
+            "auth-user" => settings.login.user = values[0].into(),
             "notification-script" | "client-reconfig-script" if denied => {
                 return Err(DENIED.into());
             }
-            "notification-script" => terms.notification_script = shown[0].clone().into_owned(),
-            "client-reconfig-script" => terms.reconfig_script = shown[0].clone().into_owned(),
+            "notification-script" => settings.notification_script = shown[0].clone().into_owned(),
+            "client-reconfig-script" => settings.reconfig_script = shown[0].clone().into_owned(),
             "rename-command" => {
                 if let Some(empty) = shown.iter().find(|name| name.is_empty()) {
                     return Err(bad(empty));
                 }
                 let old = shown[0].to_ascii_uppercase();
-                terms.renamed.remove(&old);
+                settings.renamed.remove(&old);
                 if !old.eq_ignore_ascii_case(&shown[1]) {
-                    terms.renamed.insert(old, shown[1].clone().into_owned());
+                    settings.renamed.insert(old, shown[1].clone().into_owned());
                 }
             }
             _ => return Err(unknown()),
         }
         let shown = if name == "auth-pass" { "******".into() } else { shown.join(" ") };
-        told.push(format!(" {} {shown}", String::from_utf8_lossy(option)));
+        events.push(format!(" {} {shown}", String::from_utf8_lossy(option)));
     }
-    Ok(told)
+    Ok(events)
 }

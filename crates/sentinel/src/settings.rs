@@ -146,7 +146,7 @@ impl Settings {
         let quorum = parse_i64(quorum).filter(|quorum| *quorum > 0);
         let quorum = quorum.ok_or("Quorum must be 1 or greater.")? as usize;
         let address = parse_address(host, port, self.resolve_names)?;
-        let told = GroupConfig {
+        let group_config = GroupConfig {
             address,
             quorum,
             settings: crate::group::GroupSettings::default(),
@@ -155,7 +155,7 @@ impl Settings {
             replicas: Vec::new(),
             peers: BTreeMap::new(),
         };
-        match self.groups.insert(name.into(), told) {
+        match self.groups.insert(name.into(), group_config) {
             Some(_) => Err("Duplicate master name.".into()),
             None => Ok(()),
         }
@@ -193,7 +193,7 @@ impl GroupConfig {
         resolves: bool,
         may_run: &dyn Fn(&str) -> bool,
     ) -> Result<u64, String> {
-        let terms = &mut self.settings;
+        let settings = &mut self.settings;
         match (name, words) {
             ("known-slave" | "known-replica", [host, port]) => {
                 let address = parse_address(host, port, resolves)?;
@@ -209,33 +209,33 @@ impl GroupConfig {
             ("known-sentinel", [_, _]) => {}
             ("rename-command", [old, new]) => {
                 let (old, new) = (text(old)?.to_ascii_uppercase(), text(new)?.into());
-                if terms.renamed.insert(old, new).is_some() {
+                if settings.renamed.insert(old, new).is_some() {
                     let why = "Same command renamed multiple times with rename-command.";
                     return Err(why.into());
                 }
             }
-            ("down-after-milliseconds", [value]) => terms.down_after = span(value, 1)?,
-            ("failover-timeout", [value]) => terms.failover_timeout = span(value, 1)?,
+            ("down-after-milliseconds", [value]) => settings.down_after = span(value, 1)?,
+            ("failover-timeout", [value]) => settings.failover_timeout = span(value, 1)?,
             ("master-reboot-down-after-period", [value]) => {
-                terms.reboot_down_after = span(value, 0)?;
+                settings.reboot_down_after = span(value, 0)?;
             }
             ("down-when-refused", [value]) => {
-                terms.down_when_refused =
+                settings.down_when_refused =
                     yes_or_no(value).ok_or("down-when-refused must be yes or no")?;
             }
-            ("proxy-port", [value]) => terms.proxy_port = port(value)?,
+            ("proxy-port", [value]) => settings.proxy_port = port(value)?,
             ("parallel-syncs", [value]) => {
                 let count = parse_i64(value).and_then(|count| usize::try_from(count).ok());
-                terms.parallel_syncs = count.ok_or("parallel-syncs takes a number")?;
+                settings.parallel_syncs = count.ok_or("parallel-syncs takes a number")?;
             }
             ("notification-script", [path]) => {
-                terms.notification_script = script(path, "Notification", may_run)?;
+                settings.notification_script = script(path, "Notification", may_run)?;
             }
             ("client-reconfig-script", [path]) => {
-                terms.reconfig_script = script(path, "Client reconfiguration", may_run)?;
+                settings.reconfig_script = script(path, "Client reconfiguration", may_run)?;
             }
-            ("auth-pass", [value]) => terms.login.password.clone_from(value),
-            ("auth-user", [value]) => terms.login.user.clone_from(value),
+            ("auth-pass", [value]) => settings.login.password.clone_from(value),
+            ("auth-user", [value]) => settings.login.user.clone_from(value),
             ("config-epoch", [value]) => {
                 self.config_epoch = epoch(value)?;
                 return Ok(self.config_epoch);
@@ -301,15 +301,15 @@ fn script(path: &[u8], kind: &str, may_run: &dyn Fn(&str) -> bool) -> Result<Str
 impl Sentinel {
     /// Creates the groups and peers that the settings list.
     pub(crate) fn begin(&mut self, now: Instant) {
-        for (name, told) in std::mem::take(&mut self.settings.groups) {
-            let mut group = Group::new(&name, told.address, told.quorum, now);
-            group.settings = told.settings;
-            group.config_epoch = told.config_epoch;
-            group.vote.1 = told.vote_epoch;
-            for address in told.replicas {
+        for (name, group_config) in std::mem::take(&mut self.settings.groups) {
+            let mut group = Group::new(&name, group_config.address, group_config.quorum, now);
+            group.settings = group_config.settings;
+            group.config_epoch = group_config.config_epoch;
+            group.vote.1 = group_config.vote_epoch;
+            for address in group_config.replicas {
                 group.add_replica(address, now);
             }
-            for (id, address) in told.peers {
+            for (id, address) in group_config.peers {
                 if id == self.settings.id {
                     continue;
                 }

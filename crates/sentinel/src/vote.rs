@@ -57,7 +57,7 @@ impl Sentinel {
         out: &mut Out,
     ) -> Option<String> {
         let mut votes: BTreeMap<String, usize> = BTreeMap::new();
-        for (leader, voted) in group.peers.values().filter_map(|fellow| fellow.vote.as_ref()) {
+        for (leader, voted) in group.peers.values().filter_map(|peer| peer.vote.as_ref()) {
             // Peers may have voted in a later epoch by now.
             if *voted == epoch {
                 *votes.entry(leader.clone()).or_default() += 1;
@@ -93,8 +93,8 @@ mod tests {
             sentinel.start_failover(group, false, now, &mut out);
             sentinel.adopt_epoch(2, group, &mut out);
             for (epoch, leader) in [(2, None), (1, Some(own.clone()))] {
-                for fellow in group.peers.values_mut() {
-                    fellow.vote = Some((own.clone(), epoch));
+                for peer in group.peers.values_mut() {
+                    peer.vote = Some((own.clone(), epoch));
                 }
                 assert_eq!(sentinel.leader(group, 1, now, &mut out), leader);
             }

@@ -77,9 +77,9 @@ impl<M: Machine> Driver<M> {
             Action::Spawn { ticket, words } => self.offload.start(ticket, words),
             Action::Probe { ticket, path } => self.offload.probe(ticket, path),
             Action::Kill { ticket } => self.offload.programs.kill(ticket),
-            Action::Message { to, letter } => self.post.send(self.address, to, letter),
+            Action::Message { to, letter } => self.mailboxes.send(self.address, to, letter),
             Action::Log { level, text } => (self.callbacks.log)(level, &text),
-            Action::ResetMaxTurn => self.vitals.max_turn_us = 0,
+            Action::ResetMaxTurn => self.metrics.max_turn_us = 0,
             Action::PurgeMemory => {
                 if let Some(allocator) = self.callbacks.memory {
                     (allocator.purge)();

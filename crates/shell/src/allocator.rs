@@ -92,7 +92,7 @@ fn measure() -> [u64; 3] {
         let allocated = stats::allocated::read()?.saturating_sub(at_hand);
         Ok([allocated, stats::active::read()?, stats::resident::read()?])
     };
-    read().map_or([0; 3], |figures| figures.map(|figure| figure as u64))
+    read().map_or([0; 3], |stats| stats.map(|value| value as u64))
 }
 
 /// Returns unused pages to the OS.

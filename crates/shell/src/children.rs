@@ -56,11 +56,11 @@ impl ChildProcesses {
         thread::Builder::new().name("program".into()).spawn(move || {
             let _guard = AbortOnPanic;
             programs.running().insert(ticket, None);
-            let course = programs.watch(ticket, &words, &notifier).unwrap_or_else(|| {
+            let status = programs.watch(ticket, &words, &notifier).unwrap_or_else(|| {
                 programs.running().remove(&ticket);
                 NOT_STARTED
             });
-            notifier.send(Notification::Program(ticket, course));
+            notifier.send(Notification::Program(ticket, status));
         })?;
         Ok(())
     }

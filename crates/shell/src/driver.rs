@@ -90,11 +90,11 @@ pub struct Driver<M: Machine> {
     pub(crate) files: Files,
     pub(crate) offload: Offload,
     notes: Notifications,
-    pub(crate) post: Mailboxes,
+    pub(crate) mailboxes: Mailboxes,
     pub(crate) address: Address,
     signals: Option<Signals>,
     pub(crate) callbacks: Callbacks,
-    pub(crate) vitals: ProcessMetrics,
+    pub(crate) metrics: ProcessMetrics,
     next_vitals: Instant,
     background: WorkBudget,
     pub(crate) sockets: Sockets,
@@ -138,7 +138,7 @@ impl<M: Machine> Driver<M> {
             files: Files::new(options.dir, notifier.clone())?,
             offload: Offload::new(notifier, options.children)?,
             notes,
-            post: options.mailboxes,
+            mailboxes: options.mailboxes,
             address: options.address,
             signals,
             callbacks: Callbacks {
@@ -147,7 +147,7 @@ impl<M: Machine> Driver<M> {
                 ready: options.ready,
                 memory: options.memory,
             },
-            vitals: process_metrics::constants(),
+            metrics: process_metrics::constants(),
             next_vitals: Instant(0),
             background: WorkBudget::new(),
             sockets: Sockets {
@@ -169,8 +169,8 @@ impl<M: Machine> Driver<M> {
         self.end_turn(true);
         let mut events = Events::with_capacity(EVENTS);
         while self.exit.is_none() {
-            let patience = self.poll_timeout();
-            match self.poll.poll(&mut events, patience) {
+            let timeout = self.poll_timeout();
+            match self.poll.poll(&mut events, timeout) {
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
                 polled => polled?,
             }
@@ -317,7 +317,7 @@ impl<M: Machine> Driver<M> {
                 Notification::Program(ticket, course) => {
                     self.call(Event::Program { ticket, course })
                 }
-                Notification::Mail(from, letter) => self.call(Event::Message { from, letter }),
+                Notification::Message(from, letter) => self.call(Event::Message { from, letter }),
             }
         }
     }
@@ -420,12 +420,12 @@ impl<M: Machine> Driver<M> {
 
     fn send_process_metrics(&mut self) {
         self.next_vitals = self.now.mono + VITALS_EVERY;
-        process_metrics::measure(&mut self.vitals, self.callbacks.memory);
+        process_metrics::measure(&mut self.metrics, self.callbacks.memory);
         self.offload.programs.reap_orphans();
-        memory_keeper::keep(self.vitals.memory_resident);
-        let vitals = std::mem::take(&mut self.vitals);
-        self.machine.handle(self.now, Event::ProcessMetrics(&vitals), &mut self.out);
-        self.vitals = vitals;
+        memory_keeper::keep(self.metrics.memory_resident);
+        let metrics = std::mem::take(&mut self.metrics);
+        self.machine.handle(self.now, Event::ProcessMetrics(&metrics), &mut self.out);
+        self.metrics = metrics;
         self.after_call();
     }
 
@@ -443,7 +443,7 @@ impl<M: Machine> Driver<M> {
         self.flush_turn();
         self.conns.recycle();
         let turn = monotonic().since(began).as_micros();
-        self.vitals.max_turn_us = self.vitals.max_turn_us.max(turn);
+        self.metrics.max_turn_us = self.metrics.max_turn_us.max(turn);
     }
 
     /// Applies the state machine's process settings, as far as the OS allows.

@@ -285,11 +285,11 @@ fn replace(path: &Path, data: &[u8]) -> io::Result<()> {
 }
 
 fn sync_parent_dir(path: &Path) -> io::Result<()> {
-    let folder = match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
+    let dir = match path.parent() {
+        Some(dir) if !dir.as_os_str().is_empty() => dir,
         _ => Path::new("."),
     };
-    match File::open(folder)?.sync_all() {
+    match File::open(dir)?.sync_all() {
         // Some network and FUSE file systems cannot fsync a directory.
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::INVAL | Errno::BADF)) => {
             Ok(())

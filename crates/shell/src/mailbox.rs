@@ -24,20 +24,20 @@ impl Mailboxes {
     /// Opens a mailbox and delivers the queued messages.
     pub(crate) fn open(&self, address: Address, notifier: Notifier) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(Mailbox::Waiting(letters)) = boxes.remove(&address) {
-            for (from, letter) in letters {
-                notifier.send(Notification::Mail(from, letter));
+        if let Some(Mailbox::Waiting(messages)) = boxes.remove(&address) {
+            for (from, message) in messages {
+                notifier.send(Notification::Message(from, message));
             }
         }
         boxes.insert(address, Mailbox::Open(notifier));
     }
 
     /// Sends a message from one state machine to another.
-    pub fn send(&self, from: Address, to: Address, letter: AnyMessage) {
+    pub fn send(&self, from: Address, to: Address, message: AnyMessage) {
         let mut boxes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match boxes.entry(to).or_insert_with(|| Mailbox::Waiting(Vec::new())) {
-            Mailbox::Waiting(letters) => letters.push((from, letter)),
-            Mailbox::Open(notifier) => notifier.send(Notification::Mail(from, letter)),
+            Mailbox::Waiting(messages) => messages.push((from, message)),
+            Mailbox::Open(notifier) => notifier.send(Notification::Message(from, message)),
         }
     }
 }

@@ -15,7 +15,7 @@ pub(crate) enum Notification {
     JobDone(Ticket, AnyMessage),
     Resolved(Token, Vec<IpAddr>),
     Program(Ticket, ChildStatus),
-    Mail(Address, AnyMessage),
+    Message(Address, AnyMessage),
 }
 
 /// The end that other threads hold.

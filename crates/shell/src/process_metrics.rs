@@ -29,16 +29,16 @@ pub(crate) fn constants() -> ProcessMetrics {
 }
 
 /// Measures what changes. Call it on the machine's thread.
-pub(crate) fn measure(vitals: &mut ProcessMetrics, memory: Option<Allocator>) {
+pub(crate) fn measure(metrics: &mut ProcessMetrics, memory: Option<Allocator>) {
     let (process, thread) = (sys::process_time(), sys::thread_time());
-    vitals.cpu_system_us = process.system;
-    vitals.cpu_user_us = process.user;
-    vitals.cpu_system_thread_us = thread.system;
-    vitals.cpu_user_thread_us = thread.user;
-    vitals.memory_resident = memory_resident();
+    metrics.cpu_system_us = process.system;
+    metrics.cpu_user_us = process.user;
+    metrics.cpu_system_thread_us = thread.system;
+    metrics.cpu_user_thread_us = thread.user;
+    metrics.memory_resident = memory_resident();
     // Without allocator statistics, the resident size is the best approximation.
-    [vitals.memory_allocated, vitals.memory_active, vitals.memory_kept] =
-        memory.map_or([vitals.memory_resident; 3], |allocator| (allocator.report)());
+    [metrics.memory_allocated, metrics.memory_active, metrics.memory_kept] =
+        memory.map_or([metrics.memory_resident; 3], |allocator| (allocator.report)());
 }
 
 #[cfg(target_os = "linux")]

@@ -75,7 +75,7 @@ impl<M: Machine> Driver<M> {
                 if n == most || conn.ending {
                     self.read_again(id);
                 }
-                self.vitals.net_input += n as u64;
+                self.metrics.net_input += n as u64;
             }
             result => {
                 bytes.truncate(start);

@@ -58,7 +58,7 @@ impl<M: Machine> Driver<M> {
                 if n == most || conn.ending {
                     self.read_again(id);
                 }
-                self.vitals.net_input += n as u64;
+                self.metrics.net_input += n as u64;
                 let done = self.deliver(id, &buffer, start);
                 if let Some(conn) = self.conns.get(id) {
                     conn.rest.put(buffer, done);
@@ -144,7 +144,7 @@ impl<M: Machine> Driver<M> {
                 match body.fill(most, &mut conn.stream) {
                     Ok((n, asked)) if n > 0 => {
                         most -= n;
-                        self.vitals.net_input += n as u64;
+                        self.metrics.net_input += n as u64;
                         let drained = n < asked && !conn.ending;
                         if !body.is_complete() {
                             conn.body = Some(body);

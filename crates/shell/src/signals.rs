@@ -18,12 +18,12 @@ impl Signals {
     pub(crate) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
         ignore_hangup();
         let pipe = |signal: Signal, number| -> io::Result<(Signal, UnixStream)> {
-            let (ours, handlers) = UnixStream::pair()?;
-            ours.set_nonblocking(true)?;
+            let (read_end, handlers) = UnixStream::pair()?;
+            read_end.set_nonblocking(true)?;
             signal_hook::low_level::pipe::register(number, handlers)?;
-            let mut source = mio::unix::SourceFd(&ours.as_raw_fd());
+            let mut source = mio::unix::SourceFd(&read_end.as_raw_fd());
             registry.register(&mut source, token, Interest::READABLE)?;
-            Ok((signal, ours))
+            Ok((signal, read_end))
         };
         Ok(Signals { pipes: [pipe(Signal::Interrupt, SIGINT)?, pipe(Signal::Terminate, SIGTERM)?] })
     }

@@ -111,7 +111,7 @@ impl<M: Machine> Driver<M> {
         {
             let all = n == bytes.len();
             output.advance(n, pool);
-            self.vitals.net_output += n as u64;
+            self.metrics.net_output += n as u64;
             if all && !conn.notify_drained && conn.closing.is_none() {
                 return;
             }
@@ -134,7 +134,7 @@ impl<M: Machine> Driver<M> {
             OutputBarrier::Replicated(number) => number <= opened.replicated,
         };
         let (written, n) = write_out(&mut conn.stream, output, pool, is_open);
-        self.vitals.net_output += n as u64;
+        self.metrics.net_output += n as u64;
         match written {
             Written::Blocked => conn.blocked = true,
             Written::Enough => self.unwritten.push(id),

@@ -1,6 +1,6 @@
 //! Executes the actions that a state machine requests: network, files, messages and exit.
 
-use crate::core::{Core, Happening};
+use crate::core::{Core, SimEvent};
 use crate::network::{End, Holder, Packet, Stream};
 use crate::process::{Incoming, Process};
 use crate::world::HostId;
@@ -11,7 +11,7 @@ use std::collections::btree_map::Entry;
 use std::net::{IpAddr, SocketAddr};
 
 /// How long a connect waits for an answer.
-const CONNECT_PATIENCE: u64 = 60_000_000_000;
+const CONNECT_TIMEOUT: u64 = 60_000_000_000;
 /// How long a connect to an address of no host takes to fail.
 const UNREACHABLE_AFTER: u64 = 1_000_000;
 
@@ -38,15 +38,17 @@ impl Process {
             // A simulated host name has exactly one address.
             Action::ConnectAny { token, to, from } => match to.first() {
                 Some(to) => self.connect(token, *to, from, core),
-                None => self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core),
+                None => {
+                    self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core)
+                }
             },
             // Unix sockets are not simulated.
             Action::ConnectLocal { token, .. } => {
-                self.later(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
+                self.deliver_after(0, Incoming::ConnectFailed(token, NetError::NotFound), core);
             }
             Action::Resolve { token, host } => {
                 let found = core.hosts.iter().filter(|h| h.name == host).map(|h| h.ip).collect();
-                self.later(200_000, Incoming::Resolved(token, found), core);
+                self.deliver_after(200_000, Incoming::Resolved(token, found), core);
             }
             Action::Close { conn, flush } => self.close(conn, flush, core),
             Action::HalfClose { conn } => self.half_close(conn, core),
@@ -65,20 +67,20 @@ impl Process {
             Action::File { ticket, op } => self.file(ticket, op, core),
             Action::Offload { ticket, job } => {
                 let result = job.run(&mut || {});
-                let cost = core.chance.between(10_000, 200_000);
-                self.later(cost, Incoming::JobDone(ticket, result), core);
+                let cost = core.rng.between(10_000, 200_000);
+                self.deliver_after(cost, Incoming::JobDone(ticket, result), core);
             }
             // Child processes and probes always succeed.
             Action::Spawn { ticket, .. } | Action::Probe { ticket, .. } => {
                 let course = ChildStatus::Ended { status: 0, signal: 0 };
-                self.later(1_000_000, Incoming::Program(ticket, course), core);
+                self.deliver_after(1_000_000, Incoming::Program(ticket, course), core);
             }
             Action::Kill { .. } => {}
-            Action::Message { to, letter } => self.mail(to, letter, core),
+            Action::Message { to, letter } => self.send_message(to, letter, core),
             Action::Log { level, text } => {
                 core.record(Some(self.host), format!("machine {} {level:?}: {text}", self.id));
             }
-            Action::ResetMaxTurn => self.vitals.max_turn_us = 0,
+            Action::ResetMaxTurn => self.metrics.max_turn_us = 0,
             // There is no allocator of its own.
             Action::PurgeMemory => {}
             // A packet here is as large as what is written at once.
@@ -92,18 +94,18 @@ impl Process {
     }
 
     /// Delivers an event to this incarnation of the process after a delay.
-    fn later(&self, after: u64, what: Incoming, core: &mut Core) {
-        let (process, life) = (self.id, Some(self.life));
-        core.schedule(core.time + after, Happening::Deliver { process, life, what });
+    fn deliver_after(&self, after: u64, what: Incoming, core: &mut Core) {
+        let (process, life) = (self.id, Some(self.incarnation));
+        core.schedule(core.time + after, SimEvent::Deliver { process, life, what });
     }
 
-    fn mail(&self, to: Address, letter: AnyMessage, core: &mut Core) {
+    fn send_message(&self, to: Address, letter: AnyMessage, core: &mut Core) {
         let from = Address(self.id);
-        let drawn = core.time + core.chance.between(core.mail.0, core.mail.1);
-        let last = core.letters.entry((from, to)).or_default();
+        let drawn = core.time + core.rng.between(core.message_delay.0, core.message_delay.1);
+        let last = core.last_message_arrival.entry((from, to)).or_default();
         *last = drawn.max(*last);
-        let (at, life) = (*last, self.life);
-        core.schedule(at, Happening::Letter { from, life, to, letter });
+        let (at, life) = (*last, self.incarnation);
+        core.schedule(at, SimEvent::Message { from, life, to, letter });
     }
 
     fn listen(&mut self, token: Token, on: ListenOn, core: &mut Core) {
@@ -113,7 +115,7 @@ impl Process {
             // Unix sockets are not simulated.
             ListenOn::Unix { .. } => {
                 let failed = Incoming::ListenFailed(token, NetError::Other(0));
-                return self.later(0, failed, core);
+                return self.deliver_after(0, failed, core);
             }
         };
         let mut place = SocketAddr::new(ip, address.port());
@@ -127,12 +129,12 @@ impl Process {
         let answer = if !ours {
             Incoming::ListenFailed(token, NetError::AddressNotAvailable)
         } else if let Entry::Vacant(free) = core.network.listeners.entry(place) {
-            free.insert((self.id, self.life, token));
+            free.insert((self.id, self.incarnation, token));
             Incoming::Listening(token, place)
         } else {
             Incoming::ListenFailed(token, NetError::AddressInUse)
         };
-        self.later(0, answer, core);
+        self.deliver_after(0, answer, core);
     }
 
     fn connect(&mut self, token: Token, to: SocketAddr, from: Option<IpAddr>, core: &mut Core) {
@@ -140,11 +142,11 @@ impl Process {
         let ip = if to.ip().is_loopback() { own } else { to.ip() };
         let Some(target) = core.hosts.iter().position(|h| h.ip == ip) else {
             let failed = Incoming::ConnectFailed(token, NetError::Unreachable);
-            return self.later(UNREACHABLE_AFTER, failed, core);
+            return self.deliver_after(UNREACHABLE_AFTER, failed, core);
         };
         if from.is_some_and(|from| from != own && !from.is_unspecified()) {
             let failed = Incoming::ConnectFailed(token, NetError::AddressNotAvailable);
-            return self.later(0, failed, core);
+            return self.deliver_after(0, failed, core);
         }
         let local = SocketAddr::new(own, core.network.port());
         let stream = core.network.add(Stream {
@@ -156,10 +158,10 @@ impl Process {
         });
         let id = self.add_conn(stream, 0);
         if let Some(state) = core.network.streams.get_mut(&stream) {
-            state.ends[0].holder = Holder::Process(self.id, self.life, id);
+            state.ends[0].holder = Holder::Process(self.id, self.incarnation, id);
         }
         core.transmit(stream, 0, Packet::Syn);
-        core.schedule(core.time + CONNECT_PATIENCE, Happening::ConnectTimeout(stream));
+        core.schedule(core.time + CONNECT_TIMEOUT, SimEvent::ConnectTimeout(stream));
     }
 
     fn half_close(&mut self, id: ConnId, core: &mut Core) {

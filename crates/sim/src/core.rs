@@ -1,11 +1,11 @@
 //! State shared by all simulated processes: time, RNG, event queue, network and disks.
 
-use crate::chance::Chance;
 use crate::disk::Disk;
-use crate::filing::LogSync;
-use crate::network::{Flight, Holder, Link, Network, Packet, StreamId};
+use crate::file_queues::LogSync;
+use crate::network::{Holder, InFlight, Link, Network, Packet, StreamId};
 use crate::process::Incoming;
 use crate::queue::Queue;
+use crate::rng::SimRng;
 use crate::transcript::Entry;
 use crate::world::HostId;
 use machine::{Address, AnyMessage, FileOp, Instant, Now, Ticket, UnixMicros};
@@ -15,11 +15,11 @@ use std::net::IpAddr;
 /// The wall clock when a world begins: 2026-01-01.
 const EPOCH: u64 = 1_767_225_600_000_000;
 /// Virtual time at the start. Nonzero, so that state machines can subtract from it.
-pub(crate) const BEGINNING: u64 = 1_000_000_000;
+pub(crate) const START_TIME: u64 = 1_000_000_000;
 
 /// How a host treats inbound connections from other hosts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Door {
+pub enum InboundPolicy {
     /// Connections reach the listening process.
     #[default]
     Open,
@@ -32,7 +32,7 @@ pub enum Door {
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) ip: IpAddr,
-    pub(crate) door: Door,
+    pub(crate) inbound: InboundPolicy,
     pub(crate) up: bool,
     pub(crate) disk: Disk,
     /// How far its wall clock is off, in microseconds.
@@ -42,11 +42,11 @@ pub(crate) struct Host {
 }
 
 /// A scheduled simulator event.
-pub(crate) enum Happening {
+pub(crate) enum SimEvent {
     /// A process runs one event-loop iteration.
     Turn { process: u32, life: u32 },
     /// A packet arrives.
-    Packet(Flight),
+    Packet(InFlight),
     /// A file operation ends.
     File { process: u32, life: u32, ticket: Ticket, op: FileOp },
     /// A sync of a log begins or ends.
@@ -54,44 +54,44 @@ pub(crate) enum Happening {
     /// An event is delivered to a process.
     Deliver { process: u32, life: Option<u32>, what: Incoming },
     /// A message arrives from another state machine, unless the sending incarnation has died.
-    Letter { from: Address, life: u32, to: Address, letter: AnyMessage },
+    Message { from: Address, life: u32, to: Address, letter: AnyMessage },
     /// A connection attempt times out.
     ConnectTimeout(StreamId),
 }
 
 pub(crate) struct Core {
     pub(crate) time: u64,
-    pub(crate) queue: Queue<Happening>,
-    pub(crate) chance: Chance,
+    pub(crate) queue: Queue<SimEvent>,
+    pub(crate) rng: SimRng,
     pub(crate) hosts: Vec<Host>,
     pub(crate) network: Network,
     pub(crate) transcript: Vec<Entry>,
     /// Arrival time of the last message between two state machines, to keep messages in order.
-    pub(crate) letters: BTreeMap<(Address, Address), u64>,
+    pub(crate) last_message_arrival: BTreeMap<(Address, Address), u64>,
     /// Range of the message delay, in nanoseconds.
-    pub(crate) mail: (u64, u64),
+    pub(crate) message_delay: (u64, u64),
     /// Groups of state machines that exit together.
-    pub(crate) united: Vec<Vec<u32>>,
+    pub(crate) process_groups: Vec<Vec<u32>>,
     /// Seed for generators that are independent of `chance`.
     pub(crate) seed: u64,
     /// Power fails right after the current event.
-    pub(crate) doom: bool,
+    pub(crate) crash_pending: bool,
 }
 
 impl Core {
     pub(crate) fn new(seed: u64) -> Self {
         Core {
-            time: BEGINNING,
+            time: START_TIME,
             queue: Queue::new(),
-            chance: Chance::new(seed),
+            rng: SimRng::new(seed),
             hosts: Vec::new(),
             network: Network::default(),
             transcript: Vec::new(),
-            letters: BTreeMap::new(),
-            mail: (1_000, 50_000),
-            united: Vec::new(),
+            last_message_arrival: BTreeMap::new(),
+            message_delay: (1_000, 50_000),
+            process_groups: Vec::new(),
             seed,
-            doom: false,
+            crash_pending: false,
         }
     }
 
@@ -101,7 +101,7 @@ impl Core {
         Now { mono: Instant(self.time), wall: UnixMicros(wall) }
     }
 
-    pub(crate) fn schedule(&mut self, at: u64, what: Happening) {
+    pub(crate) fn schedule(&mut self, at: u64, what: SimEvent) {
         self.queue.push(at.max(self.time), what);
     }
 
@@ -112,7 +112,7 @@ impl Core {
 
     /// Returns the link between two hosts. Its latency is chosen at random on first use.
     pub(crate) fn link(&mut self, from: HostId, to: HostId) -> &mut Link {
-        let chance = &mut self.chance;
+        let chance = &mut self.rng;
         self.network.links.entry((from, to)).or_insert_with(|| {
             let latency = match from == to {
                 true => chance.between(5_000, 20_000),
@@ -126,7 +126,7 @@ impl Core {
     pub(crate) fn transmit(&mut self, stream: StreamId, from: usize, packet: Packet) {
         let Some((source, target)) = self.network.route(stream, from) else { return };
         let link = *self.link(source, target);
-        let jitter = if link.jitter > 0 { self.chance.between(0, link.jitter) } else { 0 };
+        let jitter = if link.jitter > 0 { self.rng.between(0, link.jitter) } else { 0 };
         let size = if let Packet::Data(bytes) = &packet { bytes.len() as u64 } else { 0 };
         if source != target {
             self.hosts[source.0].sent += size;
@@ -135,7 +135,7 @@ impl Core {
         let arrival = self.time + link.latency + jitter + transfer;
         let Some(stream_state) = self.network.streams.get_mut(&stream) else { return };
         let (number, arrival) = stream_state.ends[from].depart(arrival);
-        self.schedule(arrival, Happening::Packet(Flight { stream, from, number, packet }));
+        self.schedule(arrival, SimEvent::Packet(InFlight { stream, from, number, packet }));
     }
 
     /// The kernel closes an end for its process.

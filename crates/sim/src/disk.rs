@@ -1,43 +1,43 @@
 //! A simulated disk: the state that processes see, and the state that survives a power failure.
 
 mod content;
-mod names;
+mod directory;
 
-use crate::chance::Chance;
+use crate::rng::SimRng;
 use content::Content;
+use directory::DirEntries;
 use machine::{FileError, FileErrorKind, FileId, FileOp, FileOutput, OpenMode};
-use names::Names;
 use std::collections::BTreeMap;
 
 /// The files of a host.
 pub(crate) struct Disk {
-    names: Names,
+    names: DirEntries,
     files: BTreeMap<u64, Content>,
     next: u64,
     /// Who holds which lock: path, process.
     locks: BTreeMap<String, u32>,
     /// Free space in bytes; `None` is unlimited.
-    pub(crate) room: Option<u64>,
+    pub(crate) free_bytes: Option<u64>,
     /// Operations that must reach stable storage fail.
     pub(crate) failing: bool,
     /// How many times longer everything takes, beyond the usual.
     pub(crate) slower: u64,
     /// A separate RNG, so that disk faults do not shift other random choices.
-    chance: Chance,
+    rng: SimRng,
 }
 
 /// A file that a process has open.
-pub(crate) struct Open {
+pub(crate) struct OpenFile {
     node: u64,
     at: usize,
     mode: OpenMode,
     lock: Option<String>,
 }
 
-pub(crate) type Opens = BTreeMap<FileId, Open>;
+pub(crate) type OpenFiles = BTreeMap<FileId, OpenFile>;
 
 /// An fsync in progress: the file, and its length when the fsync began.
-pub(crate) struct Flush {
+pub(crate) struct PendingSync {
     node: u64,
     len: usize,
 }
@@ -63,24 +63,24 @@ fn refused() -> FileError {
 impl Disk {
     pub(crate) fn new(seed: u64) -> Self {
         Disk {
-            names: Names::default(),
+            names: DirEntries::default(),
             files: BTreeMap::new(),
             next: 0,
             locks: BTreeMap::new(),
-            room: None,
+            free_bytes: None,
             failing: false,
             slower: 0,
-            chance: Chance::new(seed),
+            rng: SimRng::new(seed),
         }
     }
 
     /// Carries out an operation of process `process`, whose open files are `opens`.
-    pub(crate) fn perform(&mut self, op: FileOp, process: u32, opens: &mut Opens) -> Done {
+    pub(crate) fn perform(&mut self, op: FileOp, process: u32, opens: &mut OpenFiles) -> Done {
         match op {
             FileOp::Open { file, path, mode } => {
                 let node = self.open(&path, mode)?;
                 let len = self.files[&node].bytes().len() as u64;
-                opens.insert(file, Open { node, at: 0, mode, lock: None });
+                opens.insert(file, OpenFile { node, at: 0, mode, lock: None });
                 return Ok(FileOutput::Opened { len });
             }
             FileOp::Read { file, len } => return self.read(opens, file, len),
@@ -109,7 +109,10 @@ impl Disk {
                 }
                 let node = self.open(&path, OpenMode::Append)?;
                 self.locks.insert(path.clone(), process);
-                opens.insert(file, Open { node, at: 0, mode: OpenMode::Append, lock: Some(path) });
+                opens.insert(
+                    file,
+                    OpenFile { node, at: 0, mode: OpenMode::Append, lock: Some(path) },
+                );
             }
             FileOp::Remove { path } => {
                 self.names.take(&path).ok_or_else(|| error(FileErrorKind::NotFound))?;
@@ -131,12 +134,12 @@ impl Disk {
         if let FileOp::CreateDir { .. } = op {
             return Ok(FileOutput::Done);
         }
-        if self.failing && self.chance.one_in(2) {
+        if self.failing && self.rng.one_in(2) {
             return Err(refused());
         }
         let path = match op {
             FileOp::Replace { path, data } | FileOp::Overwrite { path, data } => {
-                if self.room.is_some_and(|room| data.len() as u64 >= room) {
+                if self.free_bytes.is_some_and(|room| data.len() as u64 >= room) {
                     return Err(error(FileErrorKind::Full));
                 }
                 let node = self.add(Content::durable(data));
@@ -158,7 +161,7 @@ impl Disk {
                 let node = self.names.get(&from).ok_or_else(|| error(FileErrorKind::NotFound))?;
                 self.names.put(&to, node);
                 let len = self.files[&node].bytes().len();
-                self.end_sync(&Flush { node, len })?;
+                self.end_sync(&PendingSync { node, len })?;
                 to
             }
             _ => return Ok(FileOutput::Done),
@@ -172,21 +175,25 @@ impl Disk {
 
     /// Appends as many bytes as fit on the disk.
     fn append(&mut self, node: u64, data: &[u8]) -> Done {
-        let fits = self.room.map_or(data.len(), |room| data.len().min(room as usize));
+        let fits = self.free_bytes.map_or(data.len(), |room| data.len().min(room as usize));
         self.files.entry(node).or_default().append(&data[..fits]);
-        self.room = self.room.map(|room| room - fits as u64);
+        self.free_bytes = self.free_bytes.map(|room| room - fits as u64);
         if fits < data.len() { Err(error(FileErrorKind::Full)) } else { Ok(FileOutput::Done) }
     }
 
     /// Starts an fsync, which covers the file's current contents.
-    pub(crate) fn begin_sync(&self, opens: &Opens, file: FileId) -> Result<Flush, FileError> {
+    pub(crate) fn begin_sync(
+        &self,
+        opens: &OpenFiles,
+        file: FileId,
+    ) -> Result<PendingSync, FileError> {
         let node = opens.get(&file).ok_or_else(|| error(FileErrorKind::Other))?.node;
         let len = self.files.get(&node).map_or(0, |content| content.bytes().len());
-        Ok(Flush { node, len })
+        Ok(PendingSync { node, len })
     }
 
     /// Completes an fsync. Returns an error if the disk is failing.
-    pub(crate) fn end_sync(&mut self, flush: &Flush) -> Done {
+    pub(crate) fn end_sync(&mut self, flush: &PendingSync) -> Done {
         let Some(content) = self.files.get_mut(&flush.node) else { return Ok(FileOutput::Done) };
         if self.failing {
             content.fail_sync();
@@ -220,12 +227,12 @@ impl Disk {
         Ok(node)
     }
 
-    fn writable(opens: &Opens, file: FileId) -> Result<u64, FileError> {
+    fn writable(opens: &OpenFiles, file: FileId) -> Result<u64, FileError> {
         let open = opens.get(&file).filter(|o| o.mode != OpenMode::Read);
         open.map(|open| open.node).ok_or_else(|| error(FileErrorKind::Other))
     }
 
-    fn read(&self, opens: &mut Opens, file: FileId, len: usize) -> Done {
+    fn read(&self, opens: &mut OpenFiles, file: FileId, len: usize) -> Done {
         let open = opens.get_mut(&file).ok_or_else(|| error(FileErrorKind::Other))?;
         let content = self.files[&open.node].bytes();
         let from = open.at.min(content.len());
@@ -235,8 +242,8 @@ impl Disk {
     }
 
     /// Frees a file that no name and no open file of this process refers to.
-    fn sweep(&mut self, node: u64, opens: &Opens) {
-        if !self.names.may_show(node) && !opens.values().any(|o| o.node == node) {
+    fn sweep(&mut self, node: u64, opens: &OpenFiles) {
+        if !self.names.may_be_linked(node) && !opens.values().any(|o| o.node == node) {
             self.files.remove(&node);
         }
     }
@@ -245,7 +252,7 @@ impl Disk {
 /// Fault injection.
 impl Disk {
     /// A process is gone: the kernel closes its files, and loses nothing.
-    pub(crate) fn release(&mut self, process: u32, opens: &mut Opens) {
+    pub(crate) fn release(&mut self, process: u32, opens: &mut OpenFiles) {
         self.locks.retain(|_, holder| *holder != process);
         let nodes: Vec<u64> = opens.values().map(|o| o.node).collect();
         opens.clear();
@@ -255,8 +262,8 @@ impl Disk {
     }
 
     /// Applies a random prefix of an append whose process died during the write.
-    pub(crate) fn interrupt(&mut self, opens: &Opens, file: FileId, data: &[u8]) {
-        let taken = self.chance.between(0, data.len() as u64 + 1) as usize;
+    pub(crate) fn interrupt(&mut self, opens: &OpenFiles, file: FileId, data: &[u8]) {
+        let taken = self.rng.between(0, data.len() as u64 + 1) as usize;
         if let Ok(node) = Self::writable(opens, file) {
             // The process is dead, so the result is irrelevant.
             let _ = self.append(node, &data[..taken]);
@@ -264,17 +271,17 @@ impl Disk {
     }
 
     /// The host lost power: of what was not synced some is gone and some may be torn.
-    pub(crate) fn crash(&mut self, chance: &mut Chance) {
+    pub(crate) fn crash(&mut self, chance: &mut SimRng) {
         self.locks.clear();
         let names = &self.names;
-        self.files.retain(|node, _| names.may_show(*node));
+        self.files.retain(|node, _| names.may_be_linked(*node));
         for (node, content) in &mut self.files {
-            let seen = self.names.show(*node);
-            content.crash(if seen { &mut *chance } else { &mut self.chance });
+            let seen = self.names.is_linked(*node);
+            content.crash(if seen { &mut *chance } else { &mut self.rng });
         }
-        self.names.crash(&mut self.chance);
+        self.names.crash(&mut self.rng);
         let names = &self.names;
-        self.files.retain(|node, _| names.show(*node));
+        self.files.retain(|node, _| names.is_linked(*node));
     }
 
     /// Removes a file durably, if it exists.

@@ -1,63 +1,63 @@
 //! Dispatches scheduled events: event-loop iterations, packets, file completions and messages.
 
-use crate::core::{Core, Door, Happening};
-use crate::network::{Flight, Holder, Packet, StreamId};
+use crate::core::{Core, InboundPolicy, SimEvent};
+use crate::network::{Holder, InFlight, Packet, StreamId};
 use crate::process::{Incoming, Process};
 use machine::{NetError, Peer};
 
 /// Executes one event.
-pub(crate) fn happen(what: Happening, core: &mut Core, processes: &mut [Process]) {
+pub(crate) fn dispatch(what: SimEvent, core: &mut Core, processes: &mut [Process]) {
     match what {
-        Happening::Turn { process, life } => {
+        SimEvent::Turn { process, life } => {
             let id = process;
             let process = &mut processes[id as usize];
-            if process.life == life {
+            if process.incarnation == life {
                 process.turn(core);
                 if process.machine.is_none() {
-                    end_united(id, core, processes);
+                    end_process_group(id, core, processes);
                 }
             }
         }
-        Happening::Packet(flight) => arrive(flight, core, processes),
-        Happening::File { process, life, ticket, op } => {
+        SimEvent::Packet(flight) => arrive(flight, core, processes),
+        SimEvent::File { process, life, ticket, op } => {
             let process = &mut processes[process as usize];
-            if process.life == life && process.machine.is_some() {
+            if process.incarnation == life && process.machine.is_some() {
                 process.file_ends(ticket, op, core);
             }
         }
-        Happening::LogSync { process, life, ticket, sync } => {
+        SimEvent::LogSync { process, life, ticket, sync } => {
             let process = &mut processes[process as usize];
-            if process.life == life && process.machine.is_some() {
+            if process.incarnation == life && process.machine.is_some() {
                 process.log_sync(ticket, sync, core);
             }
         }
-        Happening::Deliver { process, life, what } => {
+        SimEvent::Deliver { process, life, what } => {
             if let Some(process) = processes.get_mut(process as usize)
-                && life.is_none_or(|life| life == process.life)
+                && life.is_none_or(|life| life == process.incarnation)
             {
                 process.receive(what, core);
             }
         }
-        Happening::Letter { from, life, to, letter } => {
+        SimEvent::Message { from, life, to, letter } => {
             // State machines that exchange messages share a process, so messages die with it. Those
             // sent before a clean exit are still delivered.
             let sent = processes.get(from.0 as usize).is_some_and(|sender| {
-                let exited = sender.end.exit.is_some() && sender.life == life + 1;
-                sender.life == life || exited
+                let exited = sender.end.exit.is_some() && sender.incarnation == life + 1;
+                sender.incarnation == life || exited
             });
             if let Some(process) = processes.get_mut(to.0 as usize).filter(|_| sent) {
-                process.receive(Incoming::Mail(from, letter), core);
+                process.receive(Incoming::Message(from, letter), core);
             }
         }
-        Happening::ConnectTimeout(stream) => {
-            give_up_connect(stream, NetError::TimedOut, core, processes);
+        SimEvent::ConnectTimeout(stream) => {
+            fail_connect(stream, NetError::TimedOut, core, processes);
         }
     }
 }
 
 /// Ends the state machines that share a process with one that has exited.
-fn end_united(exited: u32, core: &mut Core, processes: &mut [Process]) {
-    let Some(united) = core.united.iter().find(|all| all.contains(&exited)) else { return };
+fn end_process_group(exited: u32, core: &mut Core, processes: &mut [Process]) {
+    let Some(united) = core.process_groups.iter().find(|all| all.contains(&exited)) else { return };
     for other in united.clone() {
         let process = &mut processes[other as usize];
         if process.machine.is_some() {
@@ -66,11 +66,11 @@ fn end_united(exited: u32, core: &mut Core, processes: &mut [Process]) {
     }
 }
 
-fn arrive(flight: Flight, core: &mut Core, processes: &mut [Process]) {
-    let Flight { stream, from, number, packet } = flight;
+fn arrive(flight: InFlight, core: &mut Core, processes: &mut [Process]) {
+    let InFlight { stream, from, number, packet } = flight;
     let Some((source, target)) = core.network.route(stream, from) else { return };
     if core.network.cuts.contains(&(source, target)) {
-        core.network.stalled.push(Flight { stream, from, number, packet });
+        core.network.stalled.push(InFlight { stream, from, number, packet });
         return;
     }
     let up = core.hosts[target.0].up;
@@ -112,14 +112,14 @@ fn accept_packet(
     match packet {
         Packet::Syn => return accept_connect(stream, core, processes),
         Packet::SynAck => return connected(stream, core, processes),
-        Packet::Refused => return give_up_connect(stream, NetError::Refused, core, processes),
+        Packet::Refused => return fail_connect(stream, NetError::Refused, core, processes),
         Packet::Data(_) if !held => {
             core.transmit(stream, side, Packet::Reset);
             return;
         }
         Packet::Data(bytes) if end.received.is_empty() => end.received = bytes,
         Packet::Data(mut bytes) => end.received.append(&mut bytes),
-        Packet::Taken(n) => {
+        Packet::WindowUpdate(n) => {
             let blocked = end.space == 0;
             end.space += n;
             // As in real kernels, only a blocked writer is notified of free space.
@@ -128,20 +128,25 @@ fn accept_packet(
             }
         }
         Packet::Fin => end.finished = true,
-        Packet::Reset | Packet::Unknown if side == 0 && !end.heard_of() => {
-            return give_up_connect(stream, NetError::Reset, core, processes);
+        Packet::Reset | Packet::Unknown if side == 0 && !end.has_received() => {
+            return fail_connect(stream, NetError::Reset, core, processes);
         }
         Packet::Reset | Packet::Unknown => end.failed = Some(NetError::Reset),
     }
-    tell(stream, side, core, processes);
+    notify_ready(stream, side, core, processes);
 }
 
 /// Notifies the process that holds this end that it is ready.
-pub(crate) fn tell(stream: StreamId, side: usize, core: &mut Core, processes: &mut [Process]) {
+pub(crate) fn notify_ready(
+    stream: StreamId,
+    side: usize,
+    core: &mut Core,
+    processes: &mut [Process],
+) {
     let Some(state) = core.network.streams.get(&stream) else { return };
     if let Holder::Process(process, life, conn) = state.ends[side].holder {
         let process = &mut processes[process as usize];
-        if process.life == life {
+        if process.incarnation == life {
             process.ready(conn, core);
         }
     }
@@ -157,11 +162,11 @@ fn accept_connect(stream: StreamId, core: &mut Core, processes: &mut [Process]) 
         return;
     }
     let inside = state.ends[0].host == state.ends[1].host;
-    let door = if inside { Door::Open } else { core.hosts[state.ends[1].host.0].door };
+    let door = if inside { InboundPolicy::Open } else { core.hosts[state.ends[1].host.0].inbound };
     let listener = core.network.listeners.get(&local).copied();
-    let Some((process, life, token)) = listener.filter(|_| door != Door::Shut) else {
+    let Some((process, life, token)) = listener.filter(|_| door != InboundPolicy::Shut) else {
         state.ends[1].holder = Holder::Closed;
-        if door == Door::Answered {
+        if door == InboundPolicy::Answered {
             core.transmit(stream, 1, Packet::SynAck);
             core.transmit(stream, 1, Packet::Fin);
         } else {
@@ -184,13 +189,13 @@ fn connected(stream: StreamId, core: &mut Core, processes: &mut [Process]) {
         return;
     };
     let (token, process) = (state.token, &mut processes[process as usize]);
-    if process.life == life {
+    if process.incarnation == life {
         process.receive(Incoming::Connected(conn, token, peer), core);
     }
 }
 
 /// Fails a connection attempt that timed out, was refused or was reset.
-pub(crate) fn give_up_connect(
+pub(crate) fn fail_connect(
     stream: StreamId,
     why: NetError,
     core: &mut Core,
@@ -200,8 +205,8 @@ pub(crate) fn give_up_connect(
     let token = state.token;
     let Holder::Process(process, life, id) = state.ends[0].holder else { return };
     let process = &mut processes[process as usize];
-    let answered = state.ends[0].heard_of();
-    if process.life != life || (why == NetError::TimedOut && answered) {
+    let answered = state.ends[0].has_received();
+    if process.incarnation != life || (why == NetError::TimedOut && answered) {
         return;
     }
     state.ends[0].holder = Holder::Closed;

@@ -10,24 +10,24 @@
 #![forbid(unsafe_code)]
 
 mod actions;
-mod chance;
 mod core;
-pub mod desk;
 mod disk;
-mod emit;
 mod events;
-mod filing;
-mod intake;
+mod file_queues;
+mod input;
+pub mod local_client;
 mod network;
+mod output;
 mod process;
 mod queue;
+mod rng;
 #[cfg(test)]
 mod tests;
 mod transcript;
 mod world;
 
-pub use chance::Chance;
-pub use core::Door;
+pub use core::InboundPolicy;
 pub use network::Link;
+pub use rng::SimRng;
 pub use transcript::Entry;
 pub use world::{HostId, World};

@@ -32,7 +32,7 @@ pub(crate) enum Packet {
     Refused,
     Data(Vec<u8>),
     /// The receiver has taken so many bytes.
-    Taken(usize),
+    WindowUpdate(usize),
     Fin,
     Reset,
     /// A reset from a kernel that does not know the connection. It is not ordered after earlier
@@ -41,7 +41,7 @@ pub(crate) enum Packet {
 }
 
 /// A packet in flight from end `from` of a connection.
-pub(crate) struct Flight {
+pub(crate) struct InFlight {
     pub(crate) stream: StreamId,
     pub(crate) from: usize,
     /// Sequence number in that direction.
@@ -134,11 +134,12 @@ impl End {
     /// The process has read so many bytes. Returns the window update to send, if one is due.
     pub(crate) fn read(&mut self, bytes: usize) -> Option<Packet> {
         self.unreported += bytes;
-        (self.unreported >= WINDOW_UPDATE).then(|| Packet::Taken(mem::take(&mut self.unreported)))
+        (self.unreported >= WINDOW_UPDATE)
+            .then(|| Packet::WindowUpdate(mem::take(&mut self.unreported)))
     }
 
     /// Whether anything at all has come from the other end.
-    pub(crate) fn heard_of(&self) -> bool {
+    pub(crate) fn has_received(&self) -> bool {
         self.expected > 0
     }
 
@@ -158,7 +159,7 @@ pub(crate) struct Network {
     pub(crate) links: BTreeMap<(HostId, HostId), Link>,
     pub(crate) cuts: BTreeSet<(HostId, HostId)>,
     /// Packets that wait for a cut to heal.
-    pub(crate) stalled: Vec<Flight>,
+    pub(crate) stalled: Vec<InFlight>,
     pub(crate) listeners: BTreeMap<SocketAddr, (u32, u32, Token)>,
     pub(crate) next_port: u16,
 }

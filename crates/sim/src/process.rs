@@ -1,8 +1,8 @@
 //! A simulated process: one state machine with its connections, inbox and event loop.
 
-use crate::core::{Core, Happening};
-use crate::disk::Opens;
-use crate::filing::Filing;
+use crate::core::{Core, SimEvent};
+use crate::disk::OpenFiles;
+use crate::file_queues::FileQueues;
 use crate::network::StreamId;
 use crate::world::HostId;
 use machine::{
@@ -19,12 +19,12 @@ pub(crate) type Factory = Box<dyn FnMut(u64) -> Box<dyn Machine>>;
 const TURN: u64 = 2_000;
 /// How long one unit of background work takes.
 const UNIT: u64 = 2_000;
-const VITALS_EVERY: u64 = 1_000_000_000;
+const METRICS_INTERVAL: u64 = 1_000_000_000;
 
 /// An event waiting in a process's inbox.
 pub(crate) enum Incoming {
     Started,
-    Vitals,
+    Metrics,
     Accepted(ConnId, Token, Peer),
     Connected(ConnId, Token, Peer),
     ConnectFailed(Token, NetError),
@@ -36,7 +36,7 @@ pub(crate) enum Incoming {
     FileDone(Ticket, Result<FileOutput, FileError>),
     JobDone(Ticket, AnyMessage),
     Program(Ticket, ChildStatus),
-    Mail(Address, AnyMessage),
+    Message(Address, AnyMessage),
     Signal(Signal),
     Drained(ConnId),
     Finished(ConnId),
@@ -66,7 +66,7 @@ pub(crate) struct Conn {
 
 /// How a process ends, other than by a kill between event-loop iterations.
 #[derive(Default)]
-pub(crate) struct Ending {
+pub(crate) struct Termination {
     /// It has asked to exit, with this status.
     pub(crate) exit: Option<i32>,
     /// It will be killed in mid-turn, after so many more writes to streams.
@@ -85,7 +85,7 @@ struct Turns {
 pub(crate) struct Process {
     pub(crate) id: u32,
     /// Incremented on restart, so that events for an earlier incarnation are dropped.
-    pub(crate) life: u32,
+    pub(crate) incarnation: u32,
     pub(crate) host: HostId,
     pub(crate) factory: Factory,
     pub(crate) machine: Option<Box<dyn Machine>>,
@@ -96,25 +96,25 @@ pub(crate) struct Process {
     pub(crate) over: Vec<ConnId>,
     pub(crate) inbox: VecDeque<Incoming>,
     pub(crate) paused: bool,
-    pub(crate) end: Ending,
+    pub(crate) end: Termination,
     turns: Turns,
     /// Not before this: the last turn takes its time.
     busy_until: u64,
-    pub(crate) opens: Opens,
-    pub(crate) filing: Filing,
+    pub(crate) opens: OpenFiles,
+    pub(crate) file_queues: FileQueues,
     pub(crate) unfinished: BTreeSet<Ticket>,
     pub(crate) gated: Vec<ConnId>,
     pub(crate) gates_moved: bool,
     pub(crate) opened: OpenBarriers,
     pub(crate) touched: Vec<ConnId>,
-    pub(crate) vitals: ProcessMetrics,
+    pub(crate) metrics: ProcessMetrics,
 }
 
 impl Process {
     pub(crate) fn new(id: u32, host: HostId, factory: Factory) -> Self {
         Process {
             id,
-            life: 0,
+            incarnation: 0,
             host,
             factory,
             machine: None,
@@ -125,17 +125,17 @@ impl Process {
             over: Vec::new(),
             inbox: VecDeque::new(),
             paused: false,
-            end: Ending::default(),
+            end: Termination::default(),
             turns: Turns::default(),
             busy_until: 0,
-            opens: Opens::new(),
-            filing: Filing::default(),
+            opens: OpenFiles::new(),
+            file_queues: FileQueues::default(),
             unfinished: BTreeSet::new(),
             gated: Vec::new(),
             gates_moved: false,
             opened: OpenBarriers::default(),
             touched: Vec::new(),
-            vitals: ProcessMetrics {
+            metrics: ProcessMetrics {
                 pid: id + 1,
                 os: "Simulated".into(),
                 ..ProcessMetrics::default()
@@ -146,11 +146,11 @@ impl Process {
     /// Starts a new incarnation with a new state machine.
     pub(crate) fn start(&mut self, core: &mut Core) {
         let factory = std::mem::replace(&mut self.factory, Box::new(|_| unreachable!()));
-        let life = self.life + 1;
+        let life = self.incarnation + 1;
         *self = Process::new(self.id, self.host, factory);
-        self.life = life;
-        self.machine = Some((self.factory)(core.chance.draw()));
-        self.inbox.extend([Incoming::Started, Incoming::Vitals]);
+        self.incarnation = life;
+        self.machine = Some((self.factory)(core.rng.next_u64()));
+        self.inbox.extend([Incoming::Started, Incoming::Metrics]);
         self.wake(core);
     }
 
@@ -184,7 +184,7 @@ impl Process {
         let queued = at > core.time && self.turns.later == Some(at);
         self.turns.later = self.turns.next.replace(at).or(self.turns.later);
         if !queued {
-            core.schedule(at, Happening::Turn { process: self.id, life: self.life });
+            core.schedule(at, SimEvent::Turn { process: self.id, life: self.incarnation });
         }
     }
 
@@ -199,7 +199,7 @@ impl Process {
         let start = self.out.ticks();
         let input = self.intake(core);
         let units = match self.out.take_more_work() {
-            Some(_) => core.chance.between(1, 64) as u32,
+            Some(_) => core.rng.between(1, 64) as u32,
             None => 0,
         };
         self.call(Event::TurnEnd { units }, core);
@@ -214,7 +214,8 @@ impl Process {
         let spent = self.out.ticks() - start;
         let work = TURN + spent + input as u64 / 2 + u64::from(units) * UNIT;
         self.busy_until = self.busy_until.max(core.time) + work;
-        self.vitals.max_turn_us = self.vitals.max_turn_us.max((self.busy_until - core.time) / 1000);
+        self.metrics.max_turn_us =
+            self.metrics.max_turn_us.max((self.busy_until - core.time) / 1000);
         let more = self.out.take_more_work();
         if let Some(percent) = more {
             // Kept for the next turn's end.
@@ -293,10 +294,10 @@ impl Process {
     }
 
     /// Schedules the next delivery of process metrics.
-    pub(crate) fn next_vitals(&self, core: &mut Core) {
-        let (process, life) = (self.id, Some(self.life));
-        let what = Happening::Deliver { process, life, what: Incoming::Vitals };
-        core.schedule(core.time + VITALS_EVERY, what);
+    pub(crate) fn schedule_metrics(&self, core: &mut Core) {
+        let (process, life) = (self.id, Some(self.incarnation));
+        let what = SimEvent::Deliver { process, life, what: Incoming::Metrics };
+        core.schedule(core.time + METRICS_INTERVAL, what);
     }
 
     /// The process is gone at once; its kernel closes what it had open.
@@ -304,7 +305,7 @@ impl Process {
         self.interrupt_log(core);
         self.machine = None;
         self.end.after_writes = None;
-        self.life += 1;
+        self.incarnation += 1;
         self.inbox.clear();
         let id = self.id;
         core.network.listeners.retain(|_, (process, _, _)| *process != id);

@@ -1,11 +1,11 @@
 //! The simulator's public API: create hosts and processes, advance time and inject faults.
 
-use crate::chance::Chance;
-use crate::core::{Core, Door, Host};
-use crate::disk::{Disk, Opens};
-use crate::events::{give_up_connect, happen, tell};
-use crate::network::{Flight, Holder, Link, Packet};
+use crate::core::{Core, Host, InboundPolicy};
+use crate::disk::{Disk, OpenFiles};
+use crate::events::{dispatch, fail_connect, notify_ready};
+use crate::network::{Holder, InFlight, Link, Packet};
 use crate::process::{Incoming, Process};
+use crate::rng::SimRng;
 use crate::transcript::Entry;
 use machine::{Address, FileOp, Machine, NetError, Signal, Span};
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ pub struct HostId(pub usize);
 /// After a cut heals, the first retransmission comes within this many nanoseconds.
 const RETRANSMIT: u64 = 200_000_000;
 /// The process ID used for files that a test writes directly.
-const NOBODY: u32 = u32::MAX;
+const EXTERNAL_PROCESS: u32 = u32::MAX;
 
 /// A deployment on virtual time. The same calls with the same seed give the same result.
 pub struct World {
@@ -40,7 +40,7 @@ impl World {
         self.core.hosts.push(Host {
             name: name.into(),
             ip,
-            door: Door::Open,
+            inbound: InboundPolicy::Open,
             up: true,
             disk,
             wall_offset: 0,
@@ -65,13 +65,13 @@ impl World {
     }
 
     /// Groups state machines into one process: when one exits, all end.
-    pub fn unite(&mut self, machines: &[Address]) {
-        self.core.united.push(machines.iter().map(|machine| machine.0).collect());
+    pub fn group_as_process(&mut self, machines: &[Address]) {
+        self.core.process_groups.push(machines.iter().map(|machine| machine.0).collect());
     }
 
     /// Sets the range of the random message delay between state machines, in nanoseconds.
-    pub fn mail_takes(&mut self, shortest: u64, longest: u64) {
-        self.core.mail = (shortest, longest.max(shortest + 1));
+    pub fn set_message_delay(&mut self, shortest: u64, longest: u64) {
+        self.core.message_delay = (shortest, longest.max(shortest + 1));
     }
 
     /// Virtual time in nanoseconds.
@@ -85,8 +85,8 @@ impl World {
     }
 
     /// Returns the world's RNG.
-    pub fn chance(&mut self) -> &mut Chance {
-        &mut self.core.chance
+    pub fn rng(&mut self) -> &mut SimRng {
+        &mut self.core.rng
     }
 
     /// Writes a line of the scenario's own to the transcript.
@@ -131,8 +131,8 @@ impl World {
     pub fn step(&mut self) -> bool {
         let Some((time, what)) = self.core.queue.pop() else { return false };
         self.core.time = time;
-        happen(what, &mut self.core, &mut self.processes);
-        if std::mem::take(&mut self.core.doom) {
+        dispatch(what, &mut self.core, &mut self.processes);
+        if std::mem::take(&mut self.core.crash_pending) {
             for host in std::mem::take(&mut self.doomed) {
                 self.crash(host);
             }
@@ -222,14 +222,14 @@ impl World {
         }
         let Core { network, .. } = &mut self.core;
         let streams = &network.streams;
-        let from = |f: &Flight| streams.get(&f.stream).map(|s| s.ends[f.from].host);
+        let from = |f: &InFlight| streams.get(&f.stream).map(|s| s.ends[f.from].host);
         network.stalled.retain(|f| from(f) != Some(host));
         for process in self.processes.iter_mut().filter(|p| p.host == host) {
             // Its ends are not closed: there is no kernel to say so.
             process.conns.clear();
             process.die(&mut self.core);
         }
-        let Core { hosts, chance, .. } = &mut self.core;
+        let Core { hosts, rng: chance, .. } = &mut self.core;
         hosts[host.0].up = false;
         hosts[host.0].disk.crash(chance);
     }
@@ -237,7 +237,7 @@ impl World {
     /// Cuts the power of `hosts` once `machine` has completed `operations` more file operations. It
     /// does not receive the last completion.
     pub fn crash_after_files(&mut self, machine: Address, operations: u64, hosts: &[HostId]) {
-        self.processes[machine.0 as usize].filing.doomed_after = Some(operations.max(1));
+        self.processes[machine.0 as usize].file_queues.crash_after = Some(operations.max(1));
         self.doomed = hosts.to_vec();
     }
 
@@ -258,7 +258,7 @@ impl World {
                     // Retransmit a SYN that arrived while the host was down.
                     end.lost = false;
                     let packet = Packet::Syn;
-                    let call = Flight { stream, from: 1 - side, number: 0, packet };
+                    let call = InFlight { stream, from: 1 - side, number: 0, packet };
                     self.core.network.stalled.push(call);
                 }
             }
@@ -276,7 +276,8 @@ impl World {
     pub fn write_file(&mut self, host: HostId, path: &str, data: &[u8]) {
         let (path, data) = (path.into(), data.into());
         let written = FileOp::Replace { path, data };
-        let done = self.core.hosts[host.0].disk.perform(written, NOBODY, &mut Opens::new());
+        let done =
+            self.core.hosts[host.0].disk.perform(written, EXTERNAL_PROCESS, &mut OpenFiles::new());
         assert!(done.is_ok(), "the disk takes no file");
     }
 
@@ -295,13 +296,13 @@ impl World {
     /// Fills a host's disk to the last byte, or makes room.
     pub fn fill_disk(&mut self, host: HostId, full: bool) {
         self.core.record(Some(host), format!("the disk is full: {full}"));
-        self.core.hosts[host.0].disk.room = full.then_some(0);
+        self.core.hosts[host.0].disk.free_bytes = full.then_some(0);
     }
 
     /// Limits a host's free disk space to `bytes`.
     pub fn fill_disk_after(&mut self, host: HostId, bytes: u64) {
         self.core.record(Some(host), format!("the disk has room for {bytes} bytes"));
-        self.core.hosts[host.0].disk.room = Some(bytes);
+        self.core.hosts[host.0].disk.free_bytes = Some(bytes);
     }
 
     /// Sets whether a host's disk fails fsyncs and other durable operations.
@@ -347,15 +348,15 @@ impl World {
 
     fn retransmit(&mut self) {
         for flight in std::mem::take(&mut self.core.network.stalled) {
-            let at = self.core.time + self.core.chance.between(1_000_000, RETRANSMIT);
-            self.core.schedule(at, crate::core::Happening::Packet(flight));
+            let at = self.core.time + self.core.rng.between(1_000_000, RETRANSMIT);
+            self.core.schedule(at, crate::core::SimEvent::Packet(flight));
         }
     }
 
     /// Sets how a host treats inbound connections. Established connections are not affected.
-    pub fn set_door(&mut self, host: HostId, door: Door) {
+    pub fn set_inbound_policy(&mut self, host: HostId, door: InboundPolicy) {
         self.core.record(Some(host), format!("calls from outside meet a door: {door:?}"));
-        self.core.hosts[host.0].door = door;
+        self.core.hosts[host.0].inbound = door;
     }
 
     /// Changes a host's IP address. The host must have no listening socket.
@@ -377,13 +378,13 @@ impl World {
             }
             for side in 0..2 {
                 let Some(state) = self.core.network.streams.get_mut(&stream) else { continue };
-                if side == 0 && !state.ends[0].heard_of() {
+                if side == 0 && !state.ends[0].has_received() {
                     let (core, processes) = (&mut self.core, &mut self.processes);
-                    give_up_connect(stream, NetError::Reset, core, processes);
+                    fail_connect(stream, NetError::Reset, core, processes);
                     continue;
                 }
                 state.ends[side].failed.get_or_insert(NetError::Reset);
-                tell(stream, side, &mut self.core, &mut self.processes);
+                notify_ready(stream, side, &mut self.core, &mut self.processes);
             }
         }
     }

@@ -290,14 +290,14 @@ impl Data<'_> {
 #[cold]
 fn expire_now(
     edit: &mut Edit<'_, '_>,
-    (place, key): (DbSlot, &[u8]),
+    (db_slot, key): (DbSlot, &[u8]),
     effects: &mut Effects,
     counters: &mut Counters,
 ) {
     edit.remove();
     counters.expired += 1;
     effects.command(1, &[b"DEL", key]);
-    effects.notify(Event::EXPIRED, place.db(), key);
+    effects.notify(Event::EXPIRED, db_slot.db(), key);
 }
 
 #[inline]

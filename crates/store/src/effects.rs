@@ -57,10 +57,10 @@ impl Effects {
         &self.key_events
     }
 
-    /// Moves the recorded events into `happenings`, replacing its contents.
-    pub fn take_key_events(&mut self, happenings: &mut KeyEvents) {
-        happenings.clear();
-        std::mem::swap(happenings, &mut self.key_events);
+    /// Moves the recorded events into `key_events`, replacing its contents.
+    pub fn take_key_events(&mut self, key_events: &mut KeyEvents) {
+        key_events.clear();
+        std::mem::swap(key_events, &mut self.key_events);
     }
 
     /// Counts changes and propagates the request unchanged.
@@ -145,15 +145,15 @@ mod tests {
 
     #[test]
     fn events_are_kept_for_those_who_listen() {
-        let (mut effects, mut happenings) = (Effects::default(), KeyEvents::default());
+        let (mut effects, mut key_events) = (Effects::default(), KeyEvents::default());
         effects.notify(Event::DEL, 0, b"k");
         assert!(effects.key_events().is_empty());
         effects.set_event_classes(Event::EXPIRED.class);
         effects.notify(Event::DEL, 0, b"k");
         effects.notify(Event::EXPIRED, 2, b"k");
-        effects.take_key_events(&mut happenings);
+        effects.take_key_events(&mut key_events);
         assert!(effects.key_events().is_empty());
-        assert_eq!(happenings.iter().collect::<Vec<_>>(), [(Event::EXPIRED, 2, &b"k"[..])]);
+        assert_eq!(key_events.iter().collect::<Vec<_>>(), [(Event::EXPIRED, 2, &b"k"[..])]);
     }
 
     #[test]

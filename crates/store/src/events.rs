@@ -208,15 +208,15 @@ mod tests {
 
     #[test]
     fn each_event_has_its_key() {
-        let mut happenings = KeyEvents::default();
-        happenings.push(Event::DEL, 0, b"one");
-        happenings.push(Event::SET, 3, b"");
-        happenings.push(Event::EXPIRE, 1, b"two");
-        let all: Vec<_> = happenings.iter().collect();
+        let mut key_events = KeyEvents::default();
+        key_events.push(Event::DEL, 0, b"one");
+        key_events.push(Event::SET, 3, b"");
+        key_events.push(Event::EXPIRE, 1, b"two");
+        let all: Vec<_> = key_events.iter().collect();
         let expected: [(Event, u32, &[u8]); 3] =
             [(Event::DEL, 0, b"one"), (Event::SET, 3, b""), (Event::EXPIRE, 1, b"two")];
         assert_eq!(all, expected);
-        happenings.clear();
-        assert!(happenings.is_empty() && happenings.iter().next().is_none());
+        key_events.clear();
+        assert!(key_events.is_empty() && key_events.iter().next().is_none());
     }
 }

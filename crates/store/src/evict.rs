@@ -191,11 +191,11 @@ impl Keyspace {
             let run = if self.is_slotted() { left.min(3) } else { left };
             left -= run;
             let seed = self.random.number();
-            let Some((place, table)) = self.random_table(db, rule.volatile) else { return };
+            let Some((db_slot, table)) = self.random_table(db, rule.volatile) else { return };
             let mut offer = |entry: EntryRef<'_>| {
                 let score = rule.score(entry);
                 if pool.wants(score) {
-                    pool.offer(score, place, hasher.hash(entry.key()), entry.key());
+                    pool.offer(score, db_slot, hasher.hash(entry.key()), entry.key());
                 }
             };
             if rule.volatile {
@@ -246,11 +246,11 @@ impl Keyspace {
         let hasher = self.hasher();
         let Some(db) = self.sample_database(rule, pool) else { return };
         let mut position = pool.position;
-        let Some((place, table)) = self.random_table(db, false) else { return };
+        let Some((db_slot, table)) = self.random_table(db, false) else { return };
         for _ in 0..SWEEP {
             position = table.scan(position, |entry| {
                 let score = rule.score(entry);
-                pool.offer(score, place, hasher.hash(entry.key()), entry.key());
+                pool.offer(score, db_slot, hasher.hash(entry.key()), entry.key());
             });
             if !pool.candidates.is_empty() {
                 break;

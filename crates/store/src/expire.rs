@@ -57,28 +57,28 @@ impl Keyspace {
         let mut cycle = ExpireCycle::default();
         let mut key = Vec::new();
         while units > 0 && tables > 0 {
-            let place = self.cycle;
-            let vacant = self.vacant(place).min(SKIPS - skips % SKIPS).min(tables as u32);
+            let db_slot = self.cycle;
+            let vacant = self.vacant(db_slot).min(SKIPS - skips % SKIPS).min(tables as u32);
             if vacant > 0 {
                 skips += vacant;
                 units -= u32::from(skips % SKIPS == 0);
                 tables -= u64::from(vacant);
                 cycle.more = false;
-                let last = DbSlot::new(place.db(), place.slot() + vacant as u16 - 1);
+                let last = DbSlot::new(db_slot.db(), db_slot.slot() + vacant as u16 - 1);
                 self.cycle = next(last, slots, self.databases());
                 continue;
             }
-            let len = self.table(place).map_or(0, |table| table.volatile_len() as u64);
+            let len = self.table(db_slot).map_or(0, |table| table.volatile_len() as u64);
             let sample = len.min(SAMPLE);
             let mut due = 0;
             for turn in (0..sample).rev() {
                 let random = self.random.number();
-                let Some(table) = self.table(place) else { break };
+                let Some(table) = self.table(db_slot) else { break };
                 let number = if len <= SAMPLE { number_of(turn, table) } else { random };
                 if sampled_due(table, number, now, &mut key) {
                     let hash = self.hash(&key);
-                    self.edit(place, hash, &key).remove();
-                    gone(place, &key);
+                    self.edit(db_slot, hash, &key).remove();
+                    gone(db_slot, &key);
                     due += 1;
                 }
             }
@@ -93,7 +93,7 @@ impl Keyspace {
             }
             if !cycle.more {
                 tables -= 1;
-                self.cycle = next(place, slots, self.databases());
+                self.cycle = next(db_slot, slots, self.databases());
             }
         }
         cycle
@@ -118,10 +118,10 @@ fn sampled_due(table: &Table, number: u64, now: u64, key: &mut Vec<u8>) -> bool 
 }
 
 /// Returns the next table, wrapping around after the last database.
-pub(crate) fn next(place: DbSlot, slots: u32, databases: u32) -> DbSlot {
-    let slot = u32::from(place.slot()) + 1;
+pub(crate) fn next(db_slot: DbSlot, slots: u32, databases: u32) -> DbSlot {
+    let slot = u32::from(db_slot.slot()) + 1;
     if slot < slots {
-        return DbSlot::new(place.db(), slot as u16);
+        return DbSlot::new(db_slot.db(), slot as u16);
     }
-    DbSlot::new((place.db() + 1) % databases, 0)
+    DbSlot::new((db_slot.db() + 1) % databases, 0)
 }

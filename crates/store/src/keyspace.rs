@@ -209,26 +209,26 @@ impl Keyspace {
 
     /// Returns the table of a database and slot, if it exists.
     #[inline]
-    pub fn table(&self, place: DbSlot) -> Option<&Table> {
-        match &self.databases[place.db() as usize] {
+    pub fn table(&self, db_slot: DbSlot) -> Option<&Table> {
+        match &self.databases[db_slot.db() as usize] {
             Database::Single(table) => Some(table),
-            Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref(),
+            Database::Slotted(slots) => slots.tables[db_slot.slot() as usize].as_deref(),
         }
     }
 
     /// The entry of a key, expired or not.
     #[inline]
-    pub fn get(&self, place: DbSlot, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
-        self.table(place)?.get(hash, key)
+    pub fn get(&self, db_slot: DbSlot, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
+        self.table(db_slot)?.get(hash, key)
     }
 
     /// Looks up a key for modification. See [`Table::edit`].
     #[inline(always)]
-    pub fn edit<'t, 'k>(&'t mut self, place: DbSlot, hash: Hash, key: &'k [u8]) -> Edit<'t, 'k> {
-        let table = match &mut self.databases[place.db() as usize] {
+    pub fn edit<'t, 'k>(&'t mut self, db_slot: DbSlot, hash: Hash, key: &'k [u8]) -> Edit<'t, 'k> {
+        let table = match &mut self.databases[db_slot.db() as usize] {
             Database::Single(table) => table,
             Database::Slotted(slots) => slots
-                .changing(place.slot())
+                .changing(db_slot.slot())
                 .get_or_insert_with(|| Box::new(Table::new(self.hasher))),
         };
         table.edit(hash, key, &mut self.snapshot)
@@ -238,53 +238,53 @@ impl Keyspace {
     #[inline(always)]
     pub fn edit_existing<'t, 'k>(
         &'t mut self,
-        place: DbSlot,
+        db_slot: DbSlot,
         hash: Hash,
         key: &'k [u8],
     ) -> Option<Edit<'t, 'k>> {
-        let table = match &mut self.databases[place.db() as usize] {
+        let table = match &mut self.databases[db_slot.db() as usize] {
             Database::Single(table) => table,
-            Database::Slotted(slots) => slots.changing(place.slot()).as_mut()?,
+            Database::Slotted(slots) => slots.changing(db_slot.slot()).as_mut()?,
         };
         Some(table.edit(hash, key, &mut self.snapshot))
     }
 
     /// In cluster mode, prefetches the pointer to a slot's table.
     #[inline]
-    pub fn prefetch_slot(&self, place: DbSlot) {
-        if let Database::Slotted(slots) = &self.databases[place.db() as usize] {
-            prefetch(&slots.tables[usize::from(place.slot())]);
+    pub fn prefetch_slot(&self, db_slot: DbSlot) {
+        if let Database::Slotted(slots) = &self.databases[db_slot.db() as usize] {
+            prefetch(&slots.tables[usize::from(db_slot.slot())]);
         }
     }
 
     /// Prefetches a slot's table header, which locates its buckets.
     #[inline]
-    pub fn prefetch_table(&self, place: DbSlot) {
-        if let Some(table) = self.table(place) {
+    pub fn prefetch_table(&self, db_slot: DbSlot) {
+        if let Some(table) = self.table(db_slot) {
             table.prefetch();
         }
     }
 
     /// Prefetches a key's bucket.
     #[inline]
-    pub fn prefetch_bucket(&self, place: DbSlot, hash: Hash) {
-        if let Some(table) = self.table(place) {
+    pub fn prefetch_bucket(&self, db_slot: DbSlot, hash: Hash) {
+        if let Some(table) = self.table(db_slot) {
             table.prefetch_bucket(hash);
         }
     }
 
     /// Prefetches a key's entry, assuming a value of `len` bytes.
     #[inline]
-    pub fn prefetch_entry(&self, place: DbSlot, hash: Hash, len: usize) {
-        if let Some(table) = self.table(place) {
+    pub fn prefetch_entry(&self, db_slot: DbSlot, hash: Hash, len: usize) {
+        if let Some(table) = self.table(db_slot) {
             table.prefetch_entry(hash, len);
         }
     }
 
     /// Prefetches for a member lookup in a large collection.
     #[inline]
-    pub fn prefetch_member(&self, place: DbSlot, hash: Hash, key: &[u8], member: &[u8]) {
-        if let Some(table) = self.table(place) {
+    pub fn prefetch_member(&self, db_slot: DbSlot, hash: Hash, key: &[u8], member: &[u8]) {
+        if let Some(table) = self.table(db_slot) {
             table.prefetch_member(hash, key, member);
         }
     }
@@ -391,11 +391,11 @@ impl Keyspace {
             }
         }
         for item in &mut self.walk {
-            if let SnapshotTable::Live(place) = item {
-                if place.db() == a {
-                    *place = DbSlot::new(b, place.slot());
-                } else if place.db() == b {
-                    *place = DbSlot::new(a, place.slot());
+            if let SnapshotTable::Live(db_slot) = item {
+                if db_slot.db() == a {
+                    *db_slot = DbSlot::new(b, db_slot.slot());
+                } else if db_slot.db() == b {
+                    *db_slot = DbSlot::new(a, db_slot.slot());
                 }
             }
         }
@@ -445,18 +445,18 @@ impl Keyspace {
     }
 
     /// Empties a slot.
-    pub fn clear_slot(&mut self, place: DbSlot) {
-        self.touch_all(place.db(), Some(place.slot()));
-        if let Database::Slotted(slots) = &mut self.databases[place.db() as usize]
-            && let Some(table) = slots.changing(place.slot()).take()
+    pub fn clear_slot(&mut self, db_slot: DbSlot) {
+        self.touch_all(db_slot.db(), Some(db_slot.slot()));
+        if let Database::Slotted(slots) = &mut self.databases[db_slot.db() as usize]
+            && let Some(table) = slots.changing(db_slot.slot()).take()
         {
-            self.discard(place, table);
+            self.discard(db_slot, table);
         }
     }
 
-    fn discard(&mut self, place: DbSlot, table: Box<Table>) {
+    fn discard(&mut self, db_slot: DbSlot, table: Box<Table>) {
         let waiting =
-            |item: &&mut SnapshotTable| matches!(item, SnapshotTable::Live(p) if *p == place);
+            |item: &&mut SnapshotTable| matches!(item, SnapshotTable::Live(p) if *p == db_slot);
         match self.walk.iter_mut().find(waiting) {
             Some(item) => {
                 self.detached_bytes += table.footprint();
@@ -478,22 +478,22 @@ impl Keyspace {
         let mut tables = u64::from(self.databases()) * u64::from(slots);
         let mut bytes = 0;
         while steps > 0 && tables > 0 {
-            let (place, position) = self.shrinking;
-            let vacant = self.vacant(place).min(steps).min(tables as u32);
+            let (db_slot, position) = self.shrinking;
+            let vacant = self.vacant(db_slot).min(steps).min(tables as u32);
             if vacant > 0 {
                 steps -= vacant;
                 tables -= u64::from(vacant);
-                let last = DbSlot::new(place.db(), place.slot() + vacant as u16 - 1);
+                let last = DbSlot::new(db_slot.db(), db_slot.slot() + vacant as u16 - 1);
                 self.shrinking = (crate::expire::next(last, slots, self.databases()), 0);
                 continue;
             }
-            let table = match &mut self.databases[place.db() as usize] {
+            let table = match &mut self.databases[db_slot.db() as usize] {
                 Database::Single(table) => Some(&mut **table),
-                Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref_mut(),
+                Database::Slotted(slots) => slots.tables[db_slot.slot() as usize].as_deref_mut(),
             };
             let empty = table.as_ref().is_some_and(|table| table.is_empty());
             if empty && slots > 1 && !self.snapshot.is_running() {
-                bytes += self.drop_slot_table(place);
+                bytes += self.drop_slot_table(db_slot);
                 steps = steps.saturating_sub(SKIPS / 8);
             } else if let Some(table) = table.filter(|table| table.is_sparse()) {
                 steps = steps.saturating_sub(SKIPS);
@@ -507,17 +507,17 @@ impl Keyspace {
             }
             steps = steps.saturating_sub(look);
             tables -= 1;
-            self.shrinking = (crate::expire::next(place, slots, self.databases()), 0);
+            self.shrinking = (crate::expire::next(db_slot, slots, self.databases()), 0);
         }
         bytes
     }
 
     /// Drops a slot's table and returns the bytes freed.
-    fn drop_slot_table(&mut self, place: DbSlot) -> usize {
-        match &mut self.databases[place.db() as usize] {
+    fn drop_slot_table(&mut self, db_slot: DbSlot) -> usize {
+        match &mut self.databases[db_slot.db() as usize] {
             Database::Single(_) => 0,
             Database::Slotted(slots) => {
-                slots.changing(place.slot()).take().map_or(0, |table| table.overhead())
+                slots.changing(db_slot.slot()).take().map_or(0, |table| table.overhead())
             }
         }
     }
@@ -592,7 +592,8 @@ impl Keyspace {
     /// batches wait in [`Keyspace::snapshot`].
     ///
     /// # Errors
-    /// [`IncompleteSnapshot`] if the number of captured entries differs from the count at the start.
+    /// [`IncompleteSnapshot`] if the number of captured entries differs from the count at the
+    /// start.
     pub fn walk_snapshot(&mut self, mut units: u32) -> Result<(), IncompleteSnapshot> {
         while units > 0 && self.snapshot.is_running() {
             let Some(item) = self.walk.last_mut() else {
@@ -606,9 +607,11 @@ impl Keyspace {
             };
             let table = match item {
                 SnapshotTable::Owned(table) => Some(&mut **table),
-                SnapshotTable::Live(place) => match &mut self.databases[place.db() as usize] {
+                SnapshotTable::Live(db_slot) => match &mut self.databases[db_slot.db() as usize] {
                     Database::Single(table) => Some(&mut **table),
-                    Database::Slotted(slots) => slots.tables[place.slot() as usize].as_deref_mut(),
+                    Database::Slotted(slots) => {
+                        slots.tables[db_slot.slot() as usize].as_deref_mut()
+                    }
                 },
             };
             if let Some(table) = table {

@@ -35,8 +35,8 @@ impl LazyFreeQueue {
         self.bytes
     }
 
-    /// Frees everything, calling `pause` periodically. Returns how many of [`LazyFreeQueue::bytes`] stay
-    /// allocated because they are shared.
+    /// Frees everything, calling `pause` periodically. Returns how many of [`LazyFreeQueue::bytes`]
+    /// stay allocated because they are shared.
     pub fn free(self, pause: &mut dyn FnMut()) -> usize {
         for clone in self.clones {
             clone.free(pause);

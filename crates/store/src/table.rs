@@ -198,10 +198,10 @@ impl Table {
 
     /// Bytes that the table itself takes, without entries.
     pub fn overhead(&self) -> usize {
-        let places = size_of::<Segment>() + size_of::<CaptureState>();
+        let slot_size = size_of::<Segment>() + size_of::<CaptureState>();
         size_of::<Table>()
             + (self.segments << self.bits) * size_of::<Bucket>()
-            + self.directory.capacity() * places
+            + self.directory.capacity() * slot_size
             + self.volatile_overhead()
     }
 
@@ -227,9 +227,9 @@ impl Table {
     }
 
     /// Returns the index of an entry's bucket within its segment.
-    fn bucket_index(&self, hash: u64, place: EntryPosition) -> usize {
+    fn bucket_index(&self, hash: u64, position: EntryPosition) -> usize {
         let first = std::ptr::from_ref(self.bucket(self.segment(hash), 0)) as usize;
-        (place.bucket() as usize - first) / size_of::<Bucket>()
+        (position.bucket() as usize - first) / size_of::<Bucket>()
     }
 
     #[inline]
@@ -258,7 +258,7 @@ impl Table {
     /// The entry of a key, expired or not.
     #[inline]
     pub fn get(&self, hash: Hash, key: &[u8]) -> Option<EntryRef<'_>> {
-        self.find(hash, key).map(|place| EntryRef::new(place.entry()))
+        self.find(hash, key).map(|position| EntryRef::new(position.entry()))
     }
 
     /// Prefetches the table header.
@@ -300,8 +300,8 @@ impl Table {
         key: &'k [u8],
         snapshot: &'t mut Snapshot,
     ) -> Edit<'t, 'k> {
-        let place = self.find(hash, key);
-        Edit::new(self, snapshot, (hash, key), place)
+        let position = self.find(hash, key);
+        Edit::new(self, snapshot, (hash, key), position)
     }
 
     /// Prefetches for a member or field lookup if the collection is too large to be cached.
@@ -368,10 +368,10 @@ impl Table {
         const STEPS: usize = 8;
         /// Entries prefetched at once.
         const AHEAD: usize = 16;
-        let (segment, places) = (self.segment(random), LANES << self.bits);
+        let (segment, slot_size) = (self.segment(random), LANES << self.bits);
         // The low half of the number, since the segment comes of its leading bits.
-        let first = ((random & 0xFFFF_FFFF) as usize * places) >> 32;
-        let mut steps = (0..places.min(most * STEPS)).map(|step| (first + step) % places);
+        let first = ((random & 0xFFFF_FFFF) as usize * slot_size) >> 32;
+        let mut steps = (0..slot_size.min(most * STEPS)).map(|step| (first + step) % slot_size);
         let mut left = most;
         while left > 0 {
             let mut found = [None; AHEAD];

@@ -178,14 +178,14 @@ impl<C: Chunk> Tree<C> {
         if rank > self.len() {
             return None;
         }
-        let place = Cell::new(rank);
+        let cursor = Cell::new(rank);
         let choose = |children: &[Child<C>]| {
-            let mut left = place.get();
+            let mut left = cursor.get();
             let index = node::child_of_rank(children, &mut left);
-            place.set(left);
+            cursor.set(left);
             index
         };
-        self.edit(choose, |chunk| change(chunk, place.get()))
+        self.edit(choose, |chunk| change(chunk, cursor.get()))
     }
 
     /// Changes the chunk that [`Tree::descend`] finds.

@@ -18,17 +18,17 @@ pub struct Connection {
     stream: Stream,
     input: Vec<u8>,
     /// Scan progress in the first buffered reply, so that a long reply is decoded only once.
-    extent: ReplyScanner,
+    scanner: ReplyScanner,
 }
 
 /// Idle time before the first TCP keepalive probe.
-const PROBE: Duration = Duration::from_secs(15);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 
 /// Strings of at least this length are streamed rather than buffered, where possible.
-const LONG: usize = 1 << 20;
+const LONG_STRING_BYTES: usize = 1 << 20;
 
 /// The header of a long string reply whose body has not been read yet.
-pub struct Long {
+pub struct LongString {
     len: usize,
     /// Whether it is a RESP3 verbatim string.
     pub verbatim: bool,
@@ -138,7 +138,7 @@ impl Connection {
         let stream = Stream::open(endpoint, timeout)?;
         stream.set_timeouts(Some(timeout))?;
         let endpoint = endpoint.clone();
-        Ok(Connection { endpoint, stream, input: Vec::new(), extent: ReplyScanner::default() })
+        Ok(Connection { endpoint, stream, input: Vec::new(), scanner: ReplyScanner::default() })
     }
 
     /// Lets replies take any time. TCP keepalive detects a host that is gone.
@@ -146,8 +146,8 @@ impl Connection {
         self.stream.set_timeouts(None)?;
         if let Stream::Tcp(stream) = &self.stream {
             sockopt::set_socket_keepalive(stream, true)?;
-            sockopt::set_tcp_keepidle(stream, PROBE)?;
-            sockopt::set_tcp_keepintvl(stream, PROBE / 3)?;
+            sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
+            sockopt::set_tcp_keepintvl(stream, KEEPALIVE_IDLE / 3)?;
             sockopt::set_tcp_keepcnt(stream, 3)?;
         }
         Ok(())
@@ -196,7 +196,7 @@ impl Connection {
             bytes.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
             for word in words {
                 bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
-                if word.len() < LONG {
+                if word.len() < LONG_STRING_BYTES {
                     bytes.extend_from_slice(word);
                 } else {
                     self.stream.write_all(&bytes)?;
@@ -220,8 +220,8 @@ impl Connection {
     }
 
     /// Waits for the next reply's header. Returns it if the reply is a long string, which should be
-    /// read with [`Connection::pour`].
-    pub fn is_long(&mut self) -> io::Result<Option<Long>> {
+    /// read with [`Connection::stream_long_string`].
+    pub fn peek_long_string(&mut self) -> io::Result<Option<LongString>> {
         while !self.input.contains(&b'\n') {
             self.read_more()?;
         }
@@ -230,14 +230,14 @@ impl Connection {
         else {
             return Ok(None);
         };
-        let len = number::parse_usize(len).filter(|len| *len >= LONG);
-        Ok(len.map(|len| Long { len, verbatim: *kind == b'=' }))
+        let len = number::parse_usize(len).filter(|len| *len >= LONG_STRING_BYTES);
+        Ok(len.map(|len| LongString { len, verbatim: *kind == b'=' }))
     }
 
     /// Passes the body of a long string to `out` in chunks, as it arrives.
-    pub fn pour(
+    pub fn stream_long_string(
         &mut self,
-        long: &Long,
+        long: &LongString,
         mut out: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         let header = self.input.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
@@ -270,7 +270,7 @@ impl Connection {
     /// Waits for a reply or a push, and also returns its encoded length.
     pub fn receive_counted(&mut self) -> io::Result<(Value, usize)> {
         loop {
-            if let Ok(None) = self.extent.find(&self.input) {
+            if let Ok(None) = self.scanner.find(&self.input) {
                 self.read_more()?;
                 continue;
             }

@@ -22,7 +22,7 @@ mod uri;
 pub use address::{Address, Endpoint};
 pub use client::Credentials;
 pub use cluster::{ClusterClient, cluster_nodes};
-pub use connection::{Connection, Long};
+pub use connection::{Connection, LongString};
 pub use connector::Connector;
 pub use error::{Error, Result, reason};
 pub use options::ConnectionOptions;

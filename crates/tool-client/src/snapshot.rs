@@ -20,12 +20,12 @@ pub fn request(server: &mut (impl Read + Write)) -> io::Result<Size> {
 }
 
 /// Requests a snapshot with PSYNC, and also returns its replication offset.
-pub fn request_counted(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
+pub fn request_with_offset(server: &mut (impl Read + Write)) -> io::Result<(Size, u64)> {
     server.write_all(b"PSYNC ? -1\r\n")?;
     let text = line(server)?;
     let rest = text.strip_prefix("+FULLRESYNC ");
     let position = rest.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
-    let position = position.ok_or_else(|| wrong(&text))?;
+    let position = position.ok_or_else(|| invalid_data(&text))?;
     Ok((size(server)?, position))
 }
 
@@ -37,7 +37,7 @@ fn line(server: &mut impl Read) -> io::Result<String> {
         while server.read_exact(&mut byte).map(|()| byte[0] != b'\n')? {
             line.push(byte[0]);
             if line.len() > LONGEST_LINE {
-                return Err(wrong("no snapshot, but a long line"));
+                return Err(invalid_data("no snapshot, but a long line"));
             }
         }
         line = line.trim_ascii().to_vec();
@@ -47,14 +47,14 @@ fn line(server: &mut impl Read) -> io::Result<String> {
 
 fn size(server: &mut impl Read) -> io::Result<Size> {
     let text = line(server)?;
-    let size = text.strip_prefix('$').ok_or_else(|| wrong(&text))?;
+    let size = text.strip_prefix('$').ok_or_else(|| invalid_data(&text))?;
     match size.strip_prefix("EOF:") {
         Some(mark) => Ok(Size::Marked(mark.as_bytes().to_vec())),
-        None => size.parse().map(Size::Known).map_err(|_| wrong(&text)),
+        None => size.parse().map(Size::Known).map_err(|_| invalid_data(&text)),
     }
 }
 
-fn wrong(text: &str) -> io::Error {
+fn invalid_data(text: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text.to_string())
 }
 
@@ -65,7 +65,7 @@ pub fn receive(server: &mut impl Read, size: &Size, out: &mut impl Write) -> io:
         Size::Marked(mark) => return receive_marked(server, mark, out),
     };
     let copied = io::copy(&mut server.take(size), out)?;
-    if copied < size { Err(wrong("the snapshot ended early")) } else { Ok(copied) }
+    if copied < size { Err(invalid_data("the snapshot ended early")) } else { Ok(copied) }
 }
 
 fn receive_marked(server: &mut impl Read, mark: &[u8], out: &mut impl Write) -> io::Result<u64> {
@@ -74,7 +74,7 @@ fn receive_marked(server: &mut impl Read, mark: &[u8], out: &mut impl Write) -> 
     loop {
         let n = server.read(&mut buffer)?;
         if n == 0 {
-            return Err(wrong("the snapshot ended early"));
+            return Err(invalid_data("the snapshot ended early"));
         }
         kept.extend_from_slice(&buffer[..n]);
         // Nothing follows the mark before the replica has acknowledged the snapshot.

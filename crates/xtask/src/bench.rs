@@ -35,7 +35,7 @@ fn warn_if_busy() -> Result<()> {
 }
 
 /// Waits for any other benchmark on this machine to end: both would use the same two cores.
-fn take_turn() -> Result<File> {
+fn lock_benchmark() -> Result<File> {
     let path = std::env::temp_dir().join("holdfast-bench.lock");
     let file = File::create(&path).with_context(|| path.display().to_string())?;
     if file.try_lock().is_err() {
@@ -52,7 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if cases.is_empty() && !options.collections {
         bail!("--only names no case; there are: {}", options.case_names());
     }
-    let _turn = take_turn()?;
+    let _turn = lock_benchmark()?;
     if options.stages {
         return stages::run(options, &cases);
     }

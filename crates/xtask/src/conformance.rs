@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use std::thread;
 
 use exceptions::Exceptions;
-use suite::{Make, Outcome, Report, Suite};
+use suite::{Outcome, Report, Suite, SuiteSource};
 
 /// The options of `cargo xtask conformance`.
 #[derive(clap::Args)]
@@ -198,7 +198,7 @@ fn work<'f>(
 ) -> Result<()> {
     let mut suites = BTreeMap::new();
     while let Some(file) = next() {
-        let make = Make::of(file);
+        let make = SuiteSource::of(file);
         let suite = match suites.entry(make) {
             Entry::Occupied(suite) => suite.into_mut(),
             Entry::Vacant(entry) => entry.insert(Suite::obtain(make, &options.ours)?),

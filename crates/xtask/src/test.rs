@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use testkit::tree;
 
 /// The error of a step that was cancelled because another failed.
-const GIVEN_UP: &str = "given up";
+const CANCELLED: &str = "given up";
 
 struct Step {
     name: &'static str,
@@ -42,7 +42,7 @@ impl Step {
     /// Runs the step until it exits, times out or is cancelled through `stop`.
     fn run(&mut self, stop: &AtomicBool) -> Result<()> {
         let begun = Instant::now();
-        let outcome = bounded(&mut self.command, self.limit, stop);
+        let outcome = run_with_timeout(&mut self.command, self.limit, stop);
         let took = begun.elapsed();
         match outcome {
             Ok(status) if status.success() => {
@@ -90,7 +90,7 @@ pub(crate) fn run() -> Result<()> {
 /// Returns the original failure rather than the cancellation that it caused.
 fn first_cause(others: Result<()>, beside: Result<()>) -> Result<()> {
     match (&others, &beside) {
-        (Err(why), Err(_)) if why.root_cause().to_string() == GIVEN_UP => beside,
+        (Err(why), Err(_)) if why.root_cause().to_string() == CANCELLED => beside,
         _ => others.and(beside),
     }
 }
@@ -158,7 +158,11 @@ fn fuzz_targets() -> Result<Step> {
 }
 
 /// Runs a command. On timeout or cancellation, kills it and its descendants.
-fn bounded(command: &mut Command, limit: Duration, give_up: &AtomicBool) -> Result<ExitStatus> {
+fn run_with_timeout(
+    command: &mut Command,
+    limit: Duration,
+    give_up: &AtomicBool,
+) -> Result<ExitStatus> {
     let mut child = command.spawn().context("starting it")?;
     let deadline = Instant::now() + limit;
     loop {
@@ -167,7 +171,7 @@ fn bounded(command: &mut Command, limit: Duration, give_up: &AtomicBool) -> Resu
         }
         if give_up.load(Relaxed) {
             stop(&mut child)?;
-            bail!(GIVEN_UP);
+            bail!(CANCELLED);
         }
         if Instant::now() > deadline {
             stop(&mut child)?;
@@ -210,7 +214,8 @@ mod tests {
     fn what_takes_too_long_is_stopped_with_its_children() {
         let mut command = Command::new("sh");
         command.args(["-c", "sleep 60 & wait"]);
-        let stopped = bounded(&mut command, Duration::from_millis(200), &AtomicBool::new(false));
+        let stopped =
+            run_with_timeout(&mut command, Duration::from_millis(200), &AtomicBool::new(false));
         assert_eq!(stopped.unwrap_err().to_string(), "not done within 200ms");
     }
 }

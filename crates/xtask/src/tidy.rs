@@ -2,16 +2,16 @@
 //!
 //! Tolerated violations are listed in `tidy-exceptions.txt`, which may only shrink.
 
+mod banned_words;
 mod bans;
-mod built;
-mod docs;
-mod edges;
-mod house;
-mod pages;
+mod dependencies;
+mod doc_links;
+mod module_docs;
+mod node_layers;
 mod ratchet;
 mod size;
 mod source;
-mod words;
+mod unimplemented_commands;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -54,21 +54,21 @@ impl Finding {
 /// Checks every file of the tree and fails if a rule is broken beyond its exceptions.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let sources = sources()?;
-    let mut findings = edges::check()?;
+    let mut findings = dependencies::check()?;
     for source in &sources {
-        words::check(source, &mut findings);
+        banned_words::check(source, &mut findings);
         if source.path.ends_with(".rs") {
-            docs::check(source, &mut findings);
+            module_docs::check(source, &mut findings);
             size::check(source, &mut findings);
             bans::check(source, &mut findings);
         }
     }
-    house::check(&sources, &mut findings);
-    pages::check(&sources, &mut findings);
-    let unbuilt = built::unbuilt();
+    node_layers::check(&sources, &mut findings);
+    doc_links::check(&sources, &mut findings);
+    let unbuilt = unimplemented_commands::count_unimplemented();
     println!("{unbuilt} rows of the command table are not built yet");
-    findings.extend(built::finding(unbuilt));
-    let verdict = ratchet::judge(&findings, options.shrink)?;
+    findings.extend(unimplemented_commands::finding(unbuilt));
+    let verdict = ratchet::apply_exceptions(&findings, options.shrink)?;
     for line in &verdict {
         println!("{line}");
     }

@@ -40,17 +40,17 @@ impl Preferences {
         preferences
     }
 
-    /// Applies a `:set` line. `place` prefixes error messages.
-    pub(super) fn set(&mut self, words: &[Vec<u8>], place: &str) {
+    /// Applies a `:set` line. `origin` prefixes error messages.
+    pub(super) fn set(&mut self, words: &[Vec<u8>], origin: &str) {
         let text = |at: usize| String::from_utf8_lossy(&words[at]).into_owned();
         if words.len() < 2 || !words[0].eq_ignore_ascii_case(b":set") {
-            say!("{place}unknown redis-cli internal command '{}'", text(0));
+            say!("{origin}unknown redis-cli internal command '{}'", text(0));
             return;
         }
         match &*text(1).to_ascii_lowercase() {
             "hints" => self.hints = true,
             "nohints" => self.hints = false,
-            _ => say!("{place}unknown redis-cli preference '{}'", text(1)),
+            _ => say!("{origin}unknown redis-cli preference '{}'", text(1)),
         }
     }
 }

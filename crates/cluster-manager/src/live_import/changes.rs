@@ -95,20 +95,20 @@ impl Databases {
         let name = words.first().copied().unwrap_or_default();
         let untold = || format!("it ran {}, whose keys cannot be determined", name.escape_ascii());
         let here = self.selected == self.moving;
-        let Some(row) = command::lookup(name) else {
+        let Some(spec) = command::lookup(name) else {
             return if here { Err(untold()) } else { Ok(Vec::new()) };
         };
-        let row = words.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row);
-        match row.id {
+        let spec = words.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
+        match spec.id {
             CommandId::Select => {
                 let db = words.get(1).and_then(|db| std::str::from_utf8(db).ok()?.parse().ok());
                 self.selected = db.ok_or_else(untold)?;
             }
             CommandId::Flushall | CommandId::Swapdb => return Err(untold()),
             CommandId::Flushdb if here => return Err(untold()),
-            _ if row.group == Group::Pubsub => {}
+            _ if spec.group == Group::Pubsub => {}
             id if here || matches!(id, CommandId::Move | CommandId::Copy) => {
-                let keys = command::key_positions(row, words);
+                let keys = command::key_positions(spec, words);
                 return Ok(keys.iter().map(|key| words[key.index]).collect());
             }
             _ => {}

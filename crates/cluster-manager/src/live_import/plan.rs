@@ -79,25 +79,25 @@ fn credentials(password: Option<Vec<u8>>) -> Option<Credentials> {
     password.map(|password| Credentials { user: None, password })
 }
 
-fn endpoint(place: PoolAddress) -> Endpoint {
-    match place {
+fn endpoint(address: PoolAddress) -> Endpoint {
+    match address {
         PoolAddress::Tcp(at) => Endpoint::Tcp((at.host, at.port)),
         PoolAddress::Unix(path) => Endpoint::Unix(path.into()),
     }
 }
 
 fn parse_endpoints<'w>(words: impl Iterator<Item = &'w str>) -> Result<Vec<Endpoint>> {
-    let mut places = Vec::new();
+    let mut addresses = Vec::new();
     for word in words.map(str::trim) {
-        let place = match word.starts_with('/') {
+        let address = match word.starts_with('/') {
             true => Endpoint::Unix(word.into()),
             false => Endpoint::Tcp(tool_client::address::parse(word).map_err(|it| it.to_string())?),
         };
-        if !places.contains(&place) {
-            places.push(place);
+        if !addresses.contains(&address) {
+            addresses.push(address);
         }
     }
-    Ok(places)
+    Ok(addresses)
 }
 
 /// The pool's name, server count, database and layout, on which all proxies must agree.

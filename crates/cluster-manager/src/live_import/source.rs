@@ -60,11 +60,12 @@ impl<'p> Source<'p> {
         server.call(&["REPLCONF", "capa", "eof"])?;
         let reader = Reader::new(self.settings.clone());
         let mut restorer = Restorer { source: self, reader, replace, tally };
-        let copied = snapshot::request_counted(&mut server.link).and_then(|(size, position)| {
-            snapshot::receive(&mut server.link, &size, &mut restorer)?;
-            restorer.reader.finish().map_err(io::Error::other)?;
-            restorer.flush().map(|()| position)
-        });
+        let copied =
+            snapshot::request_with_offset(&mut server.link).and_then(|(size, position)| {
+                snapshot::receive(&mut server.link, &size, &mut restorer)?;
+                restorer.reader.finish().map_err(io::Error::other)?;
+                restorer.flush().map(|()| position)
+            });
         let position = copied.map_err(|why| server.error_text(reason(&why)))?;
         self.changes.spawn_reader(server, position, self.plan.db);
         Ok(())

@@ -1,4 +1,5 @@
-//! The cutover, at which either all proxies switch to the cluster or none does: see [`MigrationMarkers`].
+//! The cutover, at which either all proxies switch to the cluster or none does: see
+//! [`MigrationMarkers`].
 
 use super::peer::Peer;
 use super::plan::Plan;
@@ -42,8 +43,8 @@ impl<'p> Switch<'p> {
     fn issue_ticket(&mut self) -> Result<Vec<Peer>, String> {
         let ticket = getrandom::u64().map_err(|why| why.to_string())?.to_string();
         self.target.owner(&self.marks.ticket).query_text(&["SET", &self.marks.ticket, &ticket])?;
-        let reach = |place| {
-            let mut proxy = Peer::open(place, self.plan.proxy_login.as_ref())?;
+        let reach = |address| {
+            let mut proxy = Peer::open(address, self.plan.proxy_login.as_ref())?;
             match proxy.call(&["PROXY", "TICKET"])? {
                 Value::Bulk(seen) if seen == ticket.as_bytes() => Ok(proxy),
                 Value::Error(_) => Err(proxy.error_text(

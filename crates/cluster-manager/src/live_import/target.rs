@@ -44,9 +44,9 @@ struct Primary {
 
 impl Target {
     /// Connects to all primaries of a cluster that serves all slots.
-    pub(super) fn open(picture: &Topology, access: &Access) -> Result<Self, String> {
+    pub(super) fn open(topology: &Topology, access: &Access) -> Result<Self, String> {
         let mut target = Target { primaries: Vec::new(), owners: vec![0; SLOTS] };
-        for (index, node) in picture.primaries().enumerate() {
+        for (index, node) in topology.primaries().enumerate() {
             let mut peer = Peer::open(&(&node.address()).into(), access.nodes.as_ref())?;
             let evicted = evicted_keys(&mut peer)?;
             let (requests, keys) = (Vec::new(), Vec::new());

@@ -65,7 +65,7 @@ pub(crate) struct FailoverState {
     /// When this node last voted for one of its replicas, and for which.
     pub(crate) voted: Option<(Instant, MemberKey)>,
     /// The epoch in which this node last voted for it, until it has withdrawn.
-    pub(crate) has_our_vote: Option<u64>,
+    pub(crate) voted_in_epoch: Option<u64>,
     /// Its lease is not granted before this time.
     pub(crate) withheld_until: Option<Instant>,
     /// The owner whose lease it waits for, until that one concedes.
@@ -226,8 +226,8 @@ impl Member {
         core::mem::replace(&mut self.saved.id, id)
     }
 
-    pub(crate) fn set_address(&mut self, place: NodeAddress) {
-        change(&mut self.saved.address, place, &mut self.changes);
+    pub(crate) fn set_address(&mut self, address: NodeAddress) {
+        change(&mut self.saved.address, address, &mut self.changes);
     }
 
     pub(crate) fn set_label(&mut self, label: NodeLabels) {

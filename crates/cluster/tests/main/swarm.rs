@@ -11,9 +11,9 @@ struct Troubles {
 }
 
 fn disturb(rig: &mut Rig, troubles: &mut Troubles) {
-    let victim = rig.world.chance().between(0, 6) as usize;
+    let victim = rig.world.rng().between(0, 6) as usize;
     let ill = troubles.killed.contains(&victim) || troubles.paused.contains(&victim);
-    match rig.world.chance().between(0, 8) {
+    match rig.world.rng().between(0, 8) {
         0 | 1 if !ill => {
             rig.kill(victim);
             troubles.killed.push(victim);
@@ -24,7 +24,7 @@ fn disturb(rig: &mut Rig, troubles: &mut Troubles) {
         }
         3 => rig.cut(&[victim]),
         4 => {
-            let other = rig.world.chance().between(0, 6) as usize;
+            let other = rig.world.rng().between(0, 6) as usize;
             let (a, b) = (rig.servers[victim].host, rig.servers[other].host);
             if a != b {
                 rig.world.cut_one_way(a, b);
@@ -53,7 +53,7 @@ fn swarm(seed: u64) {
     let mut troubles = Troubles::default();
     for _ in 0..20 {
         disturb(&mut rig, &mut troubles);
-        let pause = rig.world.chance().between(100, 4000);
+        let pause = rig.world.rng().between(100, 4000);
         rig.run(Span::millis(pause));
     }
     rig.world.heal_all();

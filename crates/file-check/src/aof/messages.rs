@@ -18,11 +18,11 @@ pub(super) fn why(error: &io::Error) -> String {
 /// The message for an invalid manifest.
 pub(super) fn flaw(flaw: ManifestError) -> Failure {
     const TITLE: &str = "\n*** FATAL AOF MANIFEST FILE ERROR ***\n";
-    let place = flaw.line.map(|(number, line)| {
+    let location = flaw.line.map(|(number, line)| {
         let line = line.chars().take(1024).collect::<String>();
         format!("Reading the manifest file, at line {number}\n>>> '{line}'\n")
     });
-    format!("{TITLE}{}{}", place.unwrap_or_default(), flaw.why).into_bytes()
+    format!("{TITLE}{}{}", location.unwrap_or_default(), flaw.why).into_bytes()
 }
 
 /// Redis's message for the point where the check stopped, if it has one.

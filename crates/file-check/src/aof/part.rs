@@ -23,7 +23,7 @@ pub(super) struct Part<'a> {
 }
 
 pub(super) enum Verdict {
-    Sound,
+    Valid,
     Empty,
     /// A corrupt tail was truncated.
     Shortened,
@@ -43,33 +43,36 @@ impl Part<'_> {
         if size == 0 {
             return Ok(Verdict::Empty);
         }
-        let (sound, stop) = self.read(&file, task.until, lines)?;
+        let (valid_len, stop) = self.read(&file, task.until, lines)?;
         match (stop.map(|stop| stop.why), task.until) {
             (Some(Reason::BadTime), _) => return Err(b"Invalid timestamp annotation".to_vec()),
-            (Some(Reason::PastTimestamp), Some(time)) => return self.end_at(&file, sound, time),
+            (Some(Reason::PastTimestamp), Some(time)) => {
+                return self.end_at(&file, valid_len, time);
+            }
             _ => {}
         }
         if let Some(text) = stop.and_then(|stop| reason(stop, self.name, self.path)) {
             print_line(&text);
         }
-        if let Some(time) = task.until.filter(|_| sound == size) {
+        if let Some(time) = task.until.filter(|_| valid_len == size) {
             print_line(&named(
                 "Truncate nothing in AOF ",
                 self.name,
                 &format!(" to timestamp {time}"),
             ));
-            return Ok(Verdict::Sound);
+            return Ok(Verdict::Valid);
         }
         // It may have grown while it was read.
-        let diff = size.cast_signed() - sound.cast_signed();
-        let counts = format!(", size={size}, ok_up_to={sound}, ok_up_to_line={lines}, diff={diff}");
+        let diff = size.cast_signed() - valid_len.cast_signed();
+        let counts =
+            format!(", size={size}, ok_up_to={valid_len}, ok_up_to_line={lines}, diff={diff}");
         print_line(&named("AOF analyzed: filename=", self.name, &counts));
         if let Some(hint) = stop.and_then(hint) {
             eprintln!("{hint}");
         }
         match (diff > 0, task.fix) {
-            (false, _) => Ok(Verdict::Sound),
-            (true, true) => self.shorten(&file, size, sound),
+            (false, _) => Ok(Verdict::Valid),
+            (true, true) => self.shorten(&file, size, valid_len),
             (true, false) => {
                 let advice = " is not valid. Use the --fix option to try fixing it.";
                 Err(named("AOF ", self.name, advice))
@@ -105,9 +108,9 @@ impl Part<'_> {
     }
 
     /// Truncates the file for `--truncate-to-timestamp`.
-    fn end_at(&self, file: &File, sound: u64, time: i64) -> Result<Verdict, Failure> {
+    fn end_at(&self, file: &File, valid_len: u64, time: i64) -> Result<Verdict, Failure> {
         let about = |before, after: &str| Err(named(before, self.path, after));
-        if sound == 0 {
+        if valid_len == 0 {
             return about("AOF ", &format!(" has nothing before timestamp {time}, aborting..."));
         }
         let failed = "Failed to truncate AOF ";
@@ -115,27 +118,27 @@ impl Part<'_> {
             return about(
                 failed,
                 &format!(
-                    " to timestamp {time} to offset {sound} because it is not the last file.\n\
+                    " to timestamp {time} to offset {valid_len} because it is not the last file.\n\
                      If you insist, please delete all files after this file according to the \
                      manifest file and delete the corresponding records in manifest file manually. \
                      Then re-run redis-check-aof."
                 ),
             );
         }
-        match file.set_len(sound) {
+        match file.set_len(valid_len) {
             Ok(()) => Ok(Verdict::EndsAt(time)),
             Err(_) => about(failed, &format!(" to timestamp {time}")),
         }
     }
 
     /// Truncates the corrupt tail after asking for confirmation.
-    fn shorten(&self, file: &File, size: u64, sound: u64) -> Result<Verdict, Failure> {
+    fn shorten(&self, file: &File, size: u64, valid_len: u64) -> Result<Verdict, Failure> {
         let failed = "Failed to truncate AOF ";
         if !self.is_last {
             return Err(named(failed, self.name, " because it is not the last file"));
         }
-        let lost = size - sound;
-        let plan = format!(" from {size} bytes, with {lost} bytes, to {sound} bytes");
+        let lost = size - valid_len;
+        let plan = format!(" from {size} bytes, with {lost} bytes, to {valid_len} bytes");
         print_line(&named("This will shrink the AOF ", self.name, &plan));
         let mut out = io::stdout();
         let _ = out.write_all(b"Continue? [y/N]: ").and_then(|()| out.flush());
@@ -146,7 +149,7 @@ impl Part<'_> {
         if self.size(file)? != size {
             return Err(named("AOF ", self.name, " has changed: a server is writing to it"));
         }
-        file.set_len(sound).map_err(|_| named(failed, self.name, ""))?;
+        file.set_len(valid_len).map_err(|_| named(failed, self.name, ""))?;
         Ok(Verdict::Shortened)
     }
 }

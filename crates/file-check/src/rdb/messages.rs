@@ -5,8 +5,8 @@ use store::rdb::{CollectionError, ErrorKind, ReadLocation, ReadPhase};
 pub(super) const NOT_SUMMED: &str =
     "RDB file was saved with checksum disabled: no check performed.";
 
-pub(super) fn doing(doing: ReadPhase) -> &'static str {
-    match doing {
+pub(super) fn doing(phase: ReadPhase) -> &'static str {
+    match phase {
         ReadPhase::Start => "start",
         ReadPhase::Type => "read-type",
         ReadPhase::Expiry => "read-expire",

@@ -102,7 +102,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
     let stats = &arguments.stats;
     let ip = resolve_host(&stats.address)
         .ok_or_else(|| format!("cannot resolve stats address '{}'", stats.address))?;
-    let serving = ProxyEndpoints {
+    let endpoints = ProxyEndpoints {
         fronts: super::pools(settings, &mut log.sink())?,
         statistics: Some(ListenOn::Tcp(SocketAddr::new(ip, stats.port))),
         file: Some((file.to_path_buf(), log.sink())),
@@ -117,7 +117,7 @@ fn serve(arguments: &Arguments, log: &Log) -> Result<bool, String> {
             std::process::exit(1);
         }
     };
-    super::serve(serving, MAX_CLIENTS, log.sink(), ready)
+    super::serve(endpoints, MAX_CLIENTS, log.sink(), ready)
 }
 
 /// Finishes startup once all ports are bound. The pid file is written last, so that a second proxy

@@ -25,13 +25,13 @@ pub(crate) struct Bus {
 /// Builds the setup. The cluster bus listens on the same addresses as the client port.
 pub(crate) fn setup(config: &node::config::Config, seed: u64) -> Bus {
     let mut control = node::config::cluster::control(config);
-    let mut places = bind_addresses(config);
+    let mut addresses = bind_addresses(config);
     // Put a required address first.
-    places.sort_by_key(|(_, must)| !must);
-    if let Some((first, _)) = places.first() {
+    addresses.sort_by_key(|(_, must)| !must);
+    if let Some((first, _)) = addresses.first() {
         control.bind = *first;
     }
-    let also_at = places.into_iter().skip(1).collect();
+    let also_at = addresses.into_iter().skip(1).collect();
     let setup = Setup { config: control, seed, node: NODE };
     Bus { setup, also_at }
 }

@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// The locks that this process holds on its persistence files.
 pub(crate) struct DataFiles {
-    folder: PathBuf,
+    dir: PathBuf,
     held: Vec<(Claim, Lock)>,
 }
 
@@ -45,22 +45,22 @@ impl DataFiles {
     /// # Errors
     /// A message that names the current holder and the directives to change.
     pub(crate) fn hold(config: &mut Config, log: &mut LogSink) -> Result<DataFiles, String> {
-        let mut data = DataFiles { folder: PathBuf::new(), held: Vec::new() };
-        let Ok(folder) = std::env::current_dir() else { return Ok(data) };
+        let mut data = DataFiles { dir: PathBuf::new(), held: Vec::new() };
+        let Ok(dir) = std::env::current_dir() else { return Ok(data) };
         let patience = Duration::from_secs(config.process.shutdown_timeout) + SAVE;
         let began = Instant::now();
-        let (mut told, mut calm) = (false, began);
+        let (mut logged, mut calm) = (false, began);
         let found = loop {
             let waited = began.elapsed();
             let so_far = WaitTimes { waited, timeout: patience, since_save: calm.elapsed() };
-            match Search::new(&folder, config.port, so_far).run(config) {
+            match Search::new(&dir, config.port, so_far).run(config) {
                 Ok(found) => break found,
                 Err(Obstacle::Refused(why)) => return Err(why),
                 Err(Obstacle::Predecessor { why, .. }) if waited >= patience => return Err(why),
-                Err(Obstacle::Predecessor { pid, .. }) if !told => {
+                Err(Obstacle::Predecessor { pid, .. }) if !logged => {
                     let line = format!("Waiting for the previous server (pid {pid}) to exit");
                     log(Level::Notice, &line);
-                    told = true;
+                    logged = true;
                 }
                 // A server needs a moment to exit after its final save.
                 Err(Obstacle::Neighbour { saves: true }) => calm = Instant::now(),
@@ -69,8 +69,8 @@ impl DataFiles {
             std::thread::sleep(PAUSE);
         };
         let [dump, aof] = found;
-        adopt(config, [&dump.0, &aof.0], &folder, log);
-        data.folder = folder;
+        adopt(config, [&dump.0, &aof.0], &dir, log);
+        data.dir = dir;
         data.held.extend([dump, aof].into_iter().filter_map(|(claim, lock)| Some((claim, lock?))));
         data.clear(config, log);
         Ok(data)
@@ -79,7 +79,7 @@ impl DataFiles {
     /// Removes temporary files left by previous holders.
     fn clear(&self, config: &Config, log: &mut LogSink) {
         for pid in self.held.iter().filter_map(|(_, lock)| lock.previous_pid.parse().ok()) {
-            for path in temp_files::remove(&self.folder, config, pid) {
+            for path in temp_files::remove(&self.dir, config, pid) {
                 let path = path.display();
                 let line = format!("Removed temporary file {path} left by process {pid}");
                 log(Level::Notice, &line);
@@ -97,9 +97,9 @@ impl DataFiles {
 impl Drop for DataFiles {
     /// Removes the lock files of names that have no data.
     fn drop(&mut self) {
-        let _gate = lock_dir(&self.folder);
+        let _gate = lock_dir(&self.dir);
         for (claim, lock) in self.held.drain(..) {
-            if !claim.has_data(&self.folder) {
+            if !claim.has_data(&self.dir) {
                 lock.remove();
             }
         }
@@ -107,7 +107,7 @@ impl Drop for DataFiles {
 }
 
 /// Stores the chosen names in `config` and logs those that differ from the configured ones.
-fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut LogSink) {
+fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], dir: &Path, log: &mut LogSink) {
     let mut names = Vec::new();
     if dump.name != config.dbfilename {
         config.override_dbfilename(dump.name.clone());
@@ -121,7 +121,7 @@ fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut
         let line = format!(
             "Several servers share the directory {}: this server (port {}) keeps its data in \
              {} (see {})",
-            folder.display(),
+            dir.display(),
             config.port,
             names.join(" and "),
             ports::NAME
@@ -132,8 +132,8 @@ fn adopt(config: &mut Config, [dump, aof]: [&Claim; 2], folder: &Path, log: &mut
 
 /// Locks the directory against other starting servers until the result is dropped. Returns `None`
 /// if the directory cannot be locked.
-fn lock_dir(folder: &Path) -> Option<File> {
-    let gate = File::open(folder).ok()?;
+fn lock_dir(dir: &Path) -> Option<File> {
+    let gate = File::open(dir).ok()?;
     gate.lock().ok()?;
     Some(gate)
 }

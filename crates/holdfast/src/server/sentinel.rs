@@ -34,7 +34,7 @@ pub(crate) fn run(
     let mut run_id = [0; 20];
     getrandom::fill(&mut seed)?;
     getrandom::fill(&mut run_id)?;
-    let place = ServerConfig {
+    let server_config = ServerConfig {
         listen: listeners(&config),
         backlog: config.process.tcp_backlog,
         port: config.port,
@@ -49,12 +49,13 @@ pub(crate) fn run(
     let post = Mailboxes::new();
     let forwarder = proxy::Setup {
         bind: bind_addresses(&config),
-        backlog: place.backlog,
-        source: place.source,
+        backlog: server_config.backlog,
+        source: server_config.source,
         clients: clients_with_proxy as usize,
     };
     forwarding::start(forwarder, post.clone(), logs.sink(logs.min_level())?)?;
-    let machine = Sentinel::new(Setup { settings, server: place, seed: u64::from_le_bytes(seed) });
+    let machine =
+        Sentinel::new(Setup { settings, server: server_config, seed: u64::from_le_bytes(seed) });
     let options = Options {
         log,
         ready: supervisor::ready_notifier(&config.process.system.supervised),

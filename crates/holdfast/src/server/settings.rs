@@ -81,9 +81,9 @@ fn included(pattern: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let Some(name) = name.filter(|name| name.iter().any(|byte| b"*?[".contains(byte))) else {
         return Ok(vec![read_file(path)?]);
     };
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or_else(|| Path::new("."));
-    let Ok(entries) = std::fs::read_dir(folder) else { return Ok(Vec::new()) };
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    let dir = dir.unwrap_or_else(|| Path::new("."));
+    let Ok(entries) = std::fs::read_dir(dir) else { return Ok(Vec::new()) };
     let mut files: Vec<PathBuf> = entries
         .flatten()
         .filter(|entry| wire::glob::matches(name, entry.file_name().as_bytes()))

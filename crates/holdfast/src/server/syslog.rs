@@ -51,8 +51,8 @@ mod tests {
 
     #[test]
     fn lines_arrive_with_their_priority() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("log");
+        let dir = tempfile::tempdir().expect("a folder");
+        let path = dir.path().join("log");
         let listener = UnixDatagram::bind(&path).expect("a socket");
         let line = line(Level::Warning, "text", "redis", code("local3"));
         send(&UnixDatagram::unbound().expect("a socket"), &path, &line).expect("it is sent");

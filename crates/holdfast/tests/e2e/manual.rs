@@ -1,7 +1,7 @@
 //! Runs the quick start and the setup of each deployment page, as the manual shows them.
 //!
-//! A page marks its fenced blocks with `<!-- run [on HOST...] -->` or `<!-- file NAME on HOST... -->`.
-//! Each host gets a directory, and each of its ports a free port on the loopback address.
+//! A page marks its fenced blocks with `<!-- run [on HOST...] -->` or `<!-- file NAME on HOST...
+//! -->`. Each host gets a directory, and each of its ports a free port on the loopback address.
 
 use anyhow::ensure;
 use std::collections::BTreeMap;

@@ -63,8 +63,8 @@ fn each_port_has_its_own_data_whoever_starts_first() {
         }
         let (second, printed) = (folder.first + 1, folder.dir.log());
         let names = match more {
-            [] => format!("keeps its data in dump-{second}.rdb there"),
-            _ => format!("keeps its data in dump-{second}.rdb and appendonlydir-{second} there"),
+            [] => format!("keeps its data in dump-{second}.rdb (see"),
+            _ => format!("keeps its data in dump-{second}.rdb and appendonlydir-{second} (see"),
         };
         assert_eq!(printed.matches(&names).count(), 1, "{printed}");
         folder.stop(Signal::TERM);

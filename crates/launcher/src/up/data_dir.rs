@@ -19,9 +19,9 @@ fn node_dirs(dir: &Path) -> Vec<(u16, PathBuf)> {
 
 /// Fails if nodes of a killed `up` are still running in the directory.
 pub(super) fn check_left_over(dir: &Path) -> Result<(), String> {
-    let folders: Vec<PathBuf> =
+    let dirs: Vec<PathBuf> =
         node_dirs(dir).into_iter().filter_map(|(_, folder)| folder.canonicalize().ok()).collect();
-    let mut pids: Vec<u32> = processes().filter(|pid| works_in(*pid, &folders)).collect();
+    let mut pids: Vec<u32> = processes().filter(|pid| works_in(*pid, &dirs)).collect();
     if pids.is_empty() {
         return Ok(());
     }
@@ -41,14 +41,14 @@ fn processes() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// Whether a process is a server whose working directory is one of `folders`. It may exit during
+/// Whether a process is a server whose working directory is one of `dirs`. It may exit during
 /// the check.
-fn works_in(pid: u32, folders: &[PathBuf]) -> bool {
+fn works_in(pid: u32, dirs: &[PathBuf]) -> bool {
     let Ok(home) = fs::read_link(format!("/proc/{pid}/cwd")) else { return false };
     let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     // `up` passes this argument to every node.
     let is_node = words.split(|byte| *byte == 0).any(|word| word == b"node.log");
-    is_node && folders.contains(&home)
+    is_node && dirs.contains(&home)
 }
 
 /// Fails if the size or port differs from that of the cluster in the directory.

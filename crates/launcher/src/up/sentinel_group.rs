@@ -77,11 +77,11 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
 }
 
 fn check_ports(first: u16) -> Result<(), String> {
-    for (from, who) in [(first, "a server"), (first + OFFSET, "a Sentinel")] {
+    for (from, label) in [(first, "a server"), (first + OFFSET, "a Sentinel")] {
         for port in from..from + COUNT {
             TcpListener::bind((HOST, port)).map_err(|error| {
                 format!(
-                    "port {port} cannot be used by {who} ({error}); choose another --port. The \
+                    "port {port} cannot be used by {label} ({error}); choose another --port. The \
                      Sentinels' ports are {OFFSET} higher"
                 )
             })?;
@@ -266,18 +266,18 @@ impl Group {
     /// Prints state changes and restarts processes that exit.
     fn watch(&mut self, restart: bool, stop: &AtomicBool) {
         let began = Instant::now();
-        let say = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
+        let log = |text: String| println!("[{:8.3}] {text}", began.elapsed().as_secs_f64());
         let mut last: BTreeMap<u16, Role> = self.roles().into_iter().collect();
         let mut named = self.primary();
         while !stop.load(Ordering::Relaxed) {
             for node in self.servers.iter_mut().chain(&mut self.sentinels) {
                 if let Some(text) = node.supervise(restart) {
-                    say(text);
+                    log(text);
                 }
             }
             for (port, role) in self.roles() {
                 if last.insert(port, role) != Some(role) {
-                    say(format!("{HOST}:{port} is {role}"));
+                    log(format!("{HOST}:{port} is {role}"));
                 }
             }
             if let primary @ Some(port) = self.primary()
@@ -285,7 +285,7 @@ impl Group {
             {
                 named = primary;
                 self.assign(port);
-                say(format!("the Sentinels send clients to {HOST}:{port}"));
+                log(format!("the Sentinels send clients to {HOST}:{port}"));
             }
             std::thread::sleep(POLL_INTERVAL);
         }

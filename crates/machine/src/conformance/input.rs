@@ -176,7 +176,7 @@ pub(super) fn pause(ips: &[IpAddr]) -> Machines {
 /// them.
 pub(super) fn crowded(ips: &[IpAddr]) -> Machines {
     const COUNT: usize = 40;
-    let (mut conns, mut heard): (Vec<ConnId>, Vec<ConnId>) = (Vec::new(), Vec::new());
+    let (mut conns, mut received): (Vec<ConnId>, Vec<ConnId>) = (Vec::new(), Vec::new());
     let mut stood_still = false;
     let taker = move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { conn, .. } => {
@@ -194,16 +194,16 @@ pub(super) fn crowded(ips: &[IpAddr]) -> Machines {
         }
         Event::Received { conn, bytes } => {
             if bytes == [LASTS] {
-                let waiting = heard.iter().any(|conn| out.queued(*conn) > 0);
+                let waiting = received.iter().any(|conn| out.queued(*conn) > 0);
                 cx.check(!waiting, "an answer waits for who takes long");
                 out.act(Action::Stall { span: Span::millis(1) });
             }
-            heard.push(conn);
+            received.push(conn);
             out.queue(conn, bytes);
             out.consumed(bytes.len());
         }
         Event::Wake => {
-            cx.check(heard.len() == COUNT, "time was up before what had come");
+            cx.check(received.len() == COUNT, "time was up before what had come");
             cx.pass();
         }
         _ => {}

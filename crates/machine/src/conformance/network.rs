@@ -84,7 +84,7 @@ pub(super) fn bytes_before_reset(ips: &[IpAddr]) -> Machines {
 
 pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
     const LEN: usize = 100_000;
-    let (mut got, mut told) = (0, 0);
+    let (mut got, mut notified) = (0, 0);
     let host = server(ips[0], move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { .. } => out.keep_half_open(),
         Event::Received { bytes, .. } => {
@@ -93,12 +93,12 @@ pub(super) fn half_open(ips: &[IpAddr]) -> Machines {
         }
         Event::HalfClosed { conn } => {
             cx.check(got == LEN, "bytes were lost before the end of them");
-            told += 1;
+            notified += 1;
             out.queue(conn, b"bye");
             out.close_after_flush(conn);
         }
         Event::Closed { why, .. } => {
-            cx.check(told == 1, "the end of the bytes did not come exactly once");
+            cx.check(notified == 1, "the end of the bytes did not come exactly once");
             let orderly = !matches!(why, CloseReason::Remote);
             cx.check(orderly, "it did not stay until it was closed here");
             cx.pass();
@@ -165,7 +165,7 @@ pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
         _ => {}
     });
     let mut got = 0;
-    let asker = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+    let requester = client(1, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Connected { conn, .. } => out.act(Action::HalfClose { conn }),
         Event::Received { bytes, .. } => {
             got += bytes.len();
@@ -177,7 +177,7 @@ pub(super) fn half_close(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     });
-    alloc::vec![host, asker]
+    alloc::vec![host, requester]
 }
 
 pub(super) fn closed_once(ips: &[IpAddr]) -> Machines {

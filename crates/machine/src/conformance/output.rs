@@ -35,7 +35,7 @@ pub(super) fn first(ips: &[IpAddr]) -> Machines {
         _ => {}
     };
     let (mut conns, mut seen, mut round) = (Vec::new(), Vec::new(), 0);
-    let asker = client(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
+    let requester = client(2, move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Connected { conn, .. } => {
             conns.push(conn);
             out.queue(conn, if conns.len() == 1 { b"p" } else { b"m" });
@@ -58,7 +58,7 @@ pub(super) fn first(ips: &[IpAddr]) -> Machines {
         }
         _ => {}
     });
-    alloc::vec![server(ips[0], script), asker]
+    alloc::vec![server(ips[0], script), requester]
 }
 
 /// A client that answers each byte it gets, and passes at the end if it got `all`.
@@ -148,16 +148,16 @@ pub(super) fn failed_gate(ips: &[IpAddr]) -> Machines {
 
 pub(super) fn drained(ips: &[IpAddr]) -> Machines {
     const LEN: usize = 20 << 20;
-    let mut told = 0;
+    let mut notified = 0;
     let script = move |cx: &mut Cx, event: Event<'_>, out: &mut Out| match event {
         Event::Accepted { conn, .. } => {
             out.queue(conn, &alloc::vec![7; LEN]);
             out.notify_when_drained(conn);
         }
         Event::Drained { conn } => {
-            told += 1;
+            notified += 1;
             cx.check(out.queued(conn) == 0, "drained with bytes left");
-            match told {
+            match notified {
                 // Nothing is queued: it comes all the same.
                 1 => out.notify_when_drained(conn),
                 2 => {

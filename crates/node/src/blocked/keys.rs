@@ -251,11 +251,11 @@ impl BlockedClients {
         let Some(waiter) = self.remove(conn) else { return false };
         let answer = answer.unwrap_or(&waiter.timeout_reply);
         // The command was not counted when it blocked.
-        let (row, ..) = waiter.requests.get(0);
+        let (spec, ..) = waiter.requests.get(0);
         statistics.processed += 1;
-        statistics.record_call(row.id, 0);
+        statistics.record_call(spec.id, 0);
         if answer.first() == Some(&b'-') {
-            statistics.failed(row.id, answer);
+            statistics.failed(spec.id, answer);
         }
         sessions.reply_deferred(conn, Awaited::Elements, answer, out);
         true

@@ -49,8 +49,12 @@ pub(crate) struct AckSources<'n> {
 
 impl<'n> AckSources<'n> {
     /// Collects the node's current replication and AOF state.
-    pub(crate) fn new(serving: &'n ReplicaLinks, files: &Persistence, config: &Config) -> Self {
-        let (replicas, file) = (serving.replicas(), config.aof.on);
+    pub(crate) fn new(
+        replica_links: &'n ReplicaLinks,
+        files: &Persistence,
+        config: &Config,
+    ) -> Self {
+        let (replicas, file) = (replica_links.replicas(), config.aof.on);
         AckSources { replicas, file, synced: files.aof().fsynced_offset() }
     }
 }

@@ -45,11 +45,11 @@ impl ClientList {
     pub(crate) fn complete(
         mut self,
         sessions: &Sessions,
-        serving: &ReplicaLinks,
+        replica_links: &ReplicaLinks,
         now: Instant,
         out: &Out,
     ) -> Vec<u8> {
-        self.list(usize::MAX, sessions, serving, now, out);
+        self.list(usize::MAX, sessions, replica_links, now, out);
         self.pieces.concat()
     }
 
@@ -66,7 +66,7 @@ impl ClientList {
         &mut self,
         most: usize,
         sessions: &Sessions,
-        serving: &ReplicaLinks,
+        replica_links: &ReplicaLinks,
         now: Instant,
         out: &Out,
     ) -> bool {
@@ -75,9 +75,9 @@ impl ClientList {
             self.next = id + 1;
             match other {
                 Some(other) if other.conn != self.conn => {
-                    let figures = client_stats(other, kind(other, serving), out);
-                    if !other.closing && self.filter.matches(other, figures.kind, now) {
-                        describe(other, &figures, now, self.piece());
+                    let stats = client_stats(other, kind(other, replica_links), out);
+                    if !other.closing && self.filter.matches(other, stats.kind, now) {
+                        describe(other, &stats, now, self.piece());
                     }
                 }
                 _ => {
@@ -123,13 +123,13 @@ impl ClientLists {
         &mut self,
         units: u32,
         sessions: &mut Sessions,
-        serving: &ReplicaLinks,
+        replica_links: &ReplicaLinks,
         now: Instant,
         out: &mut Out,
     ) -> Option<ConnId> {
         let listing = self.0.front_mut()?;
         let most = units as usize * CLIENTS_PER_UNIT;
-        let whole = most > 0 && listing.list(most, sessions, serving, now, out);
+        let whole = most > 0 && listing.list(most, sessions, replica_links, now, out);
         let done = if whole { self.0.pop_front() } else { None };
         if !self.0.is_empty() {
             out.more_work(SHARE);

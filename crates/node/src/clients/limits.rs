@@ -28,7 +28,7 @@ pub(crate) struct ClientLimits {
 /// The sessions and configuration that the limits are checked against.
 pub(crate) struct LimitContext<'n> {
     pub(crate) sessions: &'n mut Sessions,
-    pub(crate) serving: &'n ReplicaLinks,
+    pub(crate) replica_links: &'n ReplicaLinks,
     pub(crate) config: &'n Config,
     /// The current replication offset.
     pub(crate) end: u64,
@@ -36,7 +36,7 @@ pub(crate) struct LimitContext<'n> {
 
 impl LimitContext<'_> {
     fn kind(&self, session: &Session) -> ClientType {
-        kind(session, self.serving)
+        kind(session, self.replica_links)
     }
 
     fn limit(&self, kind: ClientType) -> OutputLimit {
@@ -57,7 +57,7 @@ impl LimitContext<'_> {
     /// excluding the snapshot, which is produced no faster than the replica reads it.
     fn output(&self, conn: ConnId, kind: ClientType, out: &Out) -> u64 {
         let queued = out.queued(conn) as u64;
-        match self.serving.replicas().get(conn) {
+        match self.replica_links.replicas().get(conn) {
             Some(replica) if kind == ClientType::Replica => match replica.stage {
                 ReplicaState::Online => queued + self.end.saturating_sub(replica.offset),
                 ReplicaState::WaitBgsaveStart | ReplicaState::Handshake => 0,

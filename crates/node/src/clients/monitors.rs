@@ -30,14 +30,14 @@ impl Monitors {
     /// `buffer`.
     pub(crate) fn feed(
         &self,
-        row: &Command,
+        spec: &Command,
         (session, args): (&Session, &[&[u8]]),
         now: UnixMicros,
         buffer: &mut Vec<u8>,
         out: &mut Out,
     ) {
-        if !row.flags.has(flag::SKIP_MONITOR) && !row.flags.has(flag::ADMIN) {
-            self.feed_always(row, (session, args), now, buffer, out);
+        if !spec.flags.has(flag::SKIP_MONITOR) && !spec.flags.has(flag::ADMIN) {
+            self.feed_always(spec, (session, args), now, buffer, out);
         }
     }
 
@@ -45,7 +45,7 @@ impl Monitors {
     /// commands that it runs.
     pub(crate) fn feed_always(
         &self,
-        row: &Command,
+        spec: &Command,
         (session, args): (&Session, &[&[u8]]),
         now: UnixMicros,
         buffer: &mut Vec<u8>,
@@ -54,7 +54,7 @@ impl Monitors {
         if self.0.is_empty() {
             return;
         }
-        let line = line(row.id, session, args, now.0);
+        let line = line(spec.id, session, args, now.0);
         for monitor in &self.0 {
             if *monitor == session.conn {
                 buffer.extend_from_slice(&line);

@@ -77,9 +77,9 @@ impl ClusterState {
     ) {
         self.forget_note(number);
         let asked = &mut self.pending_commands;
-        let Some(asker) = asked.iter_mut().find(|asked| asked.number == number) else { return };
-        asker.reply = Some(reply.to_vec());
-        let conn = asker.conn;
+        let Some(pending) = asked.iter_mut().find(|asked| asked.number == number) else { return };
+        pending.reply = Some(reply.to_vec());
+        let conn = pending.conn;
         // A client with several pending commands resumes when all of them are done.
         if asked.iter().any(|one| one.conn == conn && one.reply.is_none()) {
             return;

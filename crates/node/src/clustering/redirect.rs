@@ -52,7 +52,7 @@ pub(crate) struct RouteContext<'n> {
     pub(crate) keyspace: &'n Keyspace,
     pub(crate) config: &'n Cluster,
     /// A failover is in progress, so the lease may be missing briefly.
-    pub(crate) handover: bool,
+    pub(crate) in_failover: bool,
     pub(crate) scripting: &'n Scripting,
     pub(crate) migrations: &'n Migrations,
     pub(crate) now: Now,
@@ -61,10 +61,10 @@ pub(crate) struct RouteContext<'n> {
 impl RouteContext<'_> {
     /// Returns the command to route the request as. A script declared without `no-writes` is routed
     /// like a plain write.
-    fn counts_as(&self, row: &'static Command, args: &[&[u8]]) -> &'static Command {
-        let flags = self.scripting.flags(row.id, args);
+    fn counts_as(&self, spec: &'static Command, args: &[&[u8]]) -> &'static Command {
+        let flags = self.scripting.flags(spec.id, args);
         let writes = flags.is_some_and(|flags| flags.declared && !flags.no_writes);
-        if writes { command::get(CommandId::Set) } else { row }
+        if writes { command::get(CommandId::Set) } else { spec }
     }
 }
 
@@ -81,12 +81,12 @@ struct KeyPresence {
 impl KeyPresence {
     /// Looks up the keys of a request.
     #[cold]
-    fn look_for(&mut self, row: &'static Command, args: &[&[u8]], here: &RouteContext<'_>) {
-        if row.flags.has(flag::PUBSUB) {
+    fn look_for(&mut self, spec: &'static Command, args: &[&[u8]], here: &RouteContext<'_>) {
+        if spec.flags.has(flag::PUBSUB) {
             // A shard channel stays on this node as long as its slot does.
             return;
         }
-        for key in command::key_positions(row, args) {
+        for key in command::key_positions(spec, args) {
             let key = args.get(key.index).copied().unwrap_or_default();
             let first = self.first.get_or_insert_with(|| key.to_vec());
             self.several |= first != key;
@@ -101,25 +101,25 @@ impl ClusterState {
     /// Routes a request. `first` is the slot of its first key.
     pub(crate) fn route(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         args: &[&[u8]],
         first: u16,
         session: &Session,
         here: &RouteContext<'_>,
     ) -> Result<(), RouteError> {
-        let slot = if row.one_key {
+        let slot = if spec.one_key {
             first
         } else {
-            match common_slot(row, args) {
+            match common_slot(spec, args) {
                 Ok(Some(slot)) => slot,
                 Ok(None) => return Ok(()),
-                Err(refusal) => return Err(self.first_refusal(row, args, refusal)),
+                Err(refusal) => return Err(self.first_refusal(spec, args, refusal)),
             }
         };
-        let like = here.counts_as(row, args);
+        let like = here.counts_as(spec, args);
         if self.is_open(slot) {
             let mut presence = KeyPresence::default();
-            presence.look_for(row, args, here);
+            presence.look_for(spec, args, here);
             return self.route_open(like, slot, &presence, session, here);
         }
         self.admit(like, slot, session, self.may_write(here), here.config)
@@ -136,28 +136,28 @@ impl ClusterState {
         let mut presence = KeyPresence::default();
         let mut open = None;
         for index in 0..queue.requests.len() {
-            let (row, args, _) = queue.requests.get(index);
-            let Some(slot) = common_slot(row, &args)? else { continue };
+            let (spec, args, _) = queue.requests.get(index);
+            let Some(slot) = common_slot(spec, &args)? else { continue };
             if common.is_some_and(|common| common != slot) {
                 return Err(RouteError::CrossSlot);
             }
             common = Some(slot);
             if self.is_open(slot) {
-                presence.look_for(row, &args, here);
-                let row = here.counts_as(row, &args);
+                presence.look_for(spec, &args, here);
+                let spec = here.counts_as(spec, &args);
                 // One write makes the whole transaction a write.
-                if open.is_none() || row.flags.has(flag::WRITE) {
-                    open = Some((row, slot));
+                if open.is_none() || spec.flags.has(flag::WRITE) {
+                    open = Some((spec, slot));
                 }
             } else {
-                self.route(row, &args, slot, session, here)?;
+                self.route(spec, &args, slot, session, here)?;
             }
         }
-        open.map_or(Ok(()), |(row, slot)| self.route_open(row, slot, &presence, session, here))
+        open.map_or(Ok(()), |(spec, slot)| self.route_open(spec, slot, &presence, session, here))
     }
 
     fn may_write(&self, here: &RouteContext<'_>) -> bool {
-        self.lease.allows(here.now.mono) || here.handover
+        self.lease.allows(here.now.mono) || here.in_failover
     }
 
     /// Whether a slot is migrating or importing.
@@ -171,14 +171,14 @@ impl ClusterState {
     #[cold]
     fn route_open(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         slot: u16,
         presence: &KeyPresence,
         session: &Session,
         here: &RouteContext<'_>,
     ) -> Result<(), RouteError> {
         let leased = self.may_write(here);
-        let usual = self.admit(row, slot, session, leased, here.config);
+        let usual = self.admit(spec, slot, session, leased, here.config);
         let down = matches!(
             usual,
             Err(RouteError::NotServed | RouteError::Down | RouteError::DownForWrites)
@@ -187,8 +187,8 @@ impl ClusterState {
         let Some(moving) = &topology.moving else { return usual };
         let giving = moving.to.get(&slot).filter(|_| topology.is_mine(slot));
         let taking = giving.is_none() && moving.from.contains_key(&slot);
-        let unleased = row.flags.has(flag::WRITE) && !leased;
-        if row.id == CommandId::Migrate && (giving.is_some() || taking) {
+        let unleased = spec.flags.has(flag::WRITE) && !leased;
+        if spec.id == CommandId::Migrate && (giving.is_some() || taking) {
             // MIGRATE must be able to move keys in either direction.
             return if unleased { Err(RouteError::Down) } else { Ok(()) };
         }
@@ -197,7 +197,7 @@ impl ClusterState {
             let to = topology.node(*to).filter(|_| !presence.present);
             return Err(to.map_or(RouteError::TryAgain, |to| ask_redirect(slot, to, prefer)));
         }
-        let asking = session.modes.asking || row.flags.has(flag::ASKING);
+        let asking = session.modes.asking || spec.flags.has(flag::ASKING);
         if taking && !asking && here.migrations.is_closed(slot) {
             // SETSLOT NODE is under way, and the source may already redirect to this node. All keys
             // are here; a write is held until the command ends, and then routed again.
@@ -215,13 +215,13 @@ impl ClusterState {
     /// Checks whether a client blocked on keys in `slot` may stay blocked on this node.
     pub(crate) fn may_stay_blocked(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         slot: u16,
         session: &Session,
         config: &Cluster,
     ) -> Result<(), RouteError> {
         let taking = self.moving().is_some_and(|moving| moving.from.contains_key(&slot));
-        match self.admit(row, slot, session, true, config) {
+        match self.admit(spec, slot, session, true, config) {
             Err(RouteError::Moved { .. } | RouteError::NotServed) if taking => Ok(()),
             other => other,
         }
@@ -230,11 +230,11 @@ impl ClusterState {
 
 /// The slot of all keys of a request; `None` when it has none.
 pub(crate) fn common_slot(
-    row: &'static Command,
+    spec: &'static Command,
     args: &[&[u8]],
 ) -> Result<Option<u16>, RouteError> {
     let mut common = None;
-    for key in command::key_positions(row, args) {
+    for key in command::key_positions(spec, args) {
         let slot = slot(args.get(key.index).copied().unwrap_or_default());
         if common.is_some_and(|common| common != slot) {
             return Err(RouteError::CrossSlot);
@@ -247,11 +247,11 @@ pub(crate) fn common_slot(
 impl ClusterState {
     /// The fast path: whether a single-key request in `slot` runs here without further checks.
     #[inline]
-    pub(crate) fn is_fast_path(&self, row: &'static Command, slot: u16, now: Now) -> bool {
+    pub(crate) fn is_fast_path(&self, spec: &'static Command, slot: u16, now: Now) -> bool {
         let leased = |now: Now| self.lease.allows(now.mono);
-        row.one_key
+        spec.one_key
             && self.fast_slots.contains(slot)
-            && (!row.flags.has(flag::WRITE) || leased(now))
+            && (!spec.flags.has(flag::WRITE) || leased(now))
     }
 
     /// Chooses the error for a cross-slot request. As in Redis, an unassigned first slot takes
@@ -259,11 +259,11 @@ impl ClusterState {
     #[cold]
     fn first_refusal(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         args: &[&[u8]],
         refusal: RouteError,
     ) -> RouteError {
-        let first = command::key_positions(row, args).first().map(|key| slot(args[key.index]));
+        let first = command::key_positions(spec, args).first().map(|key| slot(args[key.index]));
         let owner = |slot| self.topology.as_ref().and_then(|topology| topology.owner(slot));
         let served = first.is_none_or(|first| owner(first).is_some());
         if served { refusal } else { RouteError::NotServed }
@@ -271,7 +271,7 @@ impl ClusterState {
 
     fn admit(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         slot: u16,
         session: &Session,
         leased: bool,
@@ -279,8 +279,8 @@ impl ClusterState {
     ) -> Result<(), RouteError> {
         let topology = self.topology.as_ref().ok_or(RouteError::Down)?;
         let owner = topology.owner(slot).ok_or(RouteError::NotServed)?;
-        let write = row.flags.has(flag::WRITE);
-        let shard_channel = row.flags.has(flag::PUBSUB);
+        let write = spec.flags.has(flag::WRITE);
+        let shard_channel = spec.flags.has(flag::PUBSUB);
         let served = topology.ok || shard_channel && config.allow_shards_when_down;
         if !served {
             if !config.allow_reads_when_down || shard_channel {

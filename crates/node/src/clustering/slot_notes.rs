@@ -27,7 +27,7 @@ pub(super) struct SlotNote {
 /// The replication state needed to send notes and decide commits.
 pub(crate) struct ReplicationContext<'n> {
     pub(crate) stream: &'n mut ReplicationStream,
-    pub(crate) serving: &'n mut ReplicaLinks,
+    pub(crate) replica_links: &'n mut ReplicaLinks,
     /// This node is a replica and must not add to the replication stream.
     pub(crate) replica: bool,
     /// A pause is on, during which the replication offset must not move.
@@ -77,7 +77,7 @@ impl ClusterState {
         self.commits.start(to.stream.end(), now);
         // Redis and Valkey replicas acknowledge only once a second.
         let online = || {
-            let replicas = to.serving.replicas().iter().map(|(_, replica)| replica);
+            let replicas = to.replica_links.replicas().iter().map(|(_, replica)| replica);
             replicas.filter(|replica| replica.stage == ReplicaState::Online)
         };
         let acknowledged: Vec<u64> = online().filter(|it| it.holdfast).map(|it| it.acked).collect();
@@ -113,7 +113,7 @@ impl ClusterState {
     }
 
     fn put_notes(&mut self, to: &mut ReplicationContext<'_>) {
-        if to.serving.take_joined() {
+        if to.replica_links.take_joined() {
             to.put(&self.open_slots());
         }
         for note in self.notes.iter_mut().filter(|note| note.commit.is_none()) {

@@ -60,21 +60,21 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
             CommandId::ClientInfo => {
-                let figures = self.own_client_stats(session, args, reply.position(), visit);
+                let stats = self.own_client_stats(session, args, reply.position(), cx);
                 let mut text = Vec::new();
-                describe(session, &figures, visit.now.mono, &mut text);
-                Reply::new(visit.buffer, session.protocol).verbatim(*b"txt", &text);
+                describe(session, &stats, cx.now.mono, &mut text);
+                Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
             }
-            CommandId::ClientList => self.client_list(session, args, visit),
+            CommandId::ClientList => self.client_list(session, args, cx),
             CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..]) {
                 Ok(filter) => {
-                    let killed = self.kill(&filter, session, visit);
-                    let mut reply = Reply::new(visit.buffer, session.protocol);
+                    let killed = self.kill(&filter, session, cx);
+                    let mut reply = Reply::new(cx.buffer, session.protocol);
                     match (args.len(), killed) {
                         (3, 0) => reply.error("ERR No such client"),
                         (3, _) => reply.ok(),
@@ -83,7 +83,7 @@ impl Node {
                 }
                 Err(error) => reply.error(&error),
             },
-            CommandId::ClientPause => self.begin_pause(args, visit.now, &mut reply),
+            CommandId::ClientPause => self.begin_pause(args, cx.now, &mut reply),
             CommandId::ClientTracking => {
                 match front::track(&args[2..], session, &self.sessions, &mut self.tracking) {
                     Ok(()) => reply.ok(),
@@ -94,7 +94,7 @@ impl Node {
                 self.pause.end();
                 reply.ok();
             }
-            _ => self.unblock(&args[2..], &mut reply, visit.out),
+            _ => self.unblock(&args[2..], &mut reply, cx.out),
         }
     }
 
@@ -105,17 +105,17 @@ impl Node {
         session: &Session,
         args: &[&[u8]],
         buffered: usize,
-        visit: &RequestContext<'_>,
+        cx: &RequestContext<'_>,
     ) -> ClientStats {
         let mut framed = Vec::new();
         encode(args, &mut framed);
         let kind = kind(session, &self.replica_links);
-        let mut figures = client_stats(session, kind, visit.out);
-        figures.request = (framed.len(), args.iter().map(|arg| arg.len()).sum());
-        figures.output.0 = buffered;
-        figures.held += buffered;
-        figures.dirty = self.has_changed(session, visit.now);
-        figures
+        let mut stats = client_stats(session, kind, cx.out);
+        stats.request = (framed.len(), args.iter().map(|arg| arg.len()).sum());
+        stats.output.0 = buffered;
+        stats.held += buffered;
+        stats.dirty = self.has_changed(session, cx.now);
+        stats
     }
 
     /// Closes the clients that match the filter, and returns their number.
@@ -123,9 +123,9 @@ impl Node {
         &mut self,
         filter: &ClientFilter,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> i64 {
-        let now = visit.now.mono;
+        let now = cx.now.mono;
         let mut killed = 0;
         if filter.includes_caller
             && filter.matches(session, kind(session, &self.replica_links), now)
@@ -142,11 +142,11 @@ impl Node {
             killed += 1;
             // Its postponed request must not run if the pause ends before the connection closes.
             self.pause.forget(conn);
-            self.sessions.disconnect(conn, visit.out);
+            self.sessions.disconnect(conn, cx.out);
         }
         if self.matches_primary_link(filter) {
             killed += 1;
-            self.drop_link(visit.now, visit.out);
+            self.drop_link(cx.now, cx.out);
         }
         killed
     }
@@ -223,33 +223,28 @@ impl Node {
     }
 
     /// CLIENT LIST.
-    fn client_list(
-        &mut self,
-        session: &mut Session,
-        args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
-    ) {
+    fn client_list(&mut self, session: &mut Session, args: &[&[u8]], cx: &mut RequestContext<'_>) {
         let filter = match ClientFilter::parse_list(&args[2..]) {
             Ok(filter) => filter,
-            Err(error) => return Reply::new(visit.buffer, session.protocol).error(&error),
+            Err(error) => return Reply::new(cx.buffer, session.protocol).error(&error),
         };
         let mut own = Vec::new();
-        let now = visit.now.mono;
+        let now = cx.now.mono;
         if filter.matches(session, kind(session, &self.replica_links), now) {
-            let figures = self.own_client_stats(session, args, visit.buffer.len(), visit);
-            describe(session, &figures, now, &mut own);
+            let stats = self.own_client_stats(session, args, cx.buffer.len(), cx);
+            describe(session, &stats, now, &mut own);
         }
         let text = if let Some(ids) = &filter.ids {
-            self.list_ids(ids, session, &own, visit)
+            self.list_ids(ids, session, &own, cx)
         } else {
             let listing = ClientList::new(session, filter, own, self.sessions.last_id());
             // A transaction must complete in one event-loop iteration.
             if !ClientLists::is_short(&self.sessions) && session.transaction.running.is_none() {
-                return self.listings.begin(listing, session, visit.out);
+                return self.listings.begin(listing, session, cx.out);
             }
-            listing.complete(&self.sessions, &self.replica_links, now, visit.out)
+            listing.complete(&self.sessions, &self.replica_links, now, cx.out)
         };
-        Reply::new(visit.buffer, session.protocol).verbatim(*b"txt", &text);
+        Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
     }
 
     /// Returns the CLIENT LIST lines for these IDs, in the given order.
@@ -258,23 +253,23 @@ impl Node {
         ids: &[u64],
         session: &Session,
         own: &[u8],
-        visit: &RequestContext<'_>,
+        cx: &RequestContext<'_>,
     ) -> Vec<u8> {
         let mut text = Vec::new();
         for id in ids {
             if *id == session.id {
                 text.extend_from_slice(own);
             } else if let Some(other) = self.sessions.by_id(*id).filter(|other| !other.closing) {
-                let figures = client_stats(other, kind(other, &self.replica_links), visit.out);
-                describe(other, &figures, visit.now.mono, &mut text);
+                let stats = client_stats(other, kind(other, &self.replica_links), cx.out);
+                describe(other, &stats, cx.now.mono, &mut text);
             }
         }
         text
     }
 
     /// MONITOR.
-    pub(super) fn monitor(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+    pub(super) fn monitor(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if session.transaction.running.is_some() {
             return reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
         }

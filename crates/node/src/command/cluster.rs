@@ -23,9 +23,9 @@ impl Node {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let Some(clustering) = &self.clustering else {
             return reply.error("ERR This instance has cluster support disabled");
         };
@@ -42,7 +42,7 @@ impl Node {
             CommandId::ClusterSlots => topology_replies::slots(&topology, prefer, &mut reply),
             CommandId::ClusterShards => topology_replies::shards(&topology, prefer, &mut reply),
             CommandId::ClusterInfo => {
-                let unleased = clustering.lacks_lease(visit.now.mono) && !self.pause.is_failover();
+                let unleased = clustering.lacks_lease(cx.now.mono) && !self.pause.is_failover();
                 reply.verbatim(*b"txt", info(&topology, unleased).as_bytes());
             }
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
@@ -69,10 +69,10 @@ impl Node {
             }
             CommandId::ClusterLinks => {
                 let version = if session.protocol == Protocol::Resp3 { "3" } else { "2" };
-                self.ask_cluster(&[b"cluster", b"links", version.as_bytes()], session, visit.out);
+                self.ask_cluster(&[b"cluster", b"links", version.as_bytes()], session, cx.out);
             }
             CommandId::ClusterHelp => drop(front::command(id, args, Mode::Cluster, &mut reply)),
-            _ => self.ask_cluster(args, session, visit.out),
+            _ => self.ask_cluster(args, session, cx.out),
         }
     }
 

@@ -16,8 +16,8 @@ const FIXED_WHILE_LOADING: [&str; 3] = ["appendonly", "dir", "repl-diskless-load
 /// The prefix of the error for `dir`. The cause is appended.
 const DIR_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'dir') - ";
 /// The append-only file cannot be turned on.
-const AOF_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - Unable \
-    to turn on AOF. Check server logs.";
+const AOF_ERROR: &str = "ERR CONFIG SET failed (possibly related to argument 'appendonly') - \
+    Unable to turn on AOF. Check server logs.";
 
 impl Node {
     /// CONFIG SET: applies all the directives or none.
@@ -25,9 +25,9 @@ impl Node {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if !words.len().is_multiple_of(2) {
             return reply.error("ERR syntax error");
         }
@@ -65,7 +65,7 @@ impl Node {
         let alone = session.transaction.running.is_none();
         let asked = (session.conn, changes);
         if config.process.dir != self.config.process.dir {
-            let begun = self.change_dir(&config, asked, alone, visit.out);
+            let begun = self.change_dir(&config, asked, alone, cx.out);
             return match begun {
                 Ok(()) => session.waiting.begin(Awaited::Directory),
                 Err(why) => reply.error(&format!("{DIR_ERROR}{why}")),
@@ -74,15 +74,15 @@ impl Node {
         // A transaction must complete in one event-loop iteration, so it cannot test the directory.
         if alone && config.aof.on && !self.config.aof.on {
             session.waiting.begin(Awaited::Directory);
-            return self.files.dir_checks().begin(asked, &config.aof, visit.out);
+            return self.files.dir_checks().begin(asked, &config.aof, cx.out);
         }
         let announced = asked.1.iter().any(|(row, _)| row.name.starts_with("cluster-announce-"));
-        match self.try_apply_config(config, asked, alone, visit.out) {
+        match self.try_apply_config(config, asked, alone, cx.out) {
             Ok(Some(awaited)) => session.waiting.begin(awaited),
             Ok(None) => match &mut self.clustering {
                 // The reply waits until CLUSTER NODES shows the new settings.
                 Some(clustering) if announced && alone && clustering.topology().is_some() => {
-                    clustering.await_topology(session, visit.out);
+                    clustering.await_topology(session, cx.out);
                 }
                 _ => reply.ok(),
             },
@@ -108,7 +108,7 @@ impl Node {
         let [old, new] = [&self.config, config].map(|it| str::from_utf8(&it.process.dir));
         let path = Path::new(old.unwrap_or_default()).join(new.map_err(|_| "not valid UTF-8")?);
         let path = path.components().collect::<PathBuf>().to_string_lossy().into_owned();
-        for (_, value) in changes.iter_mut().filter(|(row, _)| row.name == "dir") {
+        for (_, value) in changes.iter_mut().filter(|(directive, _)| directive.name == "dir") {
             *value = path.as_bytes().into();
         }
         self.files.dir_checks().enter((conn, changes), path, out);
@@ -190,23 +190,23 @@ impl Node {
         &mut self,
         extent: Extent,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let path = self.config.process.source.path.clone();
         if path.is_empty() {
             let why = "ERR The server is running without a config file";
-            return Reply::new(visit.buffer, session.protocol).error(why);
+            return Reply::new(cx.buffer, session.protocol).error(why);
         }
         // A transaction gets its reply before the file is written. Sentinels send CONFIG REWRITE in
         // a transaction, so that a new role survives a restart.
         let in_transaction = session.transaction.running.is_some();
         if in_transaction {
-            Reply::new(visit.buffer, session.protocol).ok();
+            Reply::new(cx.buffer, session.protocol).ok();
         } else {
             session.waiting.begin(Awaited::Rewrite);
         }
         let conn = (!in_transaction).then_some(session.conn);
-        self.rewriting.begin(conn, self.file_ids.next(), (path, extent), visit.out);
+        self.rewriting.begin(conn, self.file_ids.next(), (path, extent), cx.out);
     }
 }
 

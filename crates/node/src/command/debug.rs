@@ -91,28 +91,28 @@ impl Node {
         &mut self,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let word = args[1].to_ascii_lowercase();
         let words = &args[2..];
         match (&*word, words) {
-            (b"sleep", [seconds]) => self.debug_sleep(seconds, session, visit),
-            (b"segfault", []) => visit.out.act(Action::Crash { how: Crash::Segfault }),
+            (b"sleep", [seconds]) => self.debug_sleep(seconds, session, cx),
+            (b"segfault", []) => cx.out.act(Action::Crash { how: Crash::Segfault }),
             (b"panic" | b"assert" | b"oom", []) => {
-                visit.out.act(Action::Crash { how: Crash::Abort });
+                cx.out.act(Action::Crash { how: Crash::Abort });
             }
             (b"config-rewrite-force-all", []) => {
-                self.config_rewrite(Extent::All, session, visit);
+                self.config_rewrite(Extent::All, session, cx);
             }
             (b"clusterlink", [kill, direction, id]) if kill.eq_ignore_ascii_case(b"kill") => {
-                let mut reply = Reply::new(visit.buffer, session.protocol);
-                self.kill_link((direction, id), &mut reply, visit.out);
+                let mut reply = Reply::new(cx.buffer, session.protocol);
+                self.kill_link((direction, id), &mut reply, cx.out);
             }
-            (DROP | CLOSE, [value]) => self.filter_packets(&word, value, session, visit),
+            (DROP | CLOSE, [value]) => self.filter_packets(&word, value, session, cx),
             (b"loadaof", []) if session.transaction.running.is_none() && self.load_aof(session) => {
             }
-            (b"populate", _) => self.populate(words, session, visit),
-            _ => self.debug_answer((args[1], &word), words, session, visit),
+            (b"populate", _) => self.populate(words, session, cx),
+            _ => self.debug_answer((args[1], &word), words, session, cx),
         }
     }
 
@@ -122,9 +122,9 @@ impl Node {
         (typed, word): (&[u8], &[u8]),
         words: &[&[u8]],
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let reply = &mut reply;
         match (word, words) {
             (b"help", []) => {
@@ -133,11 +133,11 @@ impl Node {
             }
             (b"log", [message]) => {
                 let message = String::from_utf8_lossy(message);
-                visit.out.log(machine::Level::Warning, format_args!("DEBUG LOG: {message}"));
+                cx.out.log(machine::Level::Warning, format_args!("DEBUG LOG: {message}"));
                 reply.ok();
             }
             (b"error", [text]) => reply.error_bytes(text),
-            (b"reload", []) => match self.reload(visit.now) {
+            (b"reload", []) => match self.reload(cx.now) {
                 Ok(()) => reply.ok(),
                 Err(why) => reply.error(&format!("ERR Error trying to load the RDB dump: {why}")),
             },
@@ -146,7 +146,7 @@ impl Node {
             }
             (b"digest", []) => reply.simple(&Digest::of_all(&self.data.keyspace).to_string()),
             (b"digest-value", keys) => self.digest_values(keys, session.db, reply),
-            (b"object", [key]) => self.debug_object(key, session.db, visit.now.wall.secs(), reply),
+            (b"object", [key]) => self.debug_object(key, session.db, cx.now.wall.secs(), reply),
             (b"protocol", [kind]) => protocol::answer(kind, reply),
             (b"quicklist-packed-threshold", [size]) => self.debug_plain_elements(size, reply),
             (EXPIRE | CHECKSUMS | SLOW, [flag]) => self.debug_switch(word, flag, reply),
@@ -160,7 +160,7 @@ impl Node {
                 if is_zero(flag)
                     && let Some(signal) = self.shutdown.take_signal()
                 {
-                    self.shut_down_on_signal(signal, visit.now, visit.out);
+                    self.shut_down_on_signal(signal, cx.now, cx.out);
                 }
             }
             (b"change-repl-id", []) => {
@@ -190,24 +190,24 @@ impl Node {
         word: &[u8],
         value: &[u8],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let number = number::parse_i64(value);
         let filter = &mut self.switches.filter;
         match number {
             Some(number) if word == DROP => filter.packet_type = u16::try_from(number).ok(),
             None if word == DROP => {
-                let mut reply = Reply::new(visit.buffer, session.protocol);
+                let mut reply = Reply::new(cx.buffer, session.protocol);
                 return reply.error("ERR value is not an integer or out of range");
             }
             _ => filter.closes = !is_zero(value),
         }
-        self.send_packet_filter(self.switches.filter, visit.out);
+        self.send_packet_filter(self.switches.filter, cx.out);
         match &mut self.clustering {
             Some(clustering) if session.transaction.running.is_none() => {
-                clustering.await_topology(session, visit.out);
+                clustering.await_topology(session, cx.out);
             }
-            _ => Reply::new(visit.buffer, session.protocol).ok(),
+            _ => Reply::new(cx.buffer, session.protocol).ok(),
         }
     }
 
@@ -235,18 +235,18 @@ impl Node {
     }
 
     /// The driver sleeps after this event-loop iteration; the time is charged to the command now.
-    fn debug_sleep(&mut self, seconds: &[u8], session: &Session, visit: &mut RequestContext<'_>) {
+    fn debug_sleep(&mut self, seconds: &[u8], session: &Session, cx: &mut RequestContext<'_>) {
         let seconds: Option<f64> = std::str::from_utf8(seconds).ok().and_then(|s| s.parse().ok());
         let seconds = seconds.filter(|seconds| !seconds.is_nan()).unwrap_or(0.0);
         let micros = (seconds.clamp(0.0, LONGEST_SLEEP) * 1e6) as u64;
-        visit.out.act(Action::Stall { span: Span::micros(micros) });
-        visit.ticks = visit.ticks.wrapping_sub(self.statistics.ticks(micros));
-        visit.read_at = visit.read_at.wrapping_sub(self.statistics.ticks(micros));
-        Reply::new(visit.buffer, session.protocol).ok();
+        cx.out.act(Action::Stall { span: Span::micros(micros) });
+        cx.ticks = cx.ticks.wrapping_sub(self.statistics.ticks(micros));
+        cx.read_at = cx.read_at.wrapping_sub(self.statistics.ticks(micros));
+        Reply::new(cx.buffer, session.protocol).ok();
     }
 
-    fn populate(&mut self, words: &[&[u8]], session: &Session, visit: &mut RequestContext<'_>) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+    fn populate(&mut self, words: &[&[u8]], session: &Session, cx: &mut RequestContext<'_>) {
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let count = words.first().and_then(|count| number::parse_u64(count));
         let size = words.get(2).map_or(Some(0), |size| number::parse_u64(size));
         let (Some(count), Some(size)) =
@@ -258,9 +258,9 @@ impl Node {
         for number in 0..count {
             let tail = format!(":{number}");
             let key = [prefix, tail.as_bytes()].concat();
-            let (place, hash) =
+            let (db_slot, hash) =
                 (self.data.db_slot(session.db, &key), self.data.keyspace.hash(&key));
-            let mut edit = self.data.keyspace.edit(place, hash, &key);
+            let mut edit = self.data.keyspace.edit(db_slot, hash, &key);
             if edit.entry().is_none() {
                 let mut value = format!("value:{number}").into_bytes();
                 if size > 0 {

@@ -18,16 +18,16 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let shown = (&*session, args);
-        self.monitors.feed_always(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
-        match self.prepare_function(id, session, args, visit) {
+        self.monitors.feed_always(command::get(id), shown, cx.now.wall, cx.buffer, cx.out);
+        match self.prepare_function(id, session, args, cx) {
             Ok((callee, keys, rules)) => {
-                let row = command::get(id);
-                self.begin_script(row, callee, (keys, args), rules, session, visit);
+                let spec = command::get(id);
+                self.begin_script(spec, callee, (keys, args), rules, session, cx);
             }
-            Err(why) => Reply::new(visit.buffer, session.protocol).error(&why),
+            Err(why) => Reply::new(cx.buffer, session.protocol).error(&why),
         }
     }
 
@@ -37,10 +37,10 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Result<(Callee, usize, ScriptRules), String> {
         let libraries = self.scripting.libraries();
-        libraries.sync(&self.data.keyspace.functions, visit.out);
+        libraries.sync(&self.data.keyspace.functions, cx.out);
         let function = libraries.find(args[1]).ok_or("ERR Function not found")?;
         let (flags, script) = (function.flags, function.script);
         let callee = Callee { name: function.name.clone(), script, function: true };
@@ -49,7 +49,7 @@ impl Node {
             return Err("ERR Number of keys can't be greater than number of args".into());
         }
         let keys = usize::try_from(keys).map_err(|_| "ERR Number of keys can't be negative")?;
-        let rules = self.rules(flags, id == CommandId::FcallRo, session, visit)?;
+        let rules = self.rules(flags, id == CommandId::FcallRo, session, cx)?;
         Ok((callee, keys, rules))
     }
 
@@ -59,16 +59,16 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let reply = &mut reply;
         if id == CommandId::FunctionKill {
             return self.kill_script(true, reply);
         }
         let texts = &mut self.data.keyspace.functions;
         let libraries = self.scripting.libraries();
-        libraries.sync(texts, visit.out);
+        libraries.sync(texts, cx.out);
         let changed = match (id, &args[2..]) {
             (CommandId::FunctionLoad, [options @ .., text]) => {
                 match options.iter().find(|word| !word.eq_ignore_ascii_case(b"replace")) {
@@ -81,7 +81,7 @@ impl Node {
                         } else {
                             RestorePolicy::Replace
                         };
-                        libraries.load(text, policy, texts, visit.out).map(Some)
+                        libraries.load(text, policy, texts, cx.out).map(Some)
                     }
                 }
             }
@@ -89,7 +89,7 @@ impl Node {
                 restore_policy(how).and_then(|policy| {
                     let coming = payload::functions(payload)?;
                     let coming: Vec<&[u8]> = coming.iter().map(|text| &text[..]).collect();
-                    libraries.restore(&coming, policy, texts, visit.out)?;
+                    libraries.restore(&coming, policy, texts, cx.out)?;
                     Ok(None)
                 })
             }
@@ -104,7 +104,7 @@ impl Node {
             (CommandId::FunctionDump, _) => {
                 return reply.bulk(&payload::encode_functions(texts));
             }
-            (CommandId::FunctionStats, _) => return self.function_stats(visit.now, reply),
+            (CommandId::FunctionStats, _) => return self.function_stats(cx.now, reply),
             (_, words) => return self.function_list(words, reply),
         };
         match changed {

@@ -120,14 +120,14 @@ impl Node {
         field("redis_git_dirty", &0);
         field("redis_build_id", &format_args!("{BUILD:x}"));
         field("redis_mode", &self.mode().name());
-        field("os", &self.vitals.os);
+        field("os", &self.metrics.os);
         field("arch_bits", &usize::BITS);
         field("monotonic_clock", &"POSIX clock_gettime");
         field("multiplexing_api", &"epoll");
         field("atomicvar_api", &"rust");
         // Redis reports this when it was not built with GCC.
         field("gcc_version", &"0.0.0");
-        field("process_id", &self.vitals.pid);
+        field("process_id", &self.metrics.pid);
         field("process_supervised", &self.config.process.system.supervised);
         field("run_id", &self.run_id);
         field("tcp_port", &self.config.port);
@@ -136,13 +136,13 @@ impl Node {
         field("uptime_in_days", &(uptime / 86_400));
         // Cron runs ten times a second, regardless of `hz`.
         field("hz", &10);
-        let hz = config::find("hz").map(|row| self.config.value(row)).unwrap_or_default();
+        let hz = config::find("hz").map(|spec| self.config.value(spec)).unwrap_or_default();
         field("configured_hz", &String::from_utf8_lossy(hz.as_ref()));
         field("lru_clock", &(now.wall.secs() & 0xFF_FFFF));
         if let Some(until) = self.shutdown.deadline() {
             field("shutdown_in_milliseconds", &until.since(now.mono).as_millis());
         }
-        field("executable", &self.vitals.executable);
+        field("executable", &self.metrics.executable);
         field("config_file", &self.config.process.source.path);
         field("io_threads_active", &0);
     }
@@ -205,8 +205,8 @@ impl Node {
         let rate = |index| statistics.rates.mean(index);
         let kilobytes = |index| format!("{:.2}", rate(index) as f64 / 1024.0);
         field("instantaneous_ops_per_sec", &rate(0));
-        field("total_net_input_bytes", &self.vitals.net_input);
-        field("total_net_output_bytes", &self.vitals.net_output);
+        field("total_net_input_bytes", &self.metrics.net_input);
+        field("total_net_output_bytes", &self.metrics.net_output);
         field("instantaneous_input_kbps", &kilobytes(1));
         field("instantaneous_output_kbps", &kilobytes(2));
         field("total_net_repl_input_bytes", &statistics.traffic.repl_input);
@@ -254,16 +254,16 @@ impl Node {
         let [overflowed, evicted] = self.limits.counts();
         field("evicted_clients", &evicted);
         field("client_output_buffer_limit_disconnections", &overflowed);
-        field("max_turn_us", &self.vitals.max_turn_us);
+        field("max_turn_us", &self.metrics.max_turn_us);
     }
 
     fn cpu_section(&self, field: &mut Field<'_>) {
-        let vitals = &self.vitals;
+        let metrics = &self.metrics;
         for (name, micros) in [
-            ("used_cpu_sys", vitals.cpu_system_us),
-            ("used_cpu_user", vitals.cpu_user_us),
-            ("used_cpu_sys_main_thread", vitals.cpu_system_thread_us),
-            ("used_cpu_user_main_thread", vitals.cpu_user_thread_us),
+            ("used_cpu_sys", metrics.cpu_system_us),
+            ("used_cpu_user", metrics.cpu_user_us),
+            ("used_cpu_sys_main_thread", metrics.cpu_system_thread_us),
+            ("used_cpu_user_main_thread", metrics.cpu_user_thread_us),
         ] {
             field(name, &format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000));
         }
@@ -274,9 +274,9 @@ impl Node {
     }
 
     fn command_section(&self, field: &mut Field<'_>) {
-        for (row, stats) in self.statistics.used() {
+        for (spec, stats) in self.statistics.used() {
             let micros = self.statistics.micros(stats.ticks);
-            let name = format!("cmdstat_{}", row.full_name());
+            let name = format!("cmdstat_{}", spec.full_name());
             let each = micros / stats.calls.max(1) as f64;
             field(
                 &name,
@@ -293,14 +293,14 @@ impl Node {
         if !slow.tracked {
             return;
         }
-        for (row, stats) in self.statistics.used().filter(|(_, stats)| stats.calls > 0) {
-            let figures = slow.percentiles.split_whitespace().map(|percent| {
+        for (spec, stats) in self.statistics.used().filter(|(_, stats)| stats.calls > 0) {
+            let percentiles = slow.percentiles.split_whitespace().map(|percent| {
                 let value = self.statistics.percentile(stats, percent.parse().unwrap_or(0.0));
                 format!("p{percent}={value:.3}")
             });
             field(
-                &format!("latency_percentiles_usec_{}", row.full_name()),
-                &figures.collect::<Vec<_>>().join(","),
+                &format!("latency_percentiles_usec_{}", spec.full_name()),
+                &percentiles.collect::<Vec<_>>().join(","),
             );
         }
     }

@@ -32,10 +32,10 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
-        let now = visit.now.wall.secs();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let now = cx.now.wall.secs();
         let latency = &mut self.statistics.latency;
         match id {
             CommandId::LatencyHistogram => self.statistics.histograms(&args[2..], &mut reply),

@@ -23,7 +23,7 @@ pub(crate) fn draw(words: &[&[u8]], reply: &mut Reply<'_>) {
     let floors: Option<Vec<u64>> = words.iter().map(|word| number::parse_u64(word)).collect();
     match floors {
         None => reply.error(NO_INTEGER),
-        Some(floors) => reply.verbatim(*b"txt", picture(&floors).as_bytes()),
+        Some(floors) => reply.verbatim(*b"txt", draw_skyline(&floors).as_bytes()),
     }
 }
 
@@ -31,7 +31,7 @@ fn version_line() -> String {
     format!("Redis ver. {}\n", crate::REDIS_VERSION)
 }
 
-fn picture(floors: &[u64]) -> String {
+fn draw_skyline(floors: &[u64]) -> String {
     let floors: Vec<u64> = match floors {
         [] => vec![2, 4, 3],
         floors => floors.iter().take(MOST as usize).map(|n| (*n).clamp(1, MOST)).collect(),
@@ -60,10 +60,10 @@ mod tests {
 
     #[test]
     fn towers_are_as_high_as_asked() {
-        let text = picture(&[1, 2]);
+        let text = draw_skyline(&[1, 2]);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[..3], ["        n_n_n", " n_n_n  | : |", " |_o_|  |_o_|"]);
         assert!(text.contains("Redis ver. "));
-        assert_eq!(picture(&[u64::MAX; 99]).lines().count(), MOST as usize + 3);
+        assert_eq!(draw_skyline(&[u64::MAX; 99]).lines().count(), MOST as usize + 3);
     }
 }

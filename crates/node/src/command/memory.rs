@@ -14,16 +14,16 @@ impl Node {
         &mut self,
         id: CommandId,
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let figures = self.measure_memory(session, visit.out);
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let stats = self.measure_memory(session, cx.out);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
-            CommandId::MemoryStats => figures.stats(&self.data.keyspace, &mut reply),
-            CommandId::MemoryDoctor => reply.verbatim(*b"txt", figures.diagnosis().as_bytes()),
-            CommandId::MemoryMallocStats => reply.verbatim(*b"txt", figures.allocator().as_bytes()),
+            CommandId::MemoryStats => stats.stats(&self.data.keyspace, &mut reply),
+            CommandId::MemoryDoctor => reply.verbatim(*b"txt", stats.diagnosis().as_bytes()),
+            CommandId::MemoryMallocStats => reply.verbatim(*b"txt", stats.allocator().as_bytes()),
             _ => {
-                visit.out.act(Action::PurgeMemory);
+                cx.out.act(Action::PurgeMemory);
                 reply.ok();
             }
         }
@@ -33,11 +33,11 @@ impl Node {
     pub(super) fn measure_memory(&mut self, asking: &Session, out: &mut Out) -> MemoryStats {
         self.scripting.libraries().sync(&self.data.keyspace.functions, out);
         let clients = (&self.sessions, asking);
-        let process = (&self.vitals, self.statistics.memory_peak);
+        let process = (&self.metrics, self.statistics.memory_peak);
         let keyspace = &self.data.keyspace;
-        let figures = self.memory.measure(keyspace, &self.memory_overhead(), clients, process, out);
-        self.vitals.memory_allocated = figures.used();
-        self.statistics.memory_peak = figures.peak();
-        figures
+        let stats = self.memory.measure(keyspace, &self.memory_overhead(), clients, process, out);
+        self.metrics.memory_allocated = stats.used();
+        self.statistics.memory_peak = stats.peak();
+        stats
     }
 }

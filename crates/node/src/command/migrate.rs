@@ -19,32 +19,32 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let (words, keys) = match MigrateOptions::read(args) {
             Ok(read) => read,
-            Err(error) => return Reply::new(visit.buffer, session.protocol).error(error),
+            Err(error) => return Reply::new(cx.buffer, session.protocol).error(error),
         };
         if session.transaction.running.is_some() {
             // Its reply would arrive too late to be part of EXEC's.
-            return Reply::new(visit.buffer, session.protocol)
+            return Reply::new(cx.buffer, session.protocol)
                 .error("ERR Command not allowed inside a transaction");
         }
         let keys: Vec<Vec<u8>> =
-            keys.into_iter().filter(|key| self.key_exists(session.db, key, visit)).collect();
+            keys.into_iter().filter(|key| self.key_exists(session.db, key, cx)).collect();
         if keys.is_empty() {
-            return Reply::new(visit.buffer, session.protocol).simple("NOKEY");
+            return Reply::new(cx.buffer, session.protocol).simple("NOKEY");
         }
         session.waiting.begin(Awaited::MigrateTarget);
         let (asked, keys) = ((session.conn, words), (session.db, keys));
-        self.migrations.begin(asked, keys, &self.data.keyspace, visit.now, visit.out);
+        self.migrations.begin(asked, keys, &self.data.keyspace, cx.now, cx.out);
     }
 
     /// Whether a key exists. The lookup counts as a read.
-    fn key_exists(&mut self, db: u32, key: &[u8], visit: &RequestContext<'_>) -> bool {
-        let (place, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
-        let when = (visit.now, visit.stamp);
-        self.data.at(place, when, &self.config.memory.thresholds).read(hash, key).is_some()
+    fn key_exists(&mut self, db: u32, key: &[u8], cx: &RequestContext<'_>) -> bool {
+        let (db_slot, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
+        let when = (cx.now, cx.stamp);
+        self.data.at(db_slot, when, &self.config.memory.thresholds).read(hash, key).is_some()
     }
 
     /// Completes finished migrations and runs the requests that waited for their keys.
@@ -65,10 +65,10 @@ impl Node {
 
     /// Deletes the migrated keys and replies to the client.
     fn finish_migration(&mut self, arrival: MigrateResult, now: Now, out: &mut Out) {
-        let MigrateResult { client: asker, mut reply, db, moved } = arrival;
+        let MigrateResult { client: requester, mut reply, db, moved } = arrival;
         if !moved.is_empty() {
             match self.may_remove(now) {
-                Ok(()) => self.remove_moved(db, &moved, asker),
+                Ok(()) => self.remove_moved(db, &moved, requester),
                 Err(why) => reply = why.into(),
             }
         }
@@ -76,8 +76,8 @@ impl Node {
             self.statistics.failed(CommandId::Migrate, reply.as_bytes());
         }
         reply += "\r\n";
-        if let Some(asker) = asker {
-            self.sessions.reply_deferred(asker, Awaited::MigrateTarget, reply.as_bytes(), out);
+        if let Some(requester) = requester {
+            self.sessions.reply_deferred(requester, Awaited::MigrateTarget, reply.as_bytes(), out);
         }
     }
 
@@ -92,11 +92,11 @@ impl Node {
         }
     }
 
-    fn remove_moved(&mut self, db: u32, moved: &[Arc<[u8]>], asker: Option<ConnId>) {
+    fn remove_moved(&mut self, db: u32, moved: &[Arc<[u8]>], requester: Option<ConnId>) {
         let mut removed: Vec<&[u8]> = vec![b"DEL"];
         for key in moved {
-            let (place, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
-            let edit = self.data.keyspace.edit_existing(place, hash, key);
+            let (db_slot, hash) = (self.data.db_slot(db, key), self.data.keyspace.hash(key));
+            let edit = self.data.keyspace.edit_existing(db_slot, hash, key);
             if edit.is_some_and(|mut edit| edit.remove()) {
                 self.data.effects.notify(Event::DEL, db, key);
                 removed.push(key);
@@ -111,7 +111,7 @@ impl Node {
             if self.files.aof().is_on() { self.files.aof_mut().record_write(None) } else { 0 };
         let commit = self.clustering.as_mut().map_or(0, ClusterState::keys_migrated);
         let written = LastWrite { offset: Some(self.stream.end()), batch, commit };
-        if let Some(session) = asker.and_then(|asker| self.sessions.get_mut(asker)) {
+        if let Some(session) = requester.and_then(|requester| self.sessions.get_mut(requester)) {
             session.written = written;
             if let Some(clustering) = &mut self.clustering {
                 clustering.note_writer(session.conn);

@@ -77,26 +77,26 @@ impl Node {
         &mut self,
         words: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         if let [word] = words
             && word.eq_ignore_ascii_case(b"abort")
         {
-            let aborted = self.abort_shutdown(visit.out);
-            let mut reply = Reply::new(visit.buffer, session.protocol);
+            let aborted = self.abort_shutdown(cx.out);
+            let mut reply = Reply::new(cx.buffer, session.protocol);
             return match aborted {
                 true => reply.ok(),
                 false => reply.error("ERR No shutdown in progress."),
             };
         }
         let Some(exit) = ShutdownOptions::parse(words) else {
-            return Reply::new(visit.buffer, session.protocol).error("ERR syntax error");
+            return Reply::new(cx.buffer, session.protocol).error("ERR syntax error");
         };
         if self.scripting.is_slow() && exit.save != Some(false) {
             let busy = self.busy_error();
-            return Reply::new(visit.buffer, session.protocol).error(busy);
+            return Reply::new(cx.buffer, session.protocol).error(busy);
         }
-        match self.shut_down(exit, visit.now, visit.out) {
+        match self.shut_down(exit, cx.now, cx.out) {
             ExitTiming::Now => session.closing = true,
             ExitTiming::Later => {
                 session.waiting.begin(Awaited::Save);

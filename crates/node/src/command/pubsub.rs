@@ -34,7 +34,7 @@ impl Node {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let topic = if id == CommandId::Spublish { Topic::Shard } else { Topic::Channel };
         let (channel, message) = (args[1], args[2]);
@@ -43,13 +43,13 @@ impl Node {
             Some(clustering) => {
                 let (channel, message) = (channel.into(), message.into());
                 let message = Message { sharded: topic == Topic::Shard, channel, message };
-                clustering.publish(message, session, visit.out);
+                clustering.publish(message, session, cx.out);
             }
             // A message published on a replica reaches only that replica's subscribers.
             None if self.primary_link.is_replica() || self.replica_links.replicas().is_empty() => {}
             None => self.stream.queue_message(args),
         }
-        Reply::new(visit.buffer, session.protocol).integer(reached as i64);
+        Reply::new(cx.buffer, session.protocol).integer(reached as i64);
     }
 
     /// Runs a subscribe or unsubscribe command. Returns false for any other command.
@@ -58,10 +58,10 @@ impl Node {
         id: CommandId,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> bool {
         let Some((topic, begins)) = subscription(id) else { return false };
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if session.transaction.running.is_some() && id == CommandId::Ssubscribe {
             reply.error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");
         } else if begins {

@@ -17,9 +17,9 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if self.clustering.is_some() {
             return reply.error("ERR REPLICAOF not allowed in cluster mode.");
         }
@@ -28,7 +28,7 @@ impl Node {
         }
         if args[1].eq_ignore_ascii_case(b"no") && args[2].eq_ignore_ascii_case(b"one") {
             reply.ok();
-            return self.promote("user request", visit.now, visit.out);
+            return self.promote("user request", cx.now, cx.out);
         }
         let port = number::parse_i64(args[2]).and_then(|port| u16::try_from(port).ok());
         let Some(port) = port else {
@@ -36,7 +36,7 @@ impl Node {
         };
         let target = Target { host: String::from_utf8_lossy(args[1]).into_owned(), port };
         if self.primary_link.target() == Some(&target) && self.primary_link.refused().is_none() {
-            visit.out.log(
+            cx.out.log(
                 Level::Notice,
                 format_args!(
                     "REPLICAOF would result into synchronization with the master we are \
@@ -46,7 +46,7 @@ impl Node {
             return reply.simple("OK Already connected to specified master");
         }
         reply.ok();
-        self.replicate_from(target, visit.now, visit.out);
+        self.replicate_from(target, cx.now, cx.out);
     }
 
     /// FAILOVER.
@@ -54,10 +54,10 @@ impl Node {
         &mut self,
         words: &[&[u8]],
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let result = self.begin_failover(words, visit.now, visit.out);
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let result = self.begin_failover(words, cx.now, cx.out);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match result {
             Ok(()) => reply.ok(),
             Err(why) => reply.error(why),
@@ -69,22 +69,22 @@ impl Node {
         &mut self,
         id: &[u8],
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Result<(), &'static str> {
         let id = String::from_utf8_lossy(id).into_owned();
-        visit.out.log(Level::Warning, format_args!("Failover request received for replid {id}."));
+        cx.out.log(Level::Warning, format_args!("Failover request received for replid {id}."));
         if self.clustering.is_some() {
             return Err("ERR PSYNC FAILOVER not allowed in cluster mode.");
         }
         if !self.primary_link.is_replica() {
             return Err("ERR PSYNC FAILOVER can't be sent to a master.");
         }
-        let ours = self.stream.identity().id;
-        if !self.stream.is_synced() || !id.eq_ignore_ascii_case(ours.as_str()) {
+        let own_id = self.stream.identity().id;
+        if !self.stream.is_synced() || !id.eq_ignore_ascii_case(own_id.as_str()) {
             return Err("ERR PSYNC FAILOVER replid must match my replid.");
         }
         let remote = session.remote();
-        self.promote(&format!("failover request from '{remote}'"), visit.now, visit.out);
+        self.promote(&format!("failover request from '{remote}'"), cx.now, cx.out);
         Ok(())
     }
 }
@@ -96,10 +96,10 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let answer = self.replica_links.replconf(session.conn, &args[1..], visit.now.mono);
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let answer = self.replica_links.replconf(session.conn, &args[1..], cx.now.mono);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match answer {
             ReplconfReply::Ok => reply.ok(),
             ReplconfReply::Error(text) => reply.error(&text),
@@ -107,7 +107,7 @@ impl Node {
             // applied.
             ReplconfReply::NoReply | ReplconfReply::Acknowledge => {}
         }
-        self.replica_introduced(session, visit.now, visit.out);
+        self.replica_introduced(session, cx.now, cx.out);
     }
 
     /// PSYNC: accepts a partial resync, or queues the replica for a full one.
@@ -115,7 +115,7 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         if self.replica_links.is_attached(session.conn) {
             // Already a replica: a reply would corrupt its stream.
@@ -123,73 +123,70 @@ impl Node {
         }
         let word = args.get(3).filter(|word| word.eq_ignore_ascii_case(b"failover"));
         if word.is_some()
-            && let Err(why) = self.psync_failover(args[1], session, visit)
+            && let Err(why) = self.psync_failover(args[1], session, cx)
         {
-            return Reply::new(visit.buffer, session.protocol).error(why);
+            return Reply::new(cx.buffer, session.protocol).error(why);
         }
-        if let Some(why) = self.sync_rejection(session, visit) {
-            return Reply::new(visit.buffer, session.protocol).error(why);
+        if let Some(why) = self.sync_rejection(session, cx) {
+            return Reply::new(cx.buffer, session.protocol).error(why);
         }
-        if let Some(loss) = self.check_replica(session, visit.now, visit.out) {
-            self.update_record(visit.now, visit.out);
-            return Reply::new(visit.buffer, session.protocol)
-                .error(&replication::loss_error(loss));
+        if let Some(loss) = self.check_replica(session, cx.now, cx.out) {
+            self.update_record(cx.now, cx.out);
+            return Reply::new(cx.buffer, session.protocol).error(&replication::loss_error(loss));
         }
-        let who = self.replica_links.name(session);
-        visit.out.log(Level::Notice, format_args!("Replica {who} asks for synchronization"));
+        let replica_name = self.replica_links.name(session);
+        cx.out.log(Level::Notice, format_args!("Replica {replica_name} asks for synchronization"));
         let Some(next) = number::parse_i64(args[2]) else {
-            visit.out.log(
+            cx.out.log(
                 Level::Warning,
-                format_args!("Replica {who} asks for synchronization but with a wrong offset"),
+                format_args!(
+                    "Replica {replica_name} asks for synchronization but with a wrong offset"
+                ),
             );
             let text = "ERR value is not an integer or out of range";
-            return Reply::new(visit.buffer, session.protocol).error(text);
+            return Reply::new(cx.buffer, session.protocol).error(text);
         };
         // PSYNC names the next byte it wants, counted from one.
         let next = next.checked_sub(1).and_then(|next| u64::try_from(next).ok());
         let asked = ReplicationId::parse(args[1]).zip(next);
-        let placed = self.attach_replica(session, visit);
-        let place = asked.filter(|_| placed);
-        match self.replica_links.psync(session.conn, place, &self.stream, visit.now.mono) {
+        let placed = self.attach_replica(session, cx);
+        let resume_from = asked.filter(|_| placed);
+        match self.replica_links.psync(session.conn, resume_from, &self.stream, cx.now.mono) {
             PsyncDecision::Continue => {
                 let id = self.stream.identity().id;
                 let line = match self.replica_links.supports_psync2(session.conn) {
                     true => format!("+CONTINUE {id}\r\n"),
                     false => String::from("+CONTINUE\r\n"),
                 };
-                visit.buffer.extend_from_slice(line.as_bytes());
-                visit.out.log(
+                cx.buffer.extend_from_slice(line.as_bytes());
+                cx.out.log(
                     Level::Notice,
-                    format_args!("Partial resynchronization request from {who} accepted."),
+                    format_args!("Partial resynchronization request from {replica_name} accepted."),
                 );
             }
             PsyncDecision::Full if args[1] != b"?" => {
-                self.replica_links.refused_partial(&who, asked, &self.stream, visit.out);
+                self.replica_links.refused_partial(&replica_name, asked, &self.stream, cx.out);
             }
             PsyncDecision::Full => {}
         }
     }
 
     /// SYNC: a full sync for clients that predate PSYNC.
-    pub(super) fn sync(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
+    pub(super) fn sync(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
         if self.replica_links.is_attached(session.conn) {
             return;
         }
-        if let Some(why) = self.sync_rejection(session, visit) {
-            return Reply::new(visit.buffer, session.protocol).error(why);
+        if let Some(why) = self.sync_rejection(session, cx) {
+            return Reply::new(cx.buffer, session.protocol).error(why);
         }
-        let who = self.replica_links.name(session);
-        visit.out.log(Level::Notice, format_args!("Replica {who} asks for synchronization"));
-        self.attach_replica(session, visit);
-        self.replica_links.sync(session.conn, visit.now.mono);
+        let replica_name = self.replica_links.name(session);
+        cx.out.log(Level::Notice, format_args!("Replica {replica_name} asks for synchronization"));
+        self.attach_replica(session, cx);
+        self.replica_links.sync(session.conn, cx.now.mono);
     }
 
     /// Returns the error reply if this node cannot serve a sync now.
-    fn sync_rejection(
-        &self,
-        session: &Session,
-        visit: &RequestContext<'_>,
-    ) -> Option<&'static str> {
+    fn sync_rejection(&self, session: &Session, cx: &RequestContext<'_>) -> Option<&'static str> {
         let recovering = self.clustering.as_ref().is_some_and(|it| it.is_recovering());
         if recovering || self.recovery.is_undecided() {
             return Some("LOADING this primary does not know yet whether its data is current");
@@ -203,7 +200,7 @@ impl Node {
             return Some("NOMASTERLINK Can't SYNC while not connected with my master");
         }
         // Pending replies would be mistaken for part of the snapshot.
-        if !visit.buffer.is_empty() || visit.out.queued(session.conn) > 0 {
+        if !cx.buffer.is_empty() || cx.out.queued(session.conn) > 0 {
             return Some("ERR SYNC and PSYNC are invalid with pending output");
         }
         let endless = self.replica_links.wants_filter_without_eof(session.conn);
@@ -212,15 +209,15 @@ impl Node {
 
     /// Creates the backlog and marks the connection as a replica's. Returns whether the dataset
     /// already belonged to the replication ID.
-    fn attach_replica(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) -> bool {
+    fn attach_replica(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) -> bool {
         self.ensure_backlog();
         session.modes.replica = true;
         session.set_gates();
-        visit.out.set_first(session.conn, true);
+        cx.out.set_first(session.conn, true);
         if self.config.repl.disable_nodelay {
-            visit.out.act(Action::SetNagle { conn: session.conn, on: true });
+            cx.out.act(Action::SetNagle { conn: session.conn, on: true });
         }
-        visit.out.hold_writes(true);
+        cx.out.hold_writes(true);
         self.stream.mark_synced()
     }
 }
@@ -296,8 +293,8 @@ impl Node {
         line("master_host", &wire::words::one_line(&link.target().host));
         line("master_port", &link.target().port);
         line("master_link_status", &if up { "up" } else { "down" });
-        let heard = now.mono.since(link.last_io()).as_millis() / 1000;
-        line("master_last_io_seconds_ago", &if up { heard as i64 } else { -1 });
+        let last_io_seconds = now.mono.since(link.last_io()).as_millis() / 1000;
+        line("master_last_io_seconds_ago", &if up { last_io_seconds as i64 } else { -1 });
         line("master_sync_in_progress", &u8::from(link.is_syncing()));
         let paused = self.primary_link.paused() as u64;
         line("slave_read_repl_offset", &(self.stream.end() + paused));
@@ -310,7 +307,7 @@ impl Node {
             let percent = progress.read as f64 * 100.0 / total.max(1) as f64;
             let percent = if total > 0 { percent } else { 0.0 };
             line("master_sync_perc", &format_args!("{percent:.2}"));
-            line("master_sync_last_io_seconds_ago", &heard);
+            line("master_sync_last_io_seconds_ago", &last_io_seconds);
         }
         if let Some(since) = link.down_since() {
             let seconds = now.mono.since(since).as_millis() / 1000;

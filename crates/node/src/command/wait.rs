@@ -15,9 +15,9 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if self.primary_link.is_replica() {
             return reply.error(
                 "ERR WAIT cannot be used with replica instances. Please also note that since \
@@ -28,13 +28,13 @@ impl Node {
         let Some(replicas) = number::parse_i64(args[1]) else {
             return reply.error("ERR value is not an integer or out of range");
         };
-        let timeout = match timeout(args[2], visit.now) {
+        let timeout = match timeout(args[2], cx.now) {
             Ok(timeout) => timeout,
             Err(why) => return reply.error(why),
         };
         let replicas = usize::try_from(replicas).unwrap_or(0);
         let goal = WaitTarget { offset: session.written.offset, replicas, disk: None };
-        self.wait_for(goal, timeout, session, visit);
+        self.wait_for(goal, timeout, session, cx);
     }
 
     /// WAITAOF.
@@ -42,9 +42,9 @@ impl Node {
         &mut self,
         args: &[&[u8]],
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let local = match number::parse_i64(args[1]) {
             Some(local @ 0..=1) => local == 1,
             Some(_) => {
@@ -56,7 +56,7 @@ impl Node {
         let Some(replicas) = replicas else {
             return reply.error("ERR value is out of range, must be positive");
         };
-        let timeout = match timeout(args[3], visit.now) {
+        let timeout = match timeout(args[3], cx.now) {
             Ok(timeout) => timeout,
             Err(why) => return reply.error(why),
         };
@@ -70,7 +70,7 @@ impl Node {
             return reply.error(WAITAOF_WITHOUT_AOF);
         }
         let goal = WaitTarget { offset: session.written.offset, replicas, disk: Some(local) };
-        self.wait_for(goal, timeout, session, visit);
+        self.wait_for(goal, timeout, session, cx);
     }
 
     fn wait_for(
@@ -78,16 +78,16 @@ impl Node {
         goal: WaitTarget,
         timeout: Span,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let holders = AckSources::new(&self.replica_links, &self.files, &self.config);
         if goal.is_settled(holders) || session.transaction.running.is_some() {
-            visit.buffer.extend_from_slice(goal.reply(holders).as_bytes());
+            cx.buffer.extend_from_slice(goal.reply(holders).as_bytes());
             return;
         }
         let ask = goal.replicas(holders) < goal.replicas;
         session.waiting.begin(Awaited::Replicas);
-        let deadline = (timeout > Span(0)).then(|| visit.now.mono + timeout);
+        let deadline = (timeout > Span(0)).then(|| cx.now.mono + timeout);
         self.waits.add(session.conn, goal, deadline);
         if ask {
             self.request_acks();

@@ -14,8 +14,8 @@ impl Config {
     /// A copy with these changes applied. They have been validated already.
     pub(crate) fn with(&self, changes: &[Change]) -> Config {
         let mut config = self.clone();
-        for (row, value) in changes {
-            let _ = config.set(row, &[value]);
+        for (directive, value) in changes {
+            let _ = config.set(directive, &[value]);
         }
         config
     }

@@ -139,8 +139,8 @@ impl Reader {
                     self.user = Some((hash, line.refused(OTHER_PASSWORD, None)));
                 }
                 _ => match (find(&name), unsupported(&name)) {
-                    (Some(row), _) => self
-                        .set(row, values, &line)
+                    (Some(directive), _) => self
+                        .set(directive, values, &line)
                         .map_err(|why| line.refused(&why, hint::hint(&name, values)))?,
                     (None, Some(why)) => return Err(line.refused(why, None)),
                     (None, None) => {
@@ -167,25 +167,25 @@ impl Reader {
 
     fn set(
         &mut self,
-        row: &'static Directive,
+        directive: &'static Directive,
         words: &[&[u8]],
         line: &Line<'_>,
     ) -> Result<(), ConfigError> {
-        let mut value = row.kind.normalize(&self.config.value(row), words)?;
-        self.refused.retain(|(name, _)| *name != row.name);
-        if let Some(why) = row.rejection(&value) {
-            self.refused.push((row.name, line.refused(why, None)));
+        let mut value = directive.kind.normalize(&self.config.value(directive), words)?;
+        self.refused.retain(|(name, _)| *name != directive.name);
+        if let Some(why) = directive.rejection(&value) {
+            self.refused.push((directive.name, line.refused(why, None)));
             return Ok(());
         }
-        match row.name {
+        match directive.name {
             "save" if value.is_empty() => self.save = Some(Vec::new()),
             "save" => self.save.get_or_insert_default().push(value),
             "dir" => {
                 // Redis changes the directory immediately, so later paths are relative to it.
                 value = resolve_path(&self.config.process.dir, &value);
-                self.config.put(row, value);
+                self.config.put(directive, value);
             }
-            _ => self.config.put(row, value),
+            _ => self.config.put(directive, value),
         }
         Ok(())
     }
@@ -216,11 +216,11 @@ impl Reader {
 }
 
 /// Resolves a path relative to a directory.
-fn resolve_path(folder: &[u8], path: &[u8]) -> Vec<u8> {
-    match folder {
+fn resolve_path(dir: &[u8], path: &[u8]) -> Vec<u8> {
+    match dir {
         b"." => path.into(),
         _ if path.starts_with(b"/") => path.into(),
-        folder => [folder, path].join(&b'/'),
+        dir => [dir, path].join(&b'/'),
     }
 }
 
@@ -405,7 +405,7 @@ mod tests {
     fn what_is_not_built_says_what_to_do() {
         for (line, what) in [
             ("user a on", "'requirepass'"),
-            ("loadmodule /x.so", "leave the line out"),
+            ("loadmodule /x.so", "remove this line"),
             ("sentinel monitor a 127.0.0.1 1 2", "redis-sentinel"),
             ("search.threads 1", "modules"),
         ] {

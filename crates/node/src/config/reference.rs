@@ -15,21 +15,21 @@ const HOLDFAST_ONLY: [&str; 4] = [
 
 /// The configuration reference, in Markdown.
 pub fn reference_page() -> String {
-    let is_own = |row: &&Directive| HOLDFAST_ONLY.contains(&row.name);
+    let is_own = |directive: &&Directive| HOLDFAST_ONLY.contains(&directive.name);
     let mut page = String::from(INTRODUCTION);
     page += &supported_table("Holdfast's own directives", rows().filter(is_own));
     for (heading, group) in GROUPS {
-        page += &supported_table(heading, group.iter().filter(|row| !is_own(row)));
+        page += &supported_table(heading, group.iter().filter(|directive| !is_own(directive)));
     }
     page += "\n## Unsupported directives\n\n| Directive | Default | Support |\n|---|---|---|\n";
-    for row in rows() {
-        let support = match row.support {
+    for directive in rows() {
+        let support = match directive.support {
             Support::Supported(_) => continue,
             Support::Ignored => String::from("ignored"),
             Support::NotApplicable(why) => format!("not applicable: {why}"),
             Support::Rejected(why) => format!("rejected: {why}"),
         };
-        page += &format!("| {} | {} | {support} |\n", names(row), default_value(row));
+        page += &format!("| {} | {} | {support} |\n", names(directive), default_value(directive));
     }
     page
 }
@@ -46,19 +46,19 @@ fn supported_table<'r>(heading: &str, rows: impl Iterator<Item = &'r Directive>)
     )
 }
 
-fn supported_line(row: &Directive) -> Option<String> {
-    let (unit, description) = describe(row.name)?;
-    let value = match (row.kind, unit) {
+fn supported_line(directive: &Directive) -> Option<String> {
+    let (unit, description) = describe(directive.name)?;
+    let value = match (directive.kind, unit) {
         (kind, "") => kind.name(),
-        (Kind::Int(..), unit) => format!("{unit}; {}", row.kind.name()),
+        (Kind::Int(..), unit) => format!("{unit}; {}", directive.kind.name()),
         (_, syntax) => syntax.into(),
     };
-    let access = match row.access {
+    let access = match directive.access {
         Access::Mutable => "yes",
         Access::Fixed => "no",
         Access::Protected => "protected",
     };
-    let (names, default) = (names(row), default_value(row));
+    let (names, default) = (names(directive), default_value(directive));
     Some(format!("| {names} | {value} | {default} | {access} | {description} |\n"))
 }
 
@@ -68,13 +68,17 @@ fn describe(name: &str) -> Option<(&'static str, &'static str)> {
     line.split_once('|').map(|(unit, description)| (unit.trim(), description.trim()))
 }
 
-fn names(row: &Directive) -> String {
-    let alias = row.alias.map(|alias| format!(", `{alias}`")).unwrap_or_default();
-    format!("`{}`{alias}", row.name)
+fn names(directive: &Directive) -> String {
+    let alias = directive.alias.map(|alias| format!(", `{alias}`")).unwrap_or_default();
+    format!("`{}`{alias}", directive.name)
 }
 
-fn default_value(row: &Directive) -> String {
-    if row.default.is_empty() { String::from("empty") } else { format!("`{}`", row.default) }
+fn default_value(directive: &Directive) -> String {
+    if directive.default.is_empty() {
+        String::from("empty")
+    } else {
+        format!("`{}`", directive.default)
+    }
 }
 
 #[cfg(test)]
@@ -83,9 +87,15 @@ mod tests {
 
     #[test]
     fn exactly_the_supported_directives_are_described() {
-        let is_supported = |row: &&Directive| matches!(row.support, Support::Supported(_));
-        for row in rows() {
-            assert_eq!(describe(row.name).is_some(), is_supported(&row), "{}", row.name);
+        let is_supported =
+            |directive: &&Directive| matches!(directive.support, Support::Supported(_));
+        for directive in rows() {
+            assert_eq!(
+                describe(directive.name).is_some(),
+                is_supported(&directive),
+                "{}",
+                directive.name
+            );
         }
         assert_eq!(DESCRIPTIONS.lines().count(), rows().filter(is_supported).count());
     }

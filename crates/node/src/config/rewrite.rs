@@ -66,10 +66,10 @@ fn is_about_users(line: &[u8]) -> bool {
 }
 
 /// The lines that set a directive to its current value.
-fn lines(config: &Config, row: &Directive) -> Vec<Vec<u8>> {
-    let value = config.to_write(row);
+fn lines(config: &Config, directive: &Directive) -> Vec<Vec<u8>> {
+    let value = config.to_write(directive);
     let line = |words: &[&[u8]]| {
-        let mut line = Vec::from(row.name);
+        let mut line = Vec::from(directive.name);
         for word in words {
             line.push(b' ');
             match wire::words::needs_quotes(word) {
@@ -80,8 +80,8 @@ fn lines(config: &Config, row: &Directive) -> Vec<Vec<u8>> {
         line
     };
     let words: Vec<&[u8]> = value.split(|byte| *byte == b' ').collect();
-    match (row.name, row.kind) {
-        (_, _) if value.is_empty() && matches!(row.name, "replicaof" | "tls-protocols") => {
+    match (directive.name, directive.kind) {
+        (_, _) if value.is_empty() && matches!(directive.name, "replicaof" | "tls-protocols") => {
             Vec::new()
         }
         _ if value.is_empty() => vec![line(&[b""])],
@@ -138,7 +138,7 @@ mod tests {
         assert_eq!(rewrite(&config, &new, Extent::Set), new);
         let mut open = |_: &[u8]| Ok(Vec::new());
         let read = crate::config::read(&new, &mut open).unwrap();
-        assert!(rows().all(|row| read.value(row) == config.value(row)));
+        assert!(rows().all(|directive| read.value(directive) == config.value(directive)));
         config.apply("replicaof", &["no", "one"]).unwrap();
         config.apply("save", &[""]).unwrap();
         let last = String::from_utf8_lossy(&rewrite(&config, &new, Extent::Set)).into_owned();
@@ -173,10 +173,10 @@ mod tests {
         config.apply("maxmemory", &["1gb"]).unwrap();
         let new = rewrite(&config, b"", Extent::All);
         let read = crate::config::read(&new, &mut |_: &[u8]| Ok(Vec::new())).unwrap();
-        assert!(rows().all(|row| read.value(row) == config.value(row)));
+        assert!(rows().all(|directive| read.value(directive) == config.value(directive)));
         let text = String::from_utf8_lossy(&new);
         let missing: Vec<&str> = rows()
-            .map(|row| row.name)
+            .map(|directive| directive.name)
             .filter(|name| !text.contains(&format!("\n{name} ")))
             .collect();
         // An empty one would name no primary, which the file cannot say.

@@ -46,20 +46,20 @@ impl ConfigRewriter {
         (path, extent): (String, Extent),
         out: &mut Out,
     ) {
-        let mut wish =
+        let mut request =
             self.next.take().unwrap_or(RewriteRequest { conns: Vec::new(), path, extent });
-        wish.conns.extend(conn);
+        request.conns.extend(conn);
         if extent == Extent::All {
-            wish.extent = extent;
+            request.extent = extent;
         }
         match self.step {
-            Some(_) => self.next = Some(wish),
-            None => self.open(wish, file, out),
+            Some(_) => self.next = Some(request),
+            None => self.open(request, file, out),
         }
     }
 
-    fn open(&mut self, wish: RewriteRequest, file: FileId, out: &mut Out) {
-        let RewriteRequest { conns, path, extent } = wish;
+    fn open(&mut self, request: RewriteRequest, file: FileId, out: &mut Out) {
+        let RewriteRequest { conns, path, extent } = request;
         let ticket =
             FileOwner::ConfigRewrite.submit(FileOp::Open { file, path, mode: OpenMode::Read }, out);
         self.step = Some(Step { conns, file, extent, ticket, stage: Stage::Open });
@@ -116,8 +116,8 @@ impl ConfigRewriter {
         result: Result<(), &str>,
         out: &mut Out,
     ) -> (Vec<ConnId>, String) {
-        if let Some(wish) = self.next.take() {
-            self.open(wish, step.file, out);
+        if let Some(request) = self.next.take() {
+            self.open(request, step.file, out);
         }
         (step.conns, report(result, out))
     }
@@ -125,7 +125,7 @@ impl ConfigRewriter {
     /// Forgets a closed connection, whose ID may be reused.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         let step = self.step.as_mut().map(|step| &mut step.conns);
-        let next = self.next.as_mut().map(|wish| &mut wish.conns);
+        let next = self.next.as_mut().map(|request| &mut request.conns);
         for conns in step.into_iter().chain(next) {
             conns.retain(|other| *other != conn);
         }

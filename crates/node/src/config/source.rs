@@ -41,10 +41,11 @@ impl Config {
     /// The value for CONFIG REWRITE. A name that was chosen for the port is chosen again at the
     /// next start, and writing it would affect other servers that read the file. After a port
     /// change it would not be chosen again, so it is written.
-    pub(super) fn to_write(&self, row: &Directive) -> Vec<u8> {
-        let value = self.value(row);
-        let stands_in =
-            |s: &&NameOverride| s.name == row.name && s.in_force == value && s.port == self.port;
+    pub(super) fn to_write(&self, directive: &Directive) -> Vec<u8> {
+        let value = self.value(directive);
+        let stands_in = |s: &&NameOverride| {
+            s.name == directive.name && s.in_force == value && s.port == self.port
+        };
         let found = self.process.source.stand_ins.iter().find(stands_in);
         found.map_or(value, |stand_in| stand_in.asked.clone())
     }

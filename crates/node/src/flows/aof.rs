@@ -36,11 +36,11 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let deed = self.files.aof_mut().step(ticket, result, &self.config.aof, now, out);
+        let action = self.files.aof_mut().step(ticket, result, &self.config.aof, now, out);
         if self.files.aof_mut().take_manifest_touched() {
             self.recovery.file_replaced(DataFile::Aof, &self.config, out);
         }
-        match deed {
+        match action {
             AofAction::Foreign | AofAction::Wait => {}
             AofAction::Load(parts) if parts.is_empty() => {
                 self.load_file(self.config.dbfilename.clone(), LoadSource::Dump, now, out);
@@ -85,12 +85,12 @@ impl Node {
         out: &mut Out,
     ) -> Result<(), RejectedCommand> {
         let name = args.first().copied().unwrap_or_default();
-        let row = self.command_in_stream(name);
-        if let Some(commands) = translate(row.map(|row| row.id), args) {
+        let spec = self.command_in_stream(name);
+        if let Some(commands) = translate(spec.map(|spec| spec.id), args) {
             return commands.iter().try_for_each(|args| self.replay(args, &[], now, out));
         }
         let name = name.escape_ascii();
-        match row.map(|row| self.apply_spec(row, args, bodies, now, out)) {
+        match spec.map(|spec| self.apply_spec(spec, args, bodies, now, out)) {
             Some(Ok(())) => return Ok(()),
             Some(Err(ApplyError::Failed)) => {
                 self.statistics.unexpected += 1;
@@ -104,12 +104,12 @@ impl Node {
             _ => {}
         }
         let database = match args {
-            [_, db] if row.is_some_and(|row| row.id == CommandId::Select) => {
+            [_, db] if spec.is_some_and(|spec| spec.id == CommandId::Select) => {
                 number::parse_u64(db).and_then(|db| u32::try_from(db).ok())
             }
             _ => None,
         };
-        let known = row.is_some_and(|row| row.implemented);
+        let known = spec.is_some_and(|spec| spec.implemented);
         let why = match database {
             Some(db) => format!("Cannot select database {db}"),
             None if known => format!("Cannot apply the command '{name}'"),
@@ -254,11 +254,11 @@ impl Node {
     /// Returns the AOF batch that a read's reply must wait for, because the values it saw may not
     /// be on disk yet.
     #[cold]
-    pub(crate) fn batch_read(&self, row: &Command, request: &Request<'_>) -> u64 {
-        if row.one_key {
+    pub(crate) fn batch_read(&self, spec: &Command, request: &Request<'_>) -> u64 {
+        if spec.one_key {
             return self.files.aof().read(Some(request.hash));
         }
-        let keys = command::key_positions(row, request.args);
+        let keys = command::key_positions(spec, request.args);
         let keys = keys.into_iter().filter_map(|key| request.args.get(key.index));
         let batches = keys.map(|key| self.files.aof().read(Some(self.data.keyspace.hash(key))));
         // A command without key arguments may have seen any key.

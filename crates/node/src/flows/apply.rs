@@ -38,16 +38,16 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) {
-        let row = args.first().and_then(|name| self.command_in_stream(name));
-        if let Some(commands) = translate(row.map(|row| row.id), args) {
+        let spec = args.first().and_then(|name| self.command_in_stream(name));
+        if let Some(commands) = translate(spec.map(|spec| spec.id), args) {
             return commands.iter().for_each(|args| self.apply_command(args, &[], now, out));
         }
-        let Some(row) = row else {
+        let Some(spec) = spec else {
             return self.cannot_apply(args, out);
         };
         let began = out.ticks();
-        self.stream.note_change(!changes_no_keys(row.id) || row.id == CommandId::Function);
-        match self.apply_spec(row, args, bodies, now, out) {
+        self.stream.note_change(!changes_no_keys(spec.id) || spec.id == CommandId::Function);
+        match self.apply_spec(spec, args, bodies, now, out) {
             Ok(()) => {}
             // As in Redis, a writable replica keeps its clients' writes even if they make a command
             // of the primary fail.
@@ -57,19 +57,19 @@ impl Node {
             Err(_) => self.cannot_apply(args, out),
         }
         self.statistics.processed += 1;
-        self.statistics.record_call(row.id, out.ticks().wrapping_sub(began));
+        self.statistics.record_call(spec.id, out.ticks().wrapping_sub(began));
     }
 
     pub(super) fn apply_spec(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
         now: Now,
         out: &mut Out,
     ) -> Result<(), ApplyError> {
         let db = self.stream.applied_db();
-        match row.id {
+        match spec.id {
             CommandId::Ping => {
                 self.stream.note_rename(args);
                 if let Some(clustering) = &self.clustering {
@@ -86,7 +86,7 @@ impl Node {
                 return Err(ApplyError::Unsupported);
             }
             CommandId::Eval | CommandId::Evalsha | CommandId::Script => {
-                return self.apply_script(row, args, now, out);
+                return self.apply_script(spec, args, now, out);
             }
             CommandId::Select => {
                 let db = args.get(1).and_then(|word| number::parse_u64(word));
@@ -97,7 +97,7 @@ impl Node {
                 self.stream.set_applied_db(db);
             }
             CommandId::Publish | CommandId::Spublish if args.len() == 3 => {
-                let shard = row.id == CommandId::Spublish;
+                let shard = spec.id == CommandId::Spublish;
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
                 self.subscriptions.publish(topic, args[1], args[2], false);
             }
@@ -111,7 +111,7 @@ impl Node {
             _ => {
                 let mut reply = std::mem::take(&mut self.data.reply);
                 reply.clear();
-                let applied = self.apply_to_data(row, (args, bodies), now, &mut reply);
+                let applied = self.apply_to_data(spec, (args, bodies), now, &mut reply);
                 self.data.reply = reply;
                 return applied;
             }
@@ -122,16 +122,16 @@ impl Node {
     /// Runs a command on data, and appends its reply in RESP2.
     pub(super) fn apply_to_data(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         (args, bodies): (&[&[u8]], &[Arc<[u8]>]),
         now: Now,
         reply: &mut Vec<u8>,
     ) -> Result<(), ApplyError> {
-        let row = args.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row);
-        let handler = self.specs[row.id as usize].handler.filter(|_| row.accepts(args.len()));
+        let spec = args.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec);
+        let handler = self.specs[spec.id as usize].handler.filter(|_| spec.accepts(args.len()));
         let handler = handler.ok_or(ApplyError::Unsupported)?;
         let db = self.stream.applied_db();
-        let key = args.get(usize::from(row.first_key)).copied().unwrap_or_default();
+        let key = args.get(usize::from(spec.first_key)).copied().unwrap_or_default();
         let place = self.data.db_slot(db, key);
         let request = Request { args, hash: self.data.keyspace.hash(key), bodies };
         let mut context = Context {

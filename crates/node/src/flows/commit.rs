@@ -42,9 +42,9 @@ impl Node {
     /// Dispatches key events to blocked clients, tracking and keyspace notifications.
     #[cold]
     pub(crate) fn dispatch_key_events(&mut self) {
-        let mut happenings = std::mem::take(&mut self.data.key_events);
-        self.data.effects.take_key_events(&mut happenings);
-        for (event, db, key) in happenings.iter() {
+        let mut key_events = std::mem::take(&mut self.data.key_events);
+        self.data.effects.take_key_events(&mut key_events);
+        for (event, db, key) in key_events.iter() {
             self.blocking.on_key_event(event, db, key);
             if self.tracking.is_on() {
                 self.queue_invalidations(event, key);
@@ -53,7 +53,7 @@ impl Node {
                 self.notify(event, db, key);
             }
         }
-        self.data.key_events = happenings;
+        self.data.key_events = key_events;
     }
 
     /// Records only the key events needed by blocked clients, tracking and keyspace notifications.
@@ -75,8 +75,8 @@ impl Node {
         }
         let mut gone = Vec::new();
         let ticks = out.ticks();
-        let cycle = self.data.keyspace.expire_cycle(now.wall.millis(), units, |place, key| {
-            gone.push((place.db(), key.to_vec()));
+        let cycle = self.data.keyspace.expire_cycle(now.wall.millis(), units, |db_slot, key| {
+            gone.push((db_slot.db(), key.to_vec()));
         });
         for (db, key) in gone {
             self.data.counters.expired += 1;

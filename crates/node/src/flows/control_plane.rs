@@ -153,10 +153,10 @@ impl Node {
         let Some(clustering) = &self.clustering else { return };
         let mut moved = Vec::new();
         for (conn, requests) in self.blocking.waiters() {
-            let (row, args, _) = requests.get(0);
+            let (spec, args, _) = requests.get(0);
             let Some(session) = self.sessions.get(conn) else { continue };
-            let Ok(Some(slot)) = common_slot(row, &args) else { continue };
-            if let Err(why) = clustering.may_stay_blocked(row, slot, session, &self.config.cluster)
+            let Ok(Some(slot)) = common_slot(spec, &args) else { continue };
+            if let Err(why) = clustering.may_stay_blocked(spec, slot, session, &self.config.cluster)
             {
                 moved.push((conn, format!("-{why}\r\n").into_bytes()));
             }
@@ -272,7 +272,7 @@ impl Node {
         let Some(clustering) = &mut self.clustering else { return };
         let to = ReplicationContext {
             stream: &mut self.stream,
-            serving: &mut self.replica_links,
+            replica_links: &mut self.replica_links,
             replica: self.primary_link.is_replica(),
             paused: self.pause.is_on(),
             node_timeout: Span::millis(self.config.cluster.node_timeout),

@@ -98,7 +98,7 @@ impl Node {
     pub(crate) fn memory_overhead(&self) -> MemoryUsers<'_> {
         MemoryUsers {
             stream: &self.stream,
-            serving: &self.replica_links,
+            replica_links: &self.replica_links,
             snapshot: &self.snapshot,
             scripting: &self.scripting,
             aof_buffer: self.files.aof().buffered() as u64,
@@ -134,12 +134,12 @@ impl Node {
             self.memory.set_exceeded(true, now);
             return (EvictionResult::Exhausted, 0);
         };
-        let heard =
+        let is_observed =
             self.stream.has_backlog() || self.data.effects.records_any(Event::EVICTED.class);
         let mut gone = Vec::new();
-        let evicted = self.data.keyspace.evict(&rule, excess as usize, most, |place, key| {
-            if heard {
-                gone.push((place.db(), key.to_vec()));
+        let evicted = self.data.keyspace.evict(&rule, excess as usize, most, |db_slot, key| {
+            if is_observed {
+                gone.push((db_slot.db(), key.to_vec()));
             }
         });
         let name: &[u8] = if self.config.memory.lazy_eviction { b"UNLINK" } else { b"DEL" };
@@ -166,7 +166,7 @@ impl Node {
     fn limited(&mut self) -> (&mut crate::clients::ClientLimits, LimitContext<'_>) {
         let clients = LimitContext {
             sessions: &mut self.sessions,
-            serving: &self.replica_links,
+            replica_links: &self.replica_links,
             config: &self.config,
             end: self.stream.end(),
         };
@@ -193,8 +193,8 @@ impl Node {
 
     /// Advances the oldest pending CLIENT LIST.
     pub(crate) fn advance_listing(&mut self, units: u32, now: Now, out: &mut Out) {
-        let (sessions, serving) = (&mut self.sessions, &self.replica_links);
-        let sent = self.listings.advance(units, sessions, serving, now.mono, out);
+        let (sessions, replica_links) = (&mut self.sessions, &self.replica_links);
+        let sent = self.listings.advance(units, sessions, replica_links, now.mono, out);
         if let Some(conn) = sent.filter(|_| self.config.clients.output.normal.hard != 0) {
             self.check_output(conn, out);
         }

@@ -48,7 +48,7 @@ impl Node {
         } else {
             let file = self.file_ids.next();
             let when = format!("{}.{}.", now.wall.secs(), file.0);
-            let path = self.config.temporary_dump(&when, self.vitals.pid);
+            let path = self.config.temporary_dump(&when, self.metrics.pid);
             IncomingRdb::to_file(offer, settings, (file, path), out)
         };
         self.primary_link.receive(incoming);

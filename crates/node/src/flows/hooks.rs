@@ -18,14 +18,14 @@ impl Node {
         #[rustfmt::skip]
         let Node {
             subscriptions, tracking, scripting, pause, waits, blocking, migrations, limits,
-            listings, monitors, files, shutdown: ending, rewriting, listeners, oom, snapshot, clustering,
+            listings, monitors, files, shutdown, rewriting, listeners, oom, snapshot, clustering,
             // Handled above, and by `replica_closed`.
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
-            config: _, run_id: _, random: _, started: _, vitals: _, turn_began: _, next_cron: _,
-            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _, slowlog: _, current_client: _,
-            switches: _, memory: _, file_ids: _, stream: _, primary_link: _, failover: _,
-            recovery: _, rescue: _,
+            config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
+            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _, slowlog: _,
+            current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
+            failover: _, recovery: _, rescue: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -45,7 +45,7 @@ impl Node {
         listings.forget(conn);
         monitors.forget(conn);
         files.forget(conn);
-        ending.forget(conn);
+        shutdown.forget(conn);
         rewriting.forget(conn);
         listeners.forget(conn);
         oom.forget(conn);
@@ -56,24 +56,25 @@ impl Node {
         self.replica_closed(conn, now, out);
     }
 
-    /// The earliest time at which a part has work to do.
+    /// The earliest time at which a component has work to do.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         #[rustfmt::skip]
         let Node {
-            config, primary_link: following, waits, snapshot, files, recovery, pause, scripting, migrations,
-            blocking, failover: handover, shutdown: ending, switches, next_cron,
+            config, primary_link, waits, snapshot, files, recovery, pause, scripting, migrations,
+            blocking, failover, shutdown, switches, next_cron,
             // Their timeouts are checked in `cron`, or at the end of an event-loop iteration.
-            replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _, statistics: _,
+            replica_links: _, stream: _, limits: _, memory: _, clustering: _, data: _,
+            statistics: _,
             // These have no timeout.
-            run_id: _, random: _, started: _, vitals: _, turn_began: _, stages: _, specs: _,
-            sessions: _, active_gates: _, average_reply_len: _, slowlog: _, listeners: _, listings: _,
-            monitors: _, subscriptions: _, tracking: _, current_client: _, rewriting: _, oom: _,
-            file_ids: _, rescue: _,
+            run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
+            sessions: _, active_gates: _, average_reply_len: _, slowlog: _, listeners: _,
+            listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
+            rewriting: _, oom: _, file_ids: _, rescue: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [
-            following.deadline(config).filter(|_| !self.holds_link()),
-            following.snapshot_deadline(&config.rdb),
+            primary_link.deadline(config).filter(|_| !self.holds_link()),
+            primary_link.snapshot_deadline(&config.rdb),
             waits.deadline(),
             snapshot.deadline(),
             files.deadline(config),
@@ -82,8 +83,8 @@ impl Node {
             scripting.deadline(config.clients.busy_after),
             migrations.deadline(),
             blocking.deadline(),
-            handover.deadline(),
-            ending.deadline(),
+            failover.deadline(),
+            shutdown.deadline(),
             runs_cron.then_some(*next_cron),
         ];
         deadlines.into_iter().flatten().min()

@@ -41,15 +41,15 @@ impl Node {
 
     /// Publishes a notification on the `__keyspace@` and `__keyevent@` channels.
     pub(super) fn notify(&mut self, event: Event, db: u32, key: &[u8]) {
-        let mut say = |kind: &str, name: &[u8], message: &[u8]| {
+        let mut emit = |kind: &str, name: &[u8], message: &[u8]| {
             let channel = [format!("__{kind}@{db}__:").as_bytes(), name].concat();
             self.subscriptions.publish(Topic::Channel, &channel, message, true);
         };
         if self.config.clients.keyspace_events.by_key {
-            say("keyspace", key, event.name.as_bytes());
+            emit("keyspace", key, event.name.as_bytes());
         }
         if self.config.clients.keyspace_events.by_event {
-            say("keyevent", event.name.as_bytes(), key);
+            emit("keyevent", event.name.as_bytes(), key);
         }
     }
 
@@ -73,8 +73,8 @@ impl Node {
 
     /// Records the keys that a tracking client has read.
     #[cold]
-    pub(crate) fn remember_read(&mut self, row: &Command, session: &Session, args: &[&[u8]]) {
-        for key in command::key_positions(row, args) {
+    pub(crate) fn remember_read(&mut self, spec: &Command, session: &Session, args: &[&[u8]]) {
+        for key in command::key_positions(spec, args) {
             if let Some(key) = args.get(key.index) {
                 self.tracking.remember(session, key);
             }

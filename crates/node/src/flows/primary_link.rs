@@ -52,8 +52,14 @@ impl Node {
         if self.holds_link() || !self.primary_link.is_replica() {
             return;
         }
-        let (terms, reached) = (self.link_options(), self.ack_offsets());
-        if self.primary_link.tick(&terms, reached, self.pause.pauses_replication(), now.mono, out) {
+        let (link_options, reached) = (self.link_options(), self.ack_offsets());
+        if self.primary_link.tick(
+            &link_options,
+            reached,
+            self.pause.pauses_replication(),
+            now.mono,
+            out,
+        ) {
             self.primary_link.abort_snapshot(out);
             self.stream_drained(now, out);
         }
@@ -73,19 +79,19 @@ impl Node {
 
     /// Handles input from the primary.
     pub(crate) fn link_received(&mut self, bytes: &[u8], now: Now, out: &mut Out) {
-        let terms = self.link_options();
+        let link_options = self.link_options();
         let mut at = 0;
         while self.primary_link.is_replica() {
             if self.primary_link.is_up() {
                 at += self.stream_received(&bytes[at..], now, out);
                 break;
             }
-            let place = self
+            let resume_from = self
                 .stream
                 .can_partial_resync()
                 .then(|| (self.stream.identity().id, self.stream.end()));
             let (taken, notice, asked) =
-                self.primary_link.received(&bytes[at..], &terms, place, now.mono, out);
+                self.primary_link.received(&bytes[at..], &link_options, resume_from, now.mono, out);
             at += taken;
             if asked {
                 self.failover.record_psync_sent();
@@ -150,12 +156,14 @@ struct PrimaryApplier<'n, 'o> {
 
 impl PrimaryApplier<'_, '_> {
     /// Marks pub/sub messages, which the AOF omits.
-    fn note(&mut self, args: &[&[u8]], spot: CommandEnd) {
-        let start = std::mem::replace(&mut self.done, spot.end as u64);
-        let says = |name: &&[u8]| {
+    fn note(&mut self, args: &[&[u8]], command_end: CommandEnd) {
+        let start = std::mem::replace(&mut self.done, command_end.end as u64);
+        let matches = |name: &&[u8]| {
             name.eq_ignore_ascii_case(b"publish") || name.eq_ignore_ascii_case(b"spublish")
         };
-        if let Some(base) = self.base.filter(|_| !spot.more && args.first().is_some_and(says)) {
+        if let Some(base) =
+            self.base.filter(|_| !command_end.more && args.first().is_some_and(matches))
+        {
             self.node.stream.note_message(base + start..base + self.done);
         }
     }
@@ -166,10 +174,10 @@ impl CommandSink for PrimaryApplier<'_, '_> {
         self.node.prefetch_stream(batch);
     }
 
-    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], spot: CommandEnd) {
-        self.note(args, spot);
+    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], command_end: CommandEnd) {
+        self.note(args, command_end);
         self.node.apply_command(args, bodies, self.now, self.out);
-        if !spot.more && self.node.blocking.is_ready() {
+        if !command_end.more && self.node.blocking.is_ready() {
             // Clients can also block on a writable replica.
             self.node.serve_waiters(self.now, self.out);
         }

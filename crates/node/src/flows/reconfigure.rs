@@ -133,7 +133,7 @@ impl Node {
             self.apply_config(config, out);
             String::from("+OK\r\n")
         } else {
-            let mut names = changes.iter().map(|(row, _)| row.name);
+            let mut names = changes.iter().map(|(spec, _)| spec.name);
             let name = names.find(|name| name.starts_with("oom-score")).unwrap_or_default();
             format!(
                 "-ERR CONFIG SET failed (possibly related to argument '{name}') - Failed to set \

@@ -48,8 +48,8 @@ impl Node {
 
     /// A Holdfast replica may have reported its data with REPLCONF.
     pub(crate) fn replica_introduced(&mut self, session: &Session, now: Now, out: &mut Out) {
-        let Some((replica, says)) = self.replica_links.handshake(session) else { return };
-        if self.recovery.handshake(replica, says, now.mono, out) {
+        let Some((replica, handshake)) = self.replica_links.handshake(session) else { return };
+        if self.recovery.handshake(replica, handshake, now.mono, out) {
             self.replica_links.drop_all(out);
             let keyspace = &self.data.keyspace;
             if !keyspace.is_empty() || !keyspace.functions.is_empty() {
@@ -67,10 +67,10 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> Option<Loss> {
-        let (replica, says) = self.replica_links.handshake(session)?;
+        let (replica, handshake) = self.replica_links.handshake(session)?;
         let own = (self.stream.identity(), !self.data.keyspace.is_empty());
-        let loss = self.recovery.check_replica((replica, says), own, now.mono, out);
-        if self.recovery.may_have_lost(says, own.0) {
+        let loss = self.recovery.check_replica((replica, handshake), own, now.mono, out);
+        if self.recovery.may_have_lost(handshake, own.0) {
             self.replica_links.mark_ahead(session.conn);
         }
         loss
@@ -178,7 +178,7 @@ impl Node {
             return;
         }
         if let Some(path) = self.rescue.start(&self.config, now) {
-            let temporary = self.config.temporary_dump("", self.vitals.pid);
+            let temporary = self.config.temporary_dump("", self.metrics.pid);
             let form = self.rdb_format(false, now);
             self.start_file(temporary, path, form, now, out);
         }

@@ -25,18 +25,19 @@ struct Applier<'n> {
 
 impl Host for Applier<'_> {
     fn call(&mut self, args: &[&[u8]], reply: &mut Vec<u8>) {
-        let Some(row) = self.node.command_in_stream(args[0]).filter(|row| row.implemented) else {
+        let Some(spec) = self.node.command_in_stream(args[0]).filter(|spec| spec.implemented)
+        else {
             self.is_unsupported = true;
             return reply.extend_from_slice(b"-ERR Unknown Redis command called from script\r\n");
         };
-        if self.node.specs[row.id as usize].handler.is_some() || !row.subcommands.is_empty() {
+        if self.node.specs[spec.id as usize].handler.is_some() || !spec.subcommands.is_empty() {
             // A script that fails here has failed on the primary, with the same effects.
-            let _ = self.node.apply_to_data(row, (args, &[]), self.now, reply);
-            sort_unordered(row, reply);
+            let _ = self.node.apply_to_data(spec, (args, &[]), self.now, reply);
+            sort_unordered(spec, reply);
         } else {
-            let applied = self.node.apply_spec(row, args, &[], self.now, self.out);
-            self.is_unsupported |= applied.is_err() && row.flags.has(flag::WRITE);
-            reply.extend_from_slice(if row.id == CommandId::Publish {
+            let applied = self.node.apply_spec(spec, args, &[], self.now, self.out);
+            self.is_unsupported |= applied.is_err() && spec.flags.has(flag::WRITE);
+            reply.extend_from_slice(if spec.id == CommandId::Publish {
                 b":0\r\n"
             } else {
                 b"+OK\r\n"
@@ -63,9 +64,9 @@ impl Host for Applier<'_> {
 }
 
 /// Those versions sort the replies that have no order, so that a replica gets the same.
-fn sort_unordered(row: &Command, reply: &mut Vec<u8>) {
+fn sort_unordered(spec: &Command, reply: &mut Vec<u8>) {
     use CommandId::{Hkeys, Hvals, Keys, Sdiff, Sinter, Smembers, Sunion};
-    if matches!(row.id, Hkeys | Hvals | Keys | Sdiff | Sinter | Smembers | Sunion)
+    if matches!(spec.id, Hkeys | Hvals | Keys | Sdiff | Sinter | Smembers | Sunion)
         && let Ok(Some((Value::Array(elements), _))) = value::decode(reply)
     {
         let mut elements: Vec<&[u8]> = elements.iter().filter_map(Value::as_bytes).collect();
@@ -80,12 +81,12 @@ impl Node {
     #[cold]
     pub(super) fn apply_script(
         &mut self,
-        row: &Command,
+        spec: &Command,
         args: &[&[u8]],
         now: Now,
         out: &mut Out,
     ) -> Result<(), ApplyError> {
-        let (name, keys, rest) = match (row.id, args) {
+        let (name, keys, rest) = match (spec.id, args) {
             (CommandId::Script, [_, word, text]) if word.eq_ignore_ascii_case(b"load") => {
                 return self.keep_script(text).map(drop);
             }

@@ -47,8 +47,8 @@ impl Node {
         }
     }
 
-    /// Becomes a primary under a new replication ID. `whose` is the reason to log.
-    pub(crate) fn promote(&mut self, whose: &str, now: Now, out: &mut Out) {
+    /// Becomes a primary under a new replication ID. `reason` is the reason to log.
+    pub(crate) fn promote(&mut self, reason: &str, now: Now, out: &mut Out) {
         if !self.primary_link.is_replica() {
             return;
         }
@@ -63,7 +63,7 @@ impl Node {
         self.data.effects.record(self.stream.has_backlog());
         out.log(
             Level::Notice,
-            format_args!("MASTER MODE enabled ({whose}). New replication ID is {id}"),
+            format_args!("MASTER MODE enabled ({reason}). New replication ID is {id}"),
         );
         self.update_record(now, out);
     }
@@ -105,19 +105,19 @@ impl Node {
     /// Advances a manual failover at the end of an event-loop iteration.
     pub(crate) fn check_failover(&mut self, now: Now, out: &mut Out) {
         let replicas = (&self.replica_links, &self.sessions);
-        let deed = self.failover.check(self.stream.end(), replicas, now.mono, out);
-        self.apply_failover_step(deed, now, out);
+        let step = self.failover.check(self.stream.end(), replicas, now.mono, out);
+        self.apply_failover_step(step, now, out);
     }
 
     /// Handles a rejected PSYNC. `primary`: the target rejected it because it is already a primary.
     pub(super) fn psync_rejected(&mut self, primary: bool, now: Now, out: &mut Out) {
         self.primary_link.abort_snapshot(out);
-        let deed = self.failover.rejected(primary);
-        self.apply_failover_step(deed, now, out);
+        let step = self.failover.rejected(primary);
+        self.apply_failover_step(step, now, out);
     }
 
-    fn apply_failover_step(&mut self, deed: failover::FailoverStep, now: Now, out: &mut Out) {
-        match deed {
+    fn apply_failover_step(&mut self, step: failover::FailoverStep, now: Now, out: &mut Out) {
+        match step {
             failover::FailoverStep::Wait => {}
             failover::FailoverStep::Demote(target) => self.replicate_from(target, now, out),
             failover::FailoverStep::Abort(why) => self.abort_failover(why, now, out),

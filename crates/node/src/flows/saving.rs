@@ -11,7 +11,7 @@ impl Node {
     /// Begins to save the data into `dbfilename`.
     pub(crate) fn start_save(&mut self, now: Now, out: &mut Out) {
         self.files.began(now.wall.secs());
-        let temporary = self.config.temporary_dump("", self.vitals.pid);
+        let temporary = self.config.temporary_dump("", self.metrics.pid);
         let form = self.rdb_format(false, now);
         self.start_file(temporary, self.config.dbfilename.clone(), form, now, out);
         self.snapshot.set_incremental_fsync(self.config.rdb.incremental_fsync);
@@ -21,7 +21,7 @@ impl Node {
     /// Begins to write a new base of the append-only file.
     pub(super) fn start_base(&mut self, path: String, now: Now, out: &mut Out) {
         // In the same directory as the base: it is this node's alone, and may be on another disk.
-        let temporary = format!("{path}.{}.tmp", self.vitals.pid);
+        let temporary = format!("{path}.{}.tmp", self.metrics.pid);
         let form = self.aof_base_format(now);
         self.start_file(temporary, path, form, now, out);
         self.snapshot.mark_aof_base();
@@ -75,7 +75,7 @@ impl Node {
             ("redis-ver", crate::REDIS_VERSION.to_string()),
             ("redis-bits", "64".to_string()),
             ("ctime", now.wall.secs().to_string()),
-            ("used-mem", self.vitals.memory_allocated.to_string()),
+            ("used-mem", self.metrics.memory_allocated.to_string()),
         ];
         aux.extend(origin);
         aux.push(("aof-base", u8::from(base).to_string()));
@@ -117,7 +117,7 @@ impl Node {
             self.save_failed(&why, now, out);
         }
         let circumstances = PressureLimits {
-            total: self.vitals.capacity.usable(),
+            total: self.metrics.capacity.usable(),
             replica: self.primary_link.is_replica(),
             timeout: Span::secs(self.config.repl_timeout),
         };

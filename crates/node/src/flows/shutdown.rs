@@ -60,16 +60,16 @@ impl Node {
         now: Now,
         out: &mut Out,
     ) -> ExitTiming {
-        let patience = Span::secs(self.config.process.shutdown_timeout);
+        let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();
         self.shutdown.abort();
-        if again || exit.now || patience.0 == 0 || self.lagging_replicas().0 == 0 {
+        if again || exit.now || timeout.0 == 0 || self.lagging_replicas().0 == 0 {
             return self.save_and_exit(exit, now, out);
         }
         out.log(Level::Notice, format_args!("Waiting for replicas before shutting down."));
         self.request_acks();
         self.pause.hold(hold::SHUTDOWN, true);
-        self.shutdown.await_replicas(exit, now.mono + patience);
+        self.shutdown.await_replicas(exit, now.mono + timeout);
         ExitTiming::Later
     }
 

@@ -34,7 +34,7 @@ impl MemoryStats {
     }
 
     fn issues(&self) -> Vec<String> {
-        let [inside, kept, beside, whole] = self.overheads();
+        let [inside, kept, rss_overhead, whole] = self.overheads();
         let peak = self.peak as f64 / self.used as f64;
         let each = |(bytes, count): (u64, u64)| bytes.checked_div(count).unwrap_or(0);
         let found = [
@@ -71,11 +71,11 @@ impl MemoryStats {
                 ),
             ),
             (
-                beside.value() > 1.1 && beside.difference() > NOISE,
+                rss_overhead.value() > 1.1 && rss_overhead.difference() > NOISE,
                 format!(
                     "High process RSS overhead: memory is in use outside the allocator. (RSS / \
                      kept: {:.2})",
-                    beside.value()
+                    rss_overhead.value()
                 ),
             ),
             (

@@ -35,7 +35,7 @@ pub(crate) struct MemoryStats {
     cluster_links: u64,
     scripts: ScriptSizes,
     functions: FunctionSizes,
-    vitals: ProcessMetrics,
+    metrics: ProcessMetrics,
 }
 
 impl Memory {
@@ -44,9 +44,9 @@ impl Memory {
     pub(crate) fn measure(
         &self,
         keyspace: &Keyspace,
-        beside: &MemoryUsers<'_>,
+        users: &MemoryUsers<'_>,
         (sessions, asking): (&Sessions, &Session),
-        (vitals, peak): (&ProcessMetrics, u64),
+        (metrics, peak): (&ProcessMetrics, u64),
         out: &Out,
     ) -> MemoryStats {
         let used = Memory::used(keyspace, out);
@@ -54,19 +54,19 @@ impl Memory {
         let mut measured = MemoryStats {
             used,
             peak: peak.max(used),
-            not_counted: self.not_counted(keyspace, beside, out),
+            not_counted: self.not_counted(keyspace, users, out),
             startup: self.startup,
             dataset: tables.map(|(_, table)| table.footprint() as u64).sum(),
             freeing: (self.freeing.len(), self.freed),
-            aof_buffer: beside.aof_buffer,
-            cluster_links: beside.cluster_links,
-            scripts: beside.scripting.sizes(),
-            functions: beside.scripting.function_sizes(),
-            vitals: vitals.clone(),
+            aof_buffer: users.aof_buffer,
+            cluster_links: users.cluster_links,
+            scripts: users.scripting.sizes(),
+            functions: users.scripting.function_sizes(),
+            metrics: metrics.clone(),
             ..MemoryStats::default()
         };
         for session in sessions.iter().chain([asking]) {
-            let kind = kind(session, beside.serving);
+            let kind = kind(session, users.replica_links);
             let bytes = client_stats(session, kind, out).footprint(session) as u64;
             let sum = match kind {
                 ClientType::Replica => &mut measured.replicas,
@@ -74,7 +74,7 @@ impl Memory {
             };
             *sum = (sum.0 + bytes, sum.1 + 1);
         }
-        if let Some(backlog) = beside.stream.backlog() {
+        if let Some(backlog) = users.stream.backlog() {
             let (held, limit) = (backlog.footprint() as u64, backlog.limit());
             let own = if measured.replicas.1 > 0 { held.min(limit) } else { held };
             measured.replicas.0 += held - own;
@@ -97,13 +97,13 @@ impl MemoryStats {
 
     /// Emits the memory section of INFO.
     pub(crate) fn section(&self, config: &Config, field: &mut Field<'_>) {
-        let (vitals, startup, dataset) = (&self.vitals, self.startup, self.dataset);
+        let (metrics, startup, dataset) = (&self.metrics, self.startup, self.dataset);
         let both = |name: &str, bytes: u64, field: &mut Field<'_>| {
             field(name, &bytes);
             field(&format!("{name}_human"), &human(bytes));
         };
         both("used_memory", self.used, field);
-        both("used_memory_rss", vitals.memory_resident, field);
+        both("used_memory_rss", metrics.memory_resident, field);
         both("used_memory_peak", self.peak, field);
         field("used_memory_peak_perc", &percent(self.used, self.peak));
         field("used_memory_overhead", &self.used.saturating_sub(dataset));
@@ -112,9 +112,9 @@ impl MemoryStats {
         let grown = self.used.saturating_sub(startup);
         field("used_memory_dataset_perc", &percent(dataset.min(grown), grown));
         field("allocator_allocated", &self.used);
-        field("allocator_active", &vitals.memory_active);
-        field("allocator_resident", &vitals.memory_kept);
-        both("total_system_memory", vitals.capacity.host, field);
+        field("allocator_active", &metrics.memory_active);
+        field("allocator_resident", &metrics.memory_kept);
+        both("total_system_memory", metrics.capacity.host, field);
         script_fields(&self.scripts, &self.functions, field);
         both("maxmemory", config.memory.limit, field);
         field("maxmemory_policy", &config.memory.policy.name());
@@ -138,8 +138,8 @@ impl MemoryStats {
     /// Returns allocator fragmentation, allocator RSS overhead, process RSS overhead and total
     /// fragmentation.
     pub(super) fn overheads(&self) -> [Overhead; 4] {
-        let (active, kept) = (self.vitals.memory_active, self.vitals.memory_kept);
-        let resident = self.vitals.memory_resident;
+        let (active, kept) = (self.metrics.memory_active, self.metrics.memory_kept);
+        let resident = self.metrics.memory_resident;
         let gap = |of, to, ratio, bytes| Overhead { of, to, ratio, bytes };
         [
             gap(
@@ -171,7 +171,7 @@ impl MemoryStats {
 
     /// MEMORY STATS.
     pub(crate) fn stats(&self, keyspace: &Keyspace, reply: &mut Reply<'_>) {
-        let (vitals, startup, dataset) = (&self.vitals, self.startup, self.dataset);
+        let (metrics, startup, dataset) = (&self.metrics, self.startup, self.dataset);
         let databases: Vec<u32> =
             (0..keyspace.databases()).filter(|db| keyspace.len(*db) > 0).collect();
         let keys: usize = databases.iter().map(|db| keyspace.len(*db)).sum();
@@ -200,8 +200,8 @@ impl MemoryStats {
         fraction(reply, "dataset.percentage", share(dataset.min(grown), grown));
         fraction(reply, "peak.percentage", share(self.used, self.peak));
         number(reply, "allocator.allocated", self.used);
-        number(reply, "allocator.active", vitals.memory_active);
-        number(reply, "allocator.resident", vitals.memory_kept);
+        number(reply, "allocator.active", metrics.memory_active);
+        number(reply, "allocator.resident", metrics.memory_kept);
         for gap in self.overheads() {
             fraction(reply, gap.ratio.0, gap.value());
             reply.bulk(gap.bytes.0.as_bytes());
@@ -214,7 +214,7 @@ impl MemoryStats {
         format!(
             "___ Begin jemalloc statistics ___\nAllocated: {}, active: {}, resident: {}\n\
              --- End jemalloc statistics ---\n",
-            self.used, self.vitals.memory_active, self.vitals.memory_kept
+            self.used, self.metrics.memory_active, self.metrics.memory_kept
         )
     }
 }

@@ -155,8 +155,10 @@ impl OomScore {
     /// Detaches a closed connection. Its configuration change still takes effect.
     pub(crate) fn forget(&mut self, conn: ConnId) {
         let under_way = self.step.iter_mut().map(|step| &mut step.request);
-        for wish in under_way.chain(&mut self.requests).filter(|wish| wish.conn == Some(conn)) {
-            wish.conn = Some(ConnId(u32::MAX));
+        for request in
+            under_way.chain(&mut self.requests).filter(|request| request.conn == Some(conn))
+        {
+            request.conn = Some(ConnId(u32::MAX));
         }
     }
 }

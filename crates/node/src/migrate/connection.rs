@@ -26,13 +26,13 @@ impl Migrations {
     /// Starts a MIGRATE command for keys that exist on this node.
     pub(crate) fn begin(
         &mut self,
-        (asker, words): (ConnId, MigrateOptions),
+        (requester, words): (ConnId, MigrateOptions),
         (db, keys): (u32, Vec<Vec<u8>>),
         keyspace: &Keyspace,
         now: Now,
         out: &mut Out,
     ) {
-        self.jobs.push(MigrateJob::new(asker, words, db, keys));
+        self.jobs.push(MigrateJob::new(requester, words, db, keys));
         self.connect(self.jobs.len() - 1, keyspace, now, out);
     }
 

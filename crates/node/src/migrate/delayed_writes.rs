@@ -13,28 +13,28 @@ impl Migrations {
     }
 
     /// Whether a request must wait for a migration or slot assignment to finish.
-    pub(crate) fn delays(&self, row: &'static Command, args: &[&[u8]], session: &Session) -> bool {
+    pub(crate) fn delays(&self, spec: &'static Command, args: &[&[u8]], session: &Session) -> bool {
         if !self.may_delay() {
             return false;
         }
         match &session.transaction.queue {
-            Some(queue) if row.id == CommandId::Exec => (0..queue.requests.len()).any(|index| {
-                let (row, args, _) = queue.requests.get(index);
-                self.conflicts(row, &args)
+            Some(queue) if spec.id == CommandId::Exec => (0..queue.requests.len()).any(|index| {
+                let (spec, args, _) = queue.requests.get(index);
+                self.conflicts(spec, &args)
             }),
             // Inside MULTI the command is only queued.
             Some(_) => false,
-            None => self.conflicts(row, args),
+            None => self.conflicts(spec, args),
         }
     }
 
     /// Whether a request would modify a key that is being migrated, or a closed slot.
-    fn conflicts(&self, row: &'static Command, args: &[&[u8]]) -> bool {
-        let script = matches!(row.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
-        if !script && !row.flags.has(flag::WRITE) {
+    fn conflicts(&self, spec: &'static Command, args: &[&[u8]]) -> bool {
+        let script = matches!(spec.id, CommandId::Eval | CommandId::Evalsha | CommandId::Fcall);
+        if !script && !spec.flags.has(flag::WRITE) {
             return false;
         }
-        let keys = command::key_positions(row, args);
+        let keys = command::key_positions(spec, args);
         let moving = || self.jobs.iter().filter(|job| !job.options.copy);
         // A script may write to keys that it has not named, and cannot wait once it runs.
         if (script || keys.is_empty()) && moving().next().is_some() {

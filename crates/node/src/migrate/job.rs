@@ -95,10 +95,15 @@ pub(super) enum Failure {
 }
 
 impl MigrateJob {
-    pub(super) fn new(asker: ConnId, words: MigrateOptions, db: u32, keys: Vec<Vec<u8>>) -> Self {
+    pub(super) fn new(
+        requester: ConnId,
+        words: MigrateOptions,
+        db: u32,
+        keys: Vec<Vec<u8>>,
+    ) -> Self {
         let keys: Vec<Arc<[u8]>> = keys.into_iter().map(Arc::from).collect();
         MigrateJob {
-            client: Some(asker),
+            client: Some(requester),
             options: words,
             db,
             key_set: keys.iter().cloned().collect(),

@@ -197,8 +197,8 @@ impl Aof {
             ops.push(FileOp::Close { file });
         }
         if let Stage::LoadingSingle = self.stage {
-            let (from, folder) = (config.filename.clone(), &config.dirname);
-            let text = format_args!("Moving the append-only file {from} into directory {folder}");
+            let (from, dir) = (config.filename.clone(), &config.dirname);
+            let text = format_args!("Moving the append-only file {from} into directory {dir}");
             out.log(Level::Notice, text);
             ops.push(config.write_manifest(&found));
             ops.push(FileOp::Rename { to: config.path(&from), from });
@@ -303,9 +303,9 @@ impl Aof {
                 }
             }
             Stage::On | Stage::AwaitingBase | Stage::BaseOnly => {
-                let deed = self.rewrite_step((ticket, result), config, now, out);
-                self.manifest_touched |= !matches!(deed, AofAction::Foreign);
-                deed
+                let action = self.rewrite_step((ticket, result), config, now, out);
+                self.manifest_touched |= !matches!(action, AofAction::Foreign);
+                action
             }
             Stage::Off | Stage::Loading | Stage::LoadingSingle => AofAction::Foreign,
         }

@@ -42,7 +42,7 @@ struct Checked<'r> {
     bytes: &'r [u8],
     /// The file offset of `bytes`.
     at: u64,
-    place: &'r mut Option<(SavedReplInfo, u64)>,
+    repl_position: &'r mut Option<(SavedReplInfo, u64)>,
     db: &'r mut Option<u32>,
     /// The end of the last complete command or transaction in `bytes`.
     whole: usize,
@@ -54,24 +54,24 @@ impl CommandSink for &mut Checked<'_> {
         self.to.expect(batch);
     }
 
-    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], spot: CommandEnd) {
+    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], command_end: CommandEnd) {
         let line = args.first().is_some_and(|name| name.first() == Some(&b'#'));
-        self.exact &=
-            line || !spot.inline && (!bodies.is_empty() || has_crlf_framing(self.bytes, args));
+        self.exact &= line
+            || !command_end.inline && (!bodies.is_empty() || has_crlf_framing(self.bytes, args));
         if !self.exact {
             return;
         }
         if !line {
             *self.db = selected(args).or(*self.db);
-            self.to.apply(args, bodies, spot);
+            self.to.apply(args, bodies, command_end);
             self.exact = self.to.may_continue();
             if !self.exact {
                 return;
             }
         } else if let Some(origin) = offset_annotation::parse(args) {
-            *self.place = Some((origin, self.at + spot.end as u64));
+            *self.repl_position = Some((origin, self.at + command_end.end as u64));
         }
-        self.whole = if spot.more { self.whole } else { spot.end };
+        self.whole = if command_end.more { self.whole } else { command_end.end };
     }
 }
 
@@ -100,7 +100,7 @@ impl AofReplay {
                 to: &mut *to,
                 bytes: &self.rest,
                 at: self.at,
-                place: &mut self.annotation,
+                repl_position: &mut self.annotation,
                 db: &mut self.db,
                 whole: 0,
                 exact: true,

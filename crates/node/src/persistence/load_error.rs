@@ -68,7 +68,7 @@ impl LoadFailure {
     /// Returns repair instructions for the AOF file at `path`.
     pub(crate) fn advice_for_part(&self, path: &str, config: &Config) -> String {
         // A pre-7.0 single-file AOF has no manifest and is outside the AOF directory.
-        let (manifest, folder) = match path == config.aof.filename {
+        let (manifest, dir) = match path == config.aof.filename {
             true => (path.to_owned(), path),
             false => (config.aof.manifest(), config.aof.dirname.as_str()),
         };
@@ -76,7 +76,7 @@ impl LoadFailure {
         match self.remedy {
             Remedy::RestoreBackup => format!(
                 "Restore {path} from a backup: RDB data cannot be repaired. Without a backup, \
-                 move {folder} away: the server then starts from {}, or empty if that file does \
+                 move {dir} away: the server then starts from {}, or empty if that file does \
                  not exist.",
                 config.dbfilename
             ),
@@ -88,7 +88,7 @@ impl LoadFailure {
             ),
             Remedy::Database(db) => database(db, config),
             Remedy::DropCommand(_) if !config.replicaof.is_empty() => {
-                format!("Move {folder} away: a replica gets its data by a full resync.")
+                format!("Move {dir} away: a replica gets its data by a full resync.")
             }
             Remedy::DropCommand(at) => format!(
                 "Start the server that wrote the file, remove the keys that need this command, \

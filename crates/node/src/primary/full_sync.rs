@@ -54,7 +54,8 @@ impl ReplicaLinks {
     /// Whether the wait for more replicas (`repl-diskless-sync-delay`) is over.
     fn is_sync_delay_over(&self, waiting: &[ConnId], repl: &Repl, now: Instant) -> bool {
         let delay = Span::secs(repl.diskless_delay);
-        let enough = repl.diskless_max_replicas > 0 && waiting.len() as u64 >= repl.diskless_max_replicas
+        let max_replicas = repl.diskless_max_replicas;
+        let enough = max_replicas > 0 && waiting.len() as u64 >= max_replicas
             || waiting.iter().any(|conn| self.is_recovering_primary(*conn))
             // Clients cannot write before there is another replica.
             || self.lacks_replicas(repl);

@@ -54,26 +54,28 @@ impl RdbTransfers {
         result: &Result<FileOutput, FileError>,
         out: &mut Out,
     ) -> Step {
-        let ours = |filing: &&mut RdbTransfer| filing.ticket == Some(ticket);
-        let Some(filing) = self.transfers.iter_mut().find(ours) else { return Step::Foreign };
-        filing.ticket = None;
+        let owns_ticket = |transfer: &&mut RdbTransfer| transfer.ticket == Some(ticket);
+        let Some(transfer) = self.transfers.iter_mut().find(owns_ticket) else {
+            return Step::Foreign;
+        };
+        transfer.ticket = None;
         match result {
             Ok(FileOutput::Opened { len }) => {
-                filing.left = Some(*len);
-                out.queue(filing.conn, format!("${len}\r\n").as_bytes());
+                transfer.left = Some(*len);
+                out.queue(transfer.conn, format!("${len}\r\n").as_bytes());
             }
             Ok(FileOutput::Bytes(bytes)) => {
-                let left = filing.left.unwrap_or(0);
+                let left = transfer.left.unwrap_or(0);
                 let n = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
                 if n == 0 && left > 0 {
-                    return Step::Failed(filing.conn, String::from("unexpected end of file"));
+                    return Step::Failed(transfer.conn, String::from("unexpected end of file"));
                 }
-                filing.left = Some(left - n as u64);
-                out.queue_shared(filing.conn, Arc::from(&bytes[..n]), 0..n);
+                transfer.left = Some(left - n as u64);
+                out.queue_shared(transfer.conn, Arc::from(&bytes[..n]), 0..n);
                 return Step::Sent(n as u64);
             }
             Ok(FileOutput::Done | FileOutput::Metadata { .. }) => {}
-            Err(error) => return Step::Failed(filing.conn, error.to_string()),
+            Err(error) => return Step::Failed(transfer.conn, error.to_string()),
         }
         Step::Sent(0)
     }
@@ -81,28 +83,28 @@ impl RdbTransfers {
     /// Reads more for connections that have room. Returns those whose transfer is complete.
     pub(super) fn advance(&mut self, out: &mut Out) -> Vec<ConnId> {
         let mut sent = Vec::new();
-        for filing in &mut self.transfers {
-            let idle = filing.ticket.is_none();
-            match filing.left {
+        for transfer in &mut self.transfers {
+            let idle = transfer.ticket.is_none();
+            match transfer.left {
                 Some(0) if idle => {
-                    FileOwner::OutgoingSync.submit(FileOp::Close { file: filing.file }, out);
-                    sent.push(filing.conn);
+                    FileOwner::OutgoingSync.submit(FileOp::Close { file: transfer.file }, out);
+                    sent.push(transfer.conn);
                 }
-                Some(_) if idle && out.queued(filing.conn) < MAX_QUEUED => {
-                    let read = FileOp::Read { file: filing.file, len: CHUNK };
-                    filing.ticket = Some(FileOwner::OutgoingSync.submit(read, out));
+                Some(_) if idle && out.queued(transfer.conn) < MAX_QUEUED => {
+                    let read = FileOp::Read { file: transfer.file, len: CHUNK };
+                    transfer.ticket = Some(FileOwner::OutgoingSync.submit(read, out));
                 }
-                Some(_) if idle => out.notify_when_drained(filing.conn),
+                Some(_) if idle => out.notify_when_drained(transfer.conn),
                 _ => {}
             }
         }
-        self.transfers.retain(|filing| !sent.contains(&filing.conn));
+        self.transfers.retain(|transfer| !sent.contains(&transfer.conn));
         sent
     }
 
     /// Cancels the transfer to a disconnected replica. Returns whether there was one.
     pub(super) fn forget(&mut self, conn: ConnId, out: &mut Out) -> bool {
-        let Some(at) = self.transfers.iter().position(|filing| filing.conn == conn) else {
+        let Some(at) = self.transfers.iter().position(|transfer| transfer.conn == conn) else {
             return false;
         };
         FileOwner::OutgoingSync

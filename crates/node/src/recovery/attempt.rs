@@ -40,17 +40,17 @@ impl Attempt {
     }
 
     /// A replica's replication ID and offset, if it may supply data.
-    pub(super) fn usable_data(&self, says: &Handshake) -> Option<(ReplicationId, u64)> {
+    pub(super) fn usable_data(&self, handshake: &Handshake) -> Option<(ReplicationId, u64)> {
         // Older versions report no relation.
-        let relation = says.claim.map_or(Relation::New, |claim| claim.holding.relation);
-        says.data_offset.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
+        let relation = handshake.claim.map_or(Relation::New, |claim| claim.holding.relation);
+        handshake.data_offset.filter(|(id, _)| *id != self.own).filter(|(id, offset)| {
             restart::is_source(relation, self.history.map(|history| history.shares(*id, *offset)))
         })
     }
 
     /// Notes a handshake. It replaces an earlier one: the replica may have restarted since.
-    pub(super) fn answer(&mut self, replica: Target, says: &Handshake, out: &mut Out) {
-        let data = self.usable_data(says);
+    pub(super) fn answer(&mut self, replica: Target, handshake: &Handshake, out: &mut Out) {
+        let data = self.usable_data(handshake);
         let earlier = self.answers.iter().position(|answer| answer.replica == replica);
         let earlier: Option<ReplicaReport> =
             earlier.map(|at| self.answers.remove(at)).filter(|it| it.data == data);

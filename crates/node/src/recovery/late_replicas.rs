@@ -16,20 +16,20 @@ impl Recovery {
     }
 
     /// Whether a replica may hold lost writes. Versions that send no claim decide by themselves.
-    pub(crate) fn may_have_lost(&self, says: &Handshake, own: ReplicationIds) -> bool {
+    pub(crate) fn may_have_lost(&self, handshake: &Handshake, own: ReplicationIds) -> bool {
         let lost = |(id, offset)| self.retained(id, own).is_some_and(|it| it.is_behind(offset));
-        says.claim.is_none() && says.data_offset.is_some_and(lost)
+        handshake.claim.is_none() && handshake.data_offset.is_some_and(lost)
     }
 
     /// Why a replica's PSYNC is rejected, if it is. `has_keys`: whether this primary has any.
     pub(crate) fn check_replica(
         &mut self,
-        (replica, says): (Target, &Handshake),
+        (replica, handshake): (Target, &Handshake),
         (own, has_keys): (ReplicationIds, bool),
         now: Instant,
         out: &mut Out,
     ) -> Option<Loss> {
-        let claim = says.claim?;
+        let claim = handshake.claim?;
         let retained = self.retained(claim.id, own)?;
         let loss = restart::loss(retained, has_keys, claim.holding)?;
         if restart::late_replica(self.mode, claim.holding.relation, loss)

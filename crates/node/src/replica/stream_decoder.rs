@@ -48,7 +48,7 @@ pub(crate) trait CommandSink {
     fn expect(&mut self, _batch: &Batch<'_>) {}
 
     /// Applies a command; its large arguments are shared.
-    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], spot: CommandEnd);
+    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], command_end: CommandEnd);
 
     /// Returns false to stop after a command that could not be applied.
     fn may_continue(&self) -> bool {
@@ -57,8 +57,8 @@ pub(crate) trait CommandSink {
 }
 
 impl<F: FnMut(&[&[u8]], &[Arc<[u8]>], CommandEnd)> CommandSink for F {
-    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], spot: CommandEnd) {
-        self(args, bodies, spot);
+    fn apply(&mut self, args: &[&[u8]], bodies: &[Arc<[u8]>], command_end: CommandEnd) {
+        self(args, bodies, command_end);
     }
 }
 
@@ -95,8 +95,8 @@ impl StreamDecoder {
                     for i in 0..batch.len() {
                         let end = batch.raw(i).as_ptr_range().end;
                         let end = end as usize - bytes.as_ptr() as usize;
-                        let spot = CommandEnd { more: false, end, inline: false };
-                        self.command(batch.args(i), &[], spot, &mut to);
+                        let command_end = CommandEnd { more: false, end, inline: false };
+                        self.command(batch.args(i), &[], command_end, &mut to);
                         if self.transaction.is_none() {
                             taken.complete = end;
                         }
@@ -117,8 +117,9 @@ impl StreamDecoder {
                     let typed = whole && bytes.get(taken.consumed) != Some(&b'*');
                     taken.consumed += consumed;
                     let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
-                    let spot = CommandEnd { more: false, end: taken.consumed, inline: typed };
-                    self.command(&args, &request.args, spot, &mut to);
+                    let command_end =
+                        CommandEnd { more: false, end: taken.consumed, inline: typed };
+                    self.command(&args, &request.args, command_end, &mut to);
                     if self.transaction.is_none() {
                         taken.complete = taken.consumed;
                     }
@@ -132,24 +133,28 @@ impl StreamDecoder {
         &mut self,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
-        spot: CommandEnd,
+        command_end: CommandEnd,
         to: &mut impl CommandSink,
     ) {
-        let id = args.first().and_then(|name| command::lookup(name)).map(|row| row.id);
+        let id = args.first().and_then(|name| command::lookup(name)).map(|spec| spec.id);
         match (&mut self.transaction, id) {
             (_, Some(CommandId::Multi)) => self.transaction = Some(Vec::new()),
             (Some(_), Some(CommandId::Exec)) => {
                 let commands = self.transaction.take().unwrap_or_default();
                 for (i, owned) in commands.iter().enumerate() {
                     let args: Vec<&[u8]> = owned.iter().map(|arg| &arg[..]).collect();
-                    to.apply(&args, owned, CommandEnd { more: i + 1 < commands.len(), ..spot });
+                    to.apply(
+                        &args,
+                        owned,
+                        CommandEnd { more: i + 1 < commands.len(), ..command_end },
+                    );
                 }
             }
             (Some(commands), _) if bodies.is_empty() => {
                 commands.push(args.iter().map(|arg| Arc::from(*arg)).collect());
             }
             (Some(commands), _) => commands.push(bodies.to_vec()),
-            (None, _) => to.apply(args, bodies, spot),
+            (None, _) => to.apply(args, bodies, command_end),
         }
     }
 
@@ -219,8 +224,8 @@ mod tests {
         // A byte more each time, as a slow link brings it.
         for end in 1..=bytes.len() {
             let part = &bytes[at..end];
-            let apply = sink_fn(|args, _, spot| {
-                assert_eq!(spot.more, args[1] == b"b");
+            let apply = sink_fn(|args, _, command_end| {
+                assert_eq!(command_end.more, args[1] == b"b");
                 applied.push(String::from_utf8_lossy(args[1]).into_owned());
             });
             let taken = applier.take(part, apply).expect("it is sound");

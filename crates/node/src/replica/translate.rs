@@ -53,7 +53,7 @@ mod tests {
 
     fn said(line: &str) -> Option<Vec<String>> {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let id = command::lookup(args[0]).map(|row| row.id);
+        let id = command::lookup(args[0]).map(|spec| spec.id);
         let commands = translate(id, &args)?;
         let text = |args: Vec<&[u8]>| String::from_utf8_lossy(&args.join(&b' ')).into_owned();
         Some(commands.into_iter().map(text).collect())

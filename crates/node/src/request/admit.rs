@@ -84,9 +84,9 @@ pub(crate) fn demands_of_script(flags: Flags) -> u32 {
 
 impl Node {
     /// Returns the admission checks of a queued request: those of its command and its script.
-    pub(super) fn demands_in_queue(&self, row: &Command, args: &[&[u8]]) -> u32 {
-        let script = self.scripting.flags(row.id, args).map_or(0, demands_of_script);
-        self.specs[row.id as usize].demands | script
+    pub(super) fn demands_in_queue(&self, spec: &Command, args: &[&[u8]]) -> u32 {
+        let script = self.scripting.flags(spec.id, args).map_or(0, demands_of_script);
+        self.specs[spec.id as usize].demands | script
     }
 
     /// Evicts if needed, and returns `demands` with the memory check set only if memory is
@@ -96,7 +96,7 @@ impl Node {
         id: CommandId,
         demands: u32,
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> u32 {
         use CommandId::{Discard, Exec, Quit, Reset};
         // Queueing uses memory, whatever the command.
@@ -106,7 +106,7 @@ impl Node {
         if self.active_gates & gate::MEMORY == 0 || !(queued || demands & gate::MEMORY != 0) {
             return demands;
         }
-        if self.ensure_memory(visit.now, visit.out) {
+        if self.ensure_memory(cx.now, cx.out) {
             demands & !gate::MEMORY
         } else {
             demands | gate::MEMORY

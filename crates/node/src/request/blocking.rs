@@ -15,11 +15,11 @@ impl Node {
     /// and that reply stands. Returns whether the client blocked.
     pub(super) fn block(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
         start: usize,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> bool {
         let Some(block) = self.data.block.take() else { return false };
         if session.transaction.running.is_some() {
@@ -28,16 +28,16 @@ impl Node {
         let args = call.request.args;
         let mut requests = Requests::default();
         block.with_request(args, |later| {
-            requests.push(row, later, if later == args { call.request.bodies } else { &[] });
+            requests.push(spec, later, if later == args { call.request.bodies } else { &[] });
         });
         let mut keys = BTreeMap::<DbKey, Vec<_>>::new();
         for (key, want) in args.get(block.keys).unwrap_or_default().iter().zip(block.wants) {
             keys.entry((Box::from(*key), session.db)).or_default().push(want);
         }
         let deadline = self.blocking.take_waited().unwrap_or_else(|| {
-            (block.millis > 0).then(|| visit.now.mono + Span::millis(block.millis))
+            (block.millis > 0).then(|| cx.now.mono + Span::millis(block.millis))
         });
-        visit.buffer.truncate(start);
+        cx.buffer.truncate(start);
         let mut nothing = Vec::new();
         Reply::new(&mut nothing, session.protocol).null_array();
         session.waiting.begin_with(Awaited::Elements, args);
@@ -49,15 +49,15 @@ impl Node {
 
     /// Serves clients blocked on keys that were written, unless a transaction or script is running.
     #[inline]
-    pub(super) fn serve_ready(&mut self, session: &Session, visit: &mut RequestContext<'_>) {
+    pub(super) fn serve_ready(&mut self, session: &Session, cx: &mut RequestContext<'_>) {
         if self.blocking.is_ready()
             && session.transaction.running.is_none()
             && self.scripting.paused().is_none()
         {
-            self.advance_clock(visit.out.ticks(), session, visit);
-            self.serve_waiters(visit.now, visit.out);
+            self.advance_clock(cx.out.ticks(), session, cx);
+            self.serve_waiters(cx.now, cx.out);
             if self.stages.clock {
-                visit.ticks = visit.out.ticks();
+                cx.ticks = cx.out.ticks();
             }
         }
     }
@@ -86,9 +86,9 @@ impl Node {
         waiting: &mut impl Iterator<Item = ConnId>,
         now: Now,
     ) -> Option<DelayedRequest> {
-        let (place, hash) = (self.data.db_slot(*db, key), self.data.keyspace.hash(key));
+        let (db_slot, hash) = (self.data.db_slot(*db, key), self.data.keyspace.hash(key));
         let when = (now, self.config.stamp(now));
-        let mut data = self.data.at(place, when, &self.config.memory.thresholds);
+        let mut data = self.data.at(db_slot, when, &self.config.memory.thresholds);
         let value = data.peek(hash, key).map(|entry| entry.view());
         let held = match value.is_some() || self.blocking.on_removal().contains_key(name) {
             true => waiting.find_map(|conn| self.blocking.take_if_met(conn, name, value)),

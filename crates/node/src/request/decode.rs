@@ -41,9 +41,8 @@ impl Node {
         self.current_client = session.id;
         let ticks = if self.stages.clock { out.ticks() } else { 0 };
         let stamp = self.config.stamp(now);
-        let mut visit =
-            RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
-        let consumed = self.requests(&mut session, bytes, &mut visit);
+        let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
+        let consumed = self.requests(&mut session, bytes, &mut cx);
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
         self.finish_requests(session, buffer, before, out);
@@ -91,38 +90,38 @@ impl Node {
     #[cold]
     fn execute_renamed(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let mut args = call.request.args.to_vec();
-        args[0] = row.name.as_bytes();
+        args[0] = spec.name.as_bytes();
         let request = Request { args: &args, ..call.request };
-        self.execute(session, &Call { row: Some(row), request, slot: call.slot, raw: &[] }, visit);
+        self.execute(session, &Call { spec: Some(spec), request, slot: call.slot, raw: &[] }, cx);
     }
 
-    /// Runs a stored request. `row` is the command it resolved to then, since its name may have
+    /// Runs a stored request. `spec` is the command it resolved to then, since its name may have
     /// been replaced.
     pub(crate) fn execute_stored(
         &mut self,
-        row: Option<&'static Command>,
+        spec: Option<&'static Command>,
         session: &mut Session,
         args: &[&[u8]],
         bodies: &[Arc<[u8]>],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let ahead = match row {
-            Some(row) => self.look_ahead_as(row, session.db, args),
+        let ahead = match spec {
+            Some(spec) => self.look_ahead_as(spec, session.db, args),
             None => self.look_ahead(session.db, args),
         };
         let request = Request { args, hash: ahead.hash, bodies };
-        let call = Call { row: ahead.row, request, slot: ahead.db_slot.slot(), raw: &[] };
-        match ahead.row {
-            Some(row) if self.config.admission.renames.is_new(args[0]) => {
-                self.execute_renamed(row, session, &call, visit);
+        let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw: &[] };
+        match ahead.spec {
+            Some(spec) if self.config.admission.renames.is_new(args[0]) => {
+                self.execute_renamed(spec, session, &call, cx);
             }
-            _ => self.execute(session, &call, visit),
+            _ => self.execute(session, &call, cx),
         }
     }
 
@@ -142,7 +141,7 @@ impl Node {
         &mut self,
         session: &mut Session,
         bytes: &[u8],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
@@ -151,7 +150,7 @@ impl Node {
             batch.clear();
             match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) => {
-                    match self.batch(session, &batch, visit) {
+                    match self.batch(session, &batch, cx) {
                         None => at += consumed,
                         // The rest is delivered again when the session resumes.
                         Some(next) => {
@@ -166,15 +165,15 @@ impl Node {
                 }
                 Ok(Progress::Want { consumed, len }) => {
                     at += consumed;
-                    visit.out.request_body(len);
+                    cx.out.request_body(len);
                     break;
                 }
                 Ok(Progress::Assembled { consumed, request }) => {
                     at += consumed;
-                    self.assembled(session, &request, visit);
+                    self.assembled(session, &request, cx);
                 }
                 Err(error) => {
-                    self.protocol_error(session, &error, visit);
+                    self.protocol_error(session, &error, cx);
                     return bytes.len();
                 }
             }
@@ -188,10 +187,10 @@ impl Node {
         &mut self,
         session: &mut Session,
         batch: &Batch<'a>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Option<&'a [u8]> {
         let mut ahead = [Lookahead::default(); BATCH];
-        let before = visit.buffer.len();
+        let before = cx.buffer.len();
         let streaming = self.stream.has_backlog();
         let prefetch = self.stages.prefetch && batch.len() > 1;
         for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
@@ -203,12 +202,12 @@ impl Node {
         for (i, ahead) in ahead[..batch.len()].iter().enumerate() {
             let request = Request { args: batch.args(i), hash: ahead.hash, bodies: &[] };
             let raw = if streaming { batch.raw(i) } else { &[] };
-            let call = Call { row: ahead.row, request, slot: ahead.db_slot.slot(), raw };
-            match ahead.row {
-                Some(row) if self.config.admission.renames.is_new(request.args[0]) => {
-                    self.execute_renamed(row, session, &call, visit);
+            let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw };
+            match ahead.spec {
+                Some(spec) if self.config.admission.renames.is_new(request.args[0]) => {
+                    self.execute_renamed(spec, session, &call, cx);
                 }
-                _ => self.execute(session, &call, visit),
+                _ => self.execute(session, &call, cx),
             }
             if session.closing {
                 break;
@@ -217,7 +216,7 @@ impl Node {
                 return Some(batch.raw(i + 1));
             }
         }
-        let grown = visit.buffer.len() - before;
+        let grown = cx.buffer.len() - before;
         self.average_reply_len = (self.average_reply_len * 3 + grown / batch.len().max(1)) / 4;
         None
     }
@@ -227,10 +226,10 @@ impl Node {
         &mut self,
         session: &mut Session,
         request: &Assembled,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let args: Vec<&[u8]> = request.args.iter().map(|arg| &arg[..]).collect();
-        self.execute_stored(None, session, &args, &request.args, visit);
+        self.execute_stored(None, session, &args, &request.args, cx);
     }
 
     #[cold]
@@ -238,15 +237,15 @@ impl Node {
         &mut self,
         session: &mut Session,
         error: &ProtocolError,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         self.statistics.protocol_errors += 1;
         session.closing = true;
         if !error.is_silent() {
-            let start = visit.buffer.len();
-            let mut reply = Reply::new(visit.buffer, session.protocol);
+            let start = cx.buffer.len();
+            let mut reply = Reply::new(cx.buffer, session.protocol);
             reply.error(&format!("ERR Protocol error: {error}"));
-            self.statistics.rejected(None, &visit.buffer[start..]);
+            self.statistics.rejected(None, &cx.buffer[start..]);
         }
     }
 }

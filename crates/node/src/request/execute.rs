@@ -29,10 +29,10 @@ pub(crate) struct CommandDispatch {
 pub(crate) fn specs() -> Vec<CommandDispatch> {
     command::all()
         .iter()
-        .map(|row| CommandDispatch {
-            demands: gate::demands(row),
-            handler: store::command::handler(row.id),
-            brief: row.flags.has(command::flag::FAST) || row.complexity.starts_with("O(1)"),
+        .map(|spec| CommandDispatch {
+            demands: gate::demands(spec),
+            handler: store::command::handler(spec.id),
+            brief: spec.flags.has(command::flag::FAST) || spec.complexity.starts_with("O(1)"),
         })
         .collect()
 }
@@ -54,7 +54,7 @@ pub(crate) struct RequestContext<'t> {
 /// One request, looked up. It goes by reference all the way to the handler: copying it right after
 /// it was written would wait for the writes of the command before it to reach the cache.
 pub(crate) struct Call<'a> {
-    pub(crate) row: Option<&'static Command>,
+    pub(crate) spec: Option<&'static Command>,
     pub(crate) request: Request<'a>,
     /// The slot of the first key, in cluster mode.
     pub(crate) slot: u16,
@@ -69,59 +69,59 @@ impl Node {
         &mut self,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let row = match self.resolve(session, call, visit) {
-            Ok(row) => row,
-            Err(_) if admission::reject_http(call.request.args[0], session, visit.out) => return,
-            Err(refused) => return self.refuse(session, call, &refused, visit),
+        let spec = match self.resolve(session, call, cx) {
+            Ok(spec) => spec,
+            Err(_) if admission::reject_http(call.request.args[0], session, cx.out) => return,
+            Err(refused) => return self.refuse(session, call, &refused, cx),
         };
-        session.last = Some(row.id);
+        session.last = Some(spec.id);
         // `resolve` has already checked memory.
         let closed = (session.closed_gates | self.active_gates) & !gate::MEMORY;
-        if closed & self.specs[row.id as usize].demands != 0 {
-            return self.execute_slow_path(row, session, call, visit);
+        if closed & self.specs[spec.id as usize].demands != 0 {
+            return self.execute_slow_path(spec, session, call, cx);
         }
-        self.run(row, session, call, visit);
+        self.run(spec, session, call, cx);
     }
 
     /// Runs an admitted request.
     #[inline(always)]
     fn run(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let start = visit.buffer.len();
-        match self.specs[row.id as usize].handler {
+        let start = cx.buffer.len();
+        match self.specs[spec.id as usize].handler {
             Some(handler) => {
-                let place = DbSlot::new(session.db, call.slot);
-                self.apply(handler, session, place, &call.request, visit);
+                let db_slot = DbSlot::new(session.db, call.slot);
+                self.apply(handler, session, db_slot, &call.request, cx);
             }
-            None => self.run_non_data_command(row.id, session, call.request.args, visit),
+            None => self.run_non_data_command(spec.id, session, call.request.args, cx),
         }
         if self.data.effects.changes() != 0 {
             let taken = self.commit_taking(session.db, call.request.args, call.raw);
             session.written.offset = Some(self.stream.end());
             if self.files.aof().is_on() && !self.stream.is_muted() {
-                let key = row.one_key.then_some(call.request.hash);
+                let key = spec.one_key.then_some(call.request.hash);
                 session.written.batch = self.files.aof_mut().record_write(key);
             }
             if self.primary_link.is_replica() {
-                self.wrote_locally(row, session.db, taken, call.request.args);
+                self.wrote_locally(spec, session.db, taken, call.request.args);
             }
             if self.files.aof().is_backed_up() {
-                self.files.aof_mut().delay(session, visit.out);
+                self.files.aof_mut().delay(session, cx.out);
             }
             if self.snapshot.slows_writers() {
                 session.waiting.begin(Awaited::Memory);
-                self.snapshot.slow_down(session.conn, visit.out);
+                self.snapshot.slow_down(session.conn, cx.out);
             }
             if let Some(clustering) = &mut self.clustering {
                 clustering.note_writer(session.conn);
-                if row.id == CommandId::RestoreAsking {
+                if spec.id == CommandId::RestoreAsking {
                     session.written.commit = clustering.request_commit();
                 }
             }
@@ -129,31 +129,31 @@ impl Node {
             if !self.data.effects.key_events().is_empty() {
                 self.dispatch_key_events();
             }
-            if self.files.aof().reads_may_wait() && self.specs[row.id as usize].handler.is_some() {
-                self.guard_read(row, session, call, start, visit);
+            if self.files.aof().reads_may_wait() && self.specs[spec.id as usize].handler.is_some() {
+                self.guard_read(spec, session, call, start, cx);
             }
         }
-        if self.data.block.is_some() && self.block(row, session, call, start, visit) {
+        if self.data.block.is_some() && self.block(spec, session, call, start, cx) {
             return;
         }
         if session.waiting.is_for(Awaited::Script) {
             // It is measured when its script ends.
             return;
         }
-        self.serve_ready(session, visit);
-        self.measure(row, session, call.request.args, start, visit);
+        self.serve_ready(session, cx);
+        self.measure(spec, session, call.request.args, start, cx);
     }
 
     /// Handles a client's write to a writable replica.
     #[cold]
     fn wrote_locally(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         db: u32,
         taken: EffectsSummary,
         args: &[&[u8]],
     ) {
-        self.data.local_keys.remember(row, db, args, &self.data.keyspace);
+        self.data.local_keys.remember(spec, db, args, &self.data.keyspace);
         if !self.stream.is_muted() {
             self.log_local_write(db, taken, args);
         }
@@ -165,20 +165,20 @@ impl Node {
         &mut self,
         session: &Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Result<&'static Command, CommandRejection> {
         let args = call.request.args;
-        let row = admission::resolve(call.row, args, |row| row.implemented)
+        let spec = admission::resolve(call.spec, args, |spec| spec.implemented)
             .map_err(CommandRejection::Error)?;
-        let mut demands = self.specs[row.id as usize].demands;
+        let mut demands = self.specs[spec.id as usize].demands;
         let mut shut =
             self.stages.admit && (session.closed_gates | self.active_gates) & demands != 0;
         if shut {
-            demands |= admit::demands_of_queue(row.id, session);
+            demands |= admit::demands_of_queue(spec.id, session);
             if session.transaction.queue.is_some() {
-                demands |= self.demands_in_queue(row, args);
+                demands |= self.demands_in_queue(spec, args);
             }
-            demands = self.check_memory(row.id, demands, session, visit);
+            demands = self.check_memory(spec.id, demands, session, cx);
             shut = (session.closed_gates | self.active_gates) & demands != 0;
         }
         if shut {
@@ -186,29 +186,23 @@ impl Node {
             // MOVED rather than READONLY.
             let first = gate::PROTECTED | gate::AUTH | gate::SINGLE | gate::LOADED;
             let first = if self.clustering.is_some() { first } else { !0 };
-            self.check_gates(row, session, demands & first)?;
+            self.check_gates(spec, session, demands & first)?;
         }
         if let Some(clustering) = &self.clustering
             && demands & gate::KEYS != 0
         {
-            if row.id == CommandId::Exec {
-                clustering.route_transaction(session, &self.routing_context(visit.now))?;
-            } else if !clustering.is_fast_path(row, call.slot, visit.now)
+            if spec.id == CommandId::Exec {
+                clustering.route_transaction(session, &self.routing_context(cx.now))?;
+            } else if !clustering.is_fast_path(spec, call.slot, cx.now)
                 && !self.blocking.is_serving()
             {
-                clustering.route(
-                    row,
-                    args,
-                    call.slot,
-                    session,
-                    &self.routing_context(visit.now),
-                )?;
+                clustering.route(spec, args, call.slot, session, &self.routing_context(cx.now))?;
             }
         }
         if shut {
-            self.check_gates(row, session, demands)?;
+            self.check_gates(spec, session, demands)?;
         }
-        Ok(row)
+        Ok(spec)
     }
 
     /// Returns the local state that cluster routing needs in addition to the topology.
@@ -216,7 +210,7 @@ impl Node {
         RouteContext {
             keyspace: &self.data.keyspace,
             config: &self.config.cluster,
-            handover: self.pause.is_failover(),
+            in_failover: self.pause.is_failover(),
             scripting: &self.scripting,
             migrations: &self.migrations,
             now,
@@ -227,14 +221,14 @@ impl Node {
     #[cold]
     pub(super) fn check_gates(
         &self,
-        row: &Command,
+        spec: &Command,
         session: &Session,
         demands: u32,
     ) -> Result<(), CommandRejection> {
         let denied = self.config.admission.check(demands, session).err();
         match denied.or_else(|| admit::refusal(session, self.active_gates, demands, self.reasons()))
         {
-            Some(gate::SUBSCRIBED) => Err(CommandRejection::Error(gate::subscribed(row))),
+            Some(gate::SUBSCRIBED) => Err(CommandRejection::Error(gate::subscribed(spec))),
             Some(AOF_WRITE_ERROR) => {
                 let why = self.files.aof().write_error().unwrap_or_default();
                 Err(CommandRejection::Error(format!("{AOF_WRITE_ERROR}{why}")))
@@ -251,14 +245,14 @@ impl Node {
         session: &mut Session,
         call: &Call<'_>,
         refused: &CommandRejection,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         arm_reply_skip(session);
-        let row = counted_command(call);
-        let start = visit.buffer.len();
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let spec = counted_command(call);
+        let start = cx.buffer.len();
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let error = refused.text();
-        if row.is_some_and(|row| row.id == CommandId::Exec) {
+        if spec.is_some_and(|spec| spec.id == CommandId::Exec) {
             self.end_transaction(session);
             match refused {
                 CommandRejection::Error(_) => {
@@ -275,14 +269,14 @@ impl Node {
         if let Some(clustering) = self.clustering.as_ref().filter(|_| error.starts_with("ASK ")) {
             session.written.commit = session.written.commit.max(clustering.commit_for_ask());
         }
-        self.statistics.rejected(row.map(|row| row.id), &visit.buffer[start..]);
+        self.statistics.rejected(spec.map(|spec| spec.id), &cx.buffer[start..]);
         end_asking(None, session);
-        self.mute(session, start, visit);
+        self.mute(session, start, cx);
         if session.modes.replica {
-            self.silence_replica(session, row, start, visit);
+            self.silence_replica(session, spec, start, cx);
         }
         if self.stages.clock {
-            visit.ticks = visit.out.ticks();
+            cx.ticks = cx.out.ticks();
         }
     }
 
@@ -290,74 +284,75 @@ impl Node {
     #[cold]
     fn execute_slow_path(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        if let Some(why) = self.busy(row) {
-            return self.refuse(session, call, &CommandRejection::Error(why.into()), visit);
+        if let Some(why) = self.busy(spec) {
+            return self.refuse(session, call, &CommandRejection::Error(why.into()), cx);
         }
-        if !self.scripting.is_slow() && self.hold_back(row, session, call) {
+        if !self.scripting.is_slow() && self.hold_back(spec, session, call) {
             return;
         }
         arm_reply_skip(session);
-        let start = visit.buffer.len();
+        let start = cx.buffer.len();
         let replica = session.modes.replica;
-        let demands = self.specs[row.id as usize].demands;
+        let demands = self.specs[spec.id as usize].demands;
         if session.closed_gates & demands & gate::QUEUED != 0 {
-            self.enqueue(row, session, call, visit);
+            self.enqueue(spec, session, call, cx);
         } else {
-            self.run_observed(row, session, call, visit);
+            self.run_observed(spec, session, call, cx);
         }
-        end_asking(Some(row.id), session);
-        end_caching(row, session);
+        end_asking(Some(spec.id), session);
+        end_caching(spec, session);
         // Subscription confirmations are push messages, which CLIENT REPLY does not suppress.
-        let start = if is_subscription(row.id) { visit.buffer.len() } else { start };
-        self.mute(session, start, visit);
+        let start = if is_subscription(spec.id) { cx.buffer.len() } else { start };
+        self.mute(session, start, cx);
         if replica {
-            self.silence_replica(session, Some(row), start, visit);
+            self.silence_replica(session, Some(spec), start, cx);
         }
     }
 
     /// Runs a request with support for MONITOR, CLIENT TRACKING and CLIENT NO-TOUCH.
     pub(crate) fn run_observed(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let start = visit.buffer.len();
-        let reads = row.flags.has(command::flag::READONLY) && row.id != CommandId::Touch;
+        let start = cx.buffer.len();
+        let reads = spec.flags.has(command::flag::READONLY) && spec.id != CommandId::Touch;
         let untouched = session.modes.no_touch && reads;
-        let access = if untouched { self.access(row, session, call) } else { Vec::new() };
+        let access = if untouched { self.access(spec, session, call) } else { Vec::new() };
         let shown = self.blocking.waited().is_some();
-        self.run(row, session, call, visit);
+        self.run(spec, session, call, cx);
         for (key, access) in access {
             if let Some(entry) = self.data.keyspace.find(session.db, &key) {
                 entry.set_access(access);
             }
         }
-        if session.modes.replies == Replies::None && !is_subscription(row.id) {
-            self.discard_reply(start, visit);
+        if session.modes.replies == Replies::None && !is_subscription(spec.id) {
+            self.discard_reply(start, cx);
         }
         // Of a script, the keys that its commands read are tracked, not those that it declares.
-        let calls = matches!(row.id, CommandId::EvalRo | CommandId::EvalshaRo | CommandId::FcallRo);
-        if session.push.tracked.is_some() && row.flags.has(command::flag::READONLY) && !calls {
-            self.remember_read(row, session, call.request.args);
+        let calls =
+            matches!(spec.id, CommandId::EvalRo | CommandId::EvalshaRo | CommandId::FcallRo);
+        if session.push.tracked.is_some() && spec.flags.has(command::flag::READONLY) && !calls {
+            self.remember_read(spec, session, call.request.args);
         }
         // Monitors already saw a blocked request when it first arrived.
         if !shown {
             let request = (&*session, call.request.args);
-            self.monitors.feed(row, request, visit.now.wall, visit.buffer, visit.out);
+            self.monitors.feed(spec, request, cx.now.wall, cx.buffer, cx.out);
         }
     }
 
     /// Returns the access stamps of a request's keys.
-    fn access(&self, row: &Command, session: &Session, call: &Call<'_>) -> Vec<(Vec<u8>, u32)> {
+    fn access(&self, spec: &Command, session: &Session, call: &Call<'_>) -> Vec<(Vec<u8>, u32)> {
         let args = call.request.args;
-        let keys = command::key_positions(row, args).into_iter().filter_map(|key| {
+        let keys = command::key_positions(spec, args).into_iter().filter_map(|key| {
             let key = *args.get(key.index)?;
             let entry = self.data.keyspace.find(session.db, key)?;
             Some((key.to_vec(), entry.access()))
@@ -370,15 +365,15 @@ impl Node {
         &mut self,
         session: &mut Session,
         start: usize,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         match session.modes.replies {
             Replies::All | Replies::SkipNext => {}
-            Replies::None => self.discard_reply(start, visit),
+            Replies::None => self.discard_reply(start, cx),
             // The reply to skip is still pending.
-            Replies::Skip if session.waiting.is_on() && visit.buffer.len() == start => {}
+            Replies::Skip if session.waiting.is_on() && cx.buffer.len() == start => {}
             Replies::Skip => {
-                self.discard_reply(start, visit);
+                self.discard_reply(start, cx);
                 session.modes.replies = Replies::All;
                 session.set_gates();
             }
@@ -390,28 +385,28 @@ impl Node {
     #[cold]
     fn guard_read(
         &mut self,
-        row: &Command,
+        spec: &Command,
         session: &mut Session,
         call: &Call<'_>,
         start: usize,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let (batch, aof) = (self.batch_read(row, &call.request), self.files.aof());
+        let (batch, aof) = (self.batch_read(spec, &call.request), self.files.aof());
         match aof
             .write_error()
             .filter(|_| batch > aof.released_batch() && self.data.block.is_none())
         {
             Some(why) => {
                 let error = format!("{AOF_WRITE_ERROR}{why}");
-                self.discard_reply(start, visit);
-                Reply::new(visit.buffer, session.protocol).error(&error);
+                self.discard_reply(start, cx);
+                Reply::new(cx.buffer, session.protocol).error(&error);
             }
             None => session.written.batch = session.written.batch.max(batch),
         }
     }
 
-    fn discard_reply(&mut self, start: usize, visit: &mut RequestContext<'_>) {
-        visit.buffer.truncate(start);
+    fn discard_reply(&mut self, start: usize, cx: &mut RequestContext<'_>) {
+        cx.buffer.truncate(start);
         self.data.splices.retain(|splice| splice.at <= start);
     }
 
@@ -420,18 +415,18 @@ impl Node {
     fn silence_replica(
         &mut self,
         session: &mut Session,
-        row: Option<&Command>,
+        spec: Option<&Command>,
         start: usize,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let Some(reply) = visit.buffer.get(start..).filter(|reply| !reply.is_empty()) else {
+        let Some(reply) = cx.buffer.get(start..).filter(|reply| !reply.is_empty()) else {
             return;
         };
-        let name = row.map_or(String::from("NULL"), |row| row.full_name().to_string());
+        let name = spec.map_or(String::from("NULL"), |spec| spec.full_name().to_string());
         if reply[0] == b'-' {
             self.statistics.unexpected += 1;
             let reply = String::from_utf8_lossy(reply).trim_end().to_string();
-            visit.out.log(
+            cx.out.log(
                 Level::Warning,
                 format_args!(
                     "== CRITICAL == This master is sending an error to its replica: '{reply}' \
@@ -439,14 +434,16 @@ impl Node {
                 ),
             );
         }
-        let who = format!("id={} addr={}", session.id, session.remote());
-        visit.out.log(
+        let client_info = format!("id={} addr={}", session.id, session.remote());
+        cx.out.log(
             Level::Warning,
-            format_args!("Replica generated a reply to command '{name}', disconnecting it: {who}"),
+            format_args!(
+                "Replica generated a reply to command '{name}', disconnecting it: {client_info}"
+            ),
         );
-        self.discard_reply(start, visit);
+        self.discard_reply(start, cx);
         session.closing = true;
-        visit.out.close(session.conn);
+        cx.out.close(session.conn);
     }
 
     /// Runs a data command.
@@ -457,21 +454,21 @@ impl Node {
         session: &Session,
         place: DbSlot,
         request: &Request<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let now = visit.now.wall.millis();
+        let now = cx.now.wall.millis();
         let mut context = Context {
             data: Data {
                 keyspace: &mut self.data.keyspace,
                 db_slot: place,
                 now,
-                access: visit.stamp,
+                access: cx.stamp,
                 expired: self.data.expired,
                 effects: &mut self.data.effects,
                 counters: &mut self.data.counters,
                 thresholds: &self.config.memory.thresholds,
             },
-            reply: Reply::new(visit.buffer, session.protocol),
+            reply: Reply::new(cx.buffer, session.protocol),
             splices: &mut self.data.splices,
             block: &mut self.data.block,
         };
@@ -485,17 +482,17 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         if matches!(id, CommandId::Publish | CommandId::Spublish) {
-            return self.publish(id, args, session, visit);
+            return self.publish(id, args, session, cx);
         }
         if self.subscriptions.has_pending() && session.transaction.running.is_none() {
             // Deliver earlier messages first, before this command can change the protocol or
             // subscriptions.
-            self.send_messages(Some((session, visit.buffer)), visit.out);
+            self.send_messages(Some((session, cx.buffer)), cx.out);
         }
-        let spoke = session.protocol;
+        let previous_protocol = session.protocol;
         let login = ServerContext {
             admission: &self.config.admission,
             databases: self.config.databases,
@@ -503,10 +500,10 @@ impl Node {
             role: if self.primary_link.is_replica() { "replica" } else { "master" },
             version: crate::REDIS_VERSION,
         };
-        let mut reply = Reply::new(visit.buffer, session.protocol);
-        let spoken = front::connection_command(id, args, session, login, &mut reply);
-        if spoken == Handled::No {
-            self.run_server_command(id, session, args, visit);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
+        let handled = front::connection_command(id, args, session, login, &mut reply);
+        if handled == Handled::No {
+            self.run_server_command(id, session, args, cx);
             self.update_gates();
         } else if id == CommandId::Reset && !session.modes.replica {
             self.end_transaction(session);
@@ -515,7 +512,7 @@ impl Node {
             self.tracking.end(session);
             self.update_gates();
         }
-        if session.protocol != spoke {
+        if session.protocol != previous_protocol {
             self.subscriptions.update_protocol(session);
         }
     }
@@ -524,83 +521,78 @@ impl Node {
     #[inline]
     pub(super) fn measure(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &Session,
         args: &[&[u8]],
         start: usize,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         if !self.stages.statistics {
             return;
         }
-        let now = if self.stages.clock { visit.out.ticks() } else { 0 };
-        let spent = now.wrapping_sub(visit.ticks);
-        visit.ticks = now;
+        let now = if self.stages.clock { cx.out.ticks() } else { 0 };
+        let spent = now.wrapping_sub(cx.ticks);
+        cx.ticks = now;
         self.statistics.processed += 1;
-        self.statistics.record_call(row.id, spent);
-        if visit.buffer.get(start) == Some(&b'-') {
+        self.statistics.record_call(spec.id, spent);
+        if cx.buffer.get(start) == Some(&b'-') {
             if self.scripting.take_error_counted() {
-                self.statistics.failed_again(row.id);
+                self.statistics.failed_again(spec.id);
             } else {
-                self.statistics.failed(row.id, &visit.buffer[start..]);
+                self.statistics.failed(spec.id, &cx.buffer[start..]);
             }
         }
         if spent >= self.statistics.thresholds.notable {
-            self.record_slow_command(row, session, args, spent, visit.now);
+            self.record_slow_command(spec, session, args, spent, cx.now);
         }
-        if now.wrapping_sub(visit.read_at) >= self.statistics.thresholds.millisecond {
-            self.advance_clock(now, session, visit);
+        if now.wrapping_sub(cx.read_at) >= self.statistics.thresholds.millisecond {
+            self.advance_clock(now, session, cx);
         }
     }
 
     /// Advances the cached time after slow commands, or keys would expire too late and new timeouts
     /// too early. As in Redis, time is frozen within a transaction or script.
     #[cold]
-    pub(super) fn advance_clock(
-        &self,
-        ticks: u64,
-        session: &Session,
-        visit: &mut RequestContext<'_>,
-    ) {
+    pub(super) fn advance_clock(&self, ticks: u64, session: &Session, cx: &mut RequestContext<'_>) {
         if session.transaction.running.is_none() && self.stages.clock {
-            let micros = self.statistics.micros(ticks.wrapping_sub(visit.read_at)) as u64;
-            visit.now.mono = visit.now.mono + machine::Span::micros(micros);
-            visit.now.wall.0 += micros;
-            (visit.read_at, visit.stamp) = (ticks, self.config.stamp(visit.now));
+            let micros = self.statistics.micros(ticks.wrapping_sub(cx.read_at)) as u64;
+            cx.now.mono = cx.now.mono + machine::Span::micros(micros);
+            cx.now.wall.0 += micros;
+            (cx.read_at, cx.stamp) = (ticks, self.config.stamp(cx.now));
         }
     }
 
     #[cold]
     fn record_slow_command(
         &mut self,
-        row: &Command,
+        spec: &Command,
         session: &Session,
         args: &[&[u8]],
         spent: u64,
         now: Now,
     ) {
-        let fast = row.flags.has(command::flag::FAST);
+        let fast = spec.flags.has(command::flag::FAST);
         let event = if fast { "fast-command" } else { "command" };
         self.statistics.record_latency(event, spent, &self.config.latency, now.wall.secs());
-        if spent < self.slowlog.threshold || row.flags.has(command::flag::SKIP_SLOWLOG) {
+        if spent < self.slowlog.threshold || spec.flags.has(command::flag::SKIP_SLOWLOG) {
             return;
         }
         let micros = self.statistics.micros(spent) as u64;
-        let who = (session.remote(), session.label.name.clone());
+        let client_info = (session.remote(), session.label.name.clone());
         let most = self.config.latency.log_len;
-        let args: Vec<&[u8]> = redacted_args(row.id, args).collect();
-        self.slowlog.add(&args, now.wall.secs(), micros, who, most);
+        let args: Vec<&[u8]> = redacted_args(spec.id, args).collect();
+        self.slowlog.add(&args, now.wall.secs(), micros, client_info, most);
     }
 }
 
 /// Returns the command or subcommand that a rejected request is counted for, if it exists.
 fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
-    let row = call.row.filter(|row| row.implemented)?;
+    let spec = call.spec.filter(|spec| spec.implemented)?;
     match call.request.args.get(1) {
-        Some(word) if !row.subcommands.is_empty() => {
-            command::lookup_sub(row, word).filter(|row| row.implemented)
+        Some(word) if !spec.subcommands.is_empty() => {
+            command::lookup_sub(spec, word).filter(|spec| spec.implemented)
         }
-        _ => Some(row),
+        _ => Some(spec),
     }
 }
 
@@ -613,17 +605,17 @@ fn arm_reply_skip(session: &mut Session) {
 
 /// ASKING holds for one command, or for one transaction.
 fn end_asking(id: Option<CommandId>, session: &mut Session) {
-    let goes_on = id == Some(CommandId::Asking) || session.transaction.queue.is_some();
-    if session.modes.asking && !goes_on {
+    let continues = id == Some(CommandId::Asking) || session.transaction.queue.is_some();
+    if session.modes.asking && !continues {
         session.modes.asking = false;
         session.set_gates();
     }
 }
 
 /// CLIENT CACHING holds for one command, or for one transaction.
-fn end_caching(row: &Command, session: &mut Session) {
-    let goes_on = row.parent == Some(CommandId::Client) || session.transaction.queue.is_some();
-    if let Some(tracked) = session.push.tracked.as_mut().filter(|_| !goes_on) {
+fn end_caching(spec: &Command, session: &mut Session) {
+    let continues = spec.parent == Some(CommandId::Client) || session.transaction.queue.is_some();
+    if let Some(tracked) = session.push.tracked.as_mut().filter(|_| !continues) {
         tracked.caching = false;
     }
 }

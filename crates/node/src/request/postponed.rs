@@ -13,50 +13,51 @@ impl Node {
     /// did.
     pub(super) fn hold_back(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
     ) -> bool {
-        if self.migrations.delays(row, call.request.args, session) {
-            let held = self.keep(row, session, call, Awaited::Keys);
+        if self.migrations.delays(spec, call.request.args, session) {
+            let held = self.keep(spec, session, call, Awaited::Keys);
             self.migrations.hold(held);
             return true;
         }
         if !self.pause.is_on() || self.replica_links.is_attached(session.conn) {
             return false;
         }
-        if self.pause.is_for_script() && is_allowed_during_script(row, call.request.args, session) {
+        if self.pause.is_for_script() && is_allowed_during_script(spec, call.request.args, session)
+        {
             return false;
         }
-        let queue = session.transaction.queue.as_ref().filter(|_| row.id == CommandId::Exec);
-        let writes = self.may_write(row, call.request.args)
+        let queue = session.transaction.queue.as_ref().filter(|_| spec.id == CommandId::Exec);
+        let writes = self.may_write(spec, call.request.args)
             || queue.is_some_and(|queue| {
                 let requests = (0..queue.requests.len()).map(|index| queue.requests.get(index));
-                requests.into_iter().any(|(row, args, _)| self.may_write(row, &args))
+                requests.into_iter().any(|(spec, args, _)| self.may_write(spec, &args))
             });
         if !self.pause.delays(writes) {
             return false;
         }
-        let held = self.keep(row, session, call, Awaited::Pause);
+        let held = self.keep(spec, session, call, Awaited::Pause);
         self.pause.postpone(held);
         true
     }
 
     /// Whether a command may write. A script can declare `no-writes`.
-    fn may_write(&self, row: &Command, args: &[&[u8]]) -> bool {
-        let may = row.flags.has(flag::WRITE) || row.flags.has(flag::MAY_REPLICATE);
-        may && !self.scripting.flags(row.id, args).is_some_and(|flags| flags.no_writes)
+    fn may_write(&self, spec: &Command, args: &[&[u8]]) -> bool {
+        let may = spec.flags.has(flag::WRITE) || spec.flags.has(flag::MAY_REPLICATE);
+        may && !self.scripting.flags(spec.id, args).is_some_and(|flags| flags.no_writes)
     }
 
     fn keep(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
         awaited: Awaited,
     ) -> DelayedRequest {
         let mut requests = Requests::default();
-        requests.push(row, call.request.args, call.request.bodies);
+        requests.push(spec, call.request.args, call.request.bodies);
         session.waiting.begin_with(awaited, call.request.args);
         DelayedRequest { conn: session.conn, requests, waited: self.blocking.waited() }
     }
@@ -93,10 +94,9 @@ impl Node {
         let before = buffer.len();
         let ticks = out.ticks();
         let stamp = self.config.stamp(now);
-        let mut visit =
-            RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
-        let (row, args, bodies) = requests.get(0);
-        self.execute_stored(Some(row), &mut session, &args, bodies, &mut visit);
+        let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
+        let (spec, args, bodies) = requests.get(0);
+        self.execute_stored(Some(spec), &mut session, &args, bodies, &mut cx);
         if !session.waiting.is_on() {
             out.act(machine::Action::ResumeReads { conn: *conn });
         }
@@ -107,8 +107,8 @@ impl Node {
 }
 
 /// Whether a request may run while a script has yielded.
-fn is_allowed_during_script(row: &Command, args: &[&[u8]], session: &Session) -> bool {
-    match row.id {
+fn is_allowed_during_script(spec: &Command, args: &[&[u8]], session: &Session) -> bool {
+    match spec.id {
         // A script's partial writes must not be saved.
         CommandId::Shutdown => {
             ShutdownOptions::parse(&args[1..]).is_none_or(|exit| exit.save == Some(false))
@@ -117,6 +117,6 @@ fn is_allowed_during_script(row: &Command, args: &[&[u8]], session: &Session) ->
         // A Sentinel's PING would queue behind these, and it would mark this node as down. Redis,
         // Valkey and Holdfast Sentinels all use this name prefix.
         CommandId::Info | CommandId::Publish => session.label.name.starts_with("sentinel-"),
-        _ => row.flags.has(flag::ALLOW_BUSY),
+        _ => spec.flags.has(flag::ALLOW_BUSY),
     }
 }

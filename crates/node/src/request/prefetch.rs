@@ -15,7 +15,7 @@ use wire::slot::slot;
 /// The command and first key of a request, looked up before it runs.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Lookahead {
-    pub(super) row: Option<&'static Command>,
+    pub(super) spec: Option<&'static Command>,
     /// The hash of the first key; the default if there is none.
     pub(super) hash: Hash,
     pub(super) db_slot: DbSlot,
@@ -41,7 +41,7 @@ impl Node {
             let at = batch.len();
             if batch.take_single(bytes) {
                 ahead[at] = self.look_ahead(db, batch.args(at));
-                let brief = ahead[at].row.is_some_and(|row| self.specs[row.id as usize].brief);
+                let brief = ahead[at].spec.is_some_and(|spec| self.specs[spec.id as usize].brief);
                 lasting ^= u32::from(brief) << input;
             }
         }
@@ -54,8 +54,8 @@ impl Node {
         let (mut ahead, db) = ([Lookahead::default(); BATCH], self.stream.applied_db());
         for (i, ahead) in ahead[..batch.len()].iter_mut().enumerate() {
             let args = batch.args(i);
-            if let Some(row) = args.first().and_then(|name| command::lookup(name)) {
-                *ahead = self.look_ahead_as(row, db, args);
+            if let Some(spec) = args.first().and_then(|name| command::lookup(name)) {
+                *ahead = self.look_ahead_as(spec, db, args);
             }
         }
         self.prefetch_batch(batch, &ahead[..batch.len()]);
@@ -65,44 +65,44 @@ impl Node {
     #[inline]
     pub(super) fn look_ahead(&self, db: u32, args: &[&[u8]]) -> Lookahead {
         let renames = &self.config.admission.renames;
-        let Some(row) = args.first().and_then(|name| renames.find(name)) else {
+        let Some(spec) = args.first().and_then(|name| renames.find(name)) else {
             return Lookahead::default();
         };
-        self.look_ahead_as(row, db, args)
+        self.look_ahead_as(spec, db, args)
     }
 
     /// Like `look_ahead`, for a request whose command is known.
     #[inline]
     pub(super) fn look_ahead_as(
         &self,
-        row: &'static Command,
+        spec: &'static Command,
         db: u32,
         args: &[&[u8]],
     ) -> Lookahead {
-        let key = match row.first_key {
-            0 => self.find_movable_key(row, args),
+        let key = match spec.first_key {
+            0 => self.find_movable_key(spec, args),
             index => args.get(usize::from(index)),
         };
-        let Some(key) = key else { return Lookahead { row: Some(row), ..Lookahead::default() } };
+        let Some(key) = key else { return Lookahead { spec: Some(spec), ..Lookahead::default() } };
         let slot = if self.clustering.is_some() { slot(key) } else { 0 };
         let place = DbSlot::new(db, slot);
-        Lookahead { row: Some(row), hash: self.data.keyspace.hash(key), db_slot: place }
+        Lookahead { spec: Some(spec), hash: self.data.keyspace.hash(key), db_slot: place }
     }
 
     /// Finds the first key of a command with no fixed key index: OBJECT ENCODING, LMPOP, XREAD.
     #[inline]
     fn find_movable_key<'r, 'a>(
         &self,
-        row: &Command,
+        spec: &Command,
         args: &'r [&'a [u8]],
     ) -> Option<&'r &'a [u8]> {
-        if !row.subcommands.is_empty() {
-            let index = command::lookup_sub(row, args.get(1)?)?.first_key;
+        if !spec.subcommands.is_empty() {
+            let index = command::lookup_sub(spec, args.get(1)?)?.first_key;
             return args.get(usize::from(index)).filter(|_| index > 0);
         }
         // Such handlers hash their keys themselves, and need only the slot.
-        self.specs[row.id as usize].handler.filter(|_| self.clustering.is_some())?;
-        args.get(command::key_positions(row, args).first()?.index)
+        self.specs[spec.id as usize].handler.filter(|_| self.clustering.is_some())?;
+        args.get(command::key_positions(spec, args).first()?.index)
     }
 
     /// Prefetches what these requests will access. Each pass is short, so that the CPU waits for
@@ -123,7 +123,7 @@ impl Node {
         }
         for (i, ahead) in keyed() {
             let args = batch.args(i);
-            if let Some(member) = ahead.row.and_then(|row| member_of(row.id, args)) {
+            if let Some(member) = ahead.spec.and_then(|spec| member_of(spec.id, args)) {
                 keyspace.prefetch_member(ahead.db_slot, ahead.hash, args[1], member);
             }
         }

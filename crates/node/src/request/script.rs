@@ -35,20 +35,20 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let shown = (&*session, args);
-        self.monitors.feed_always(command::get(id), shown, visit.now.wall, visit.buffer, visit.out);
+        self.monitors.feed_always(command::get(id), shown, cx.now.wall, cx.buffer, cx.out);
         let by_name = matches!(id, CommandId::Evalsha | CommandId::EvalshaRo);
         let read_only = matches!(id, CommandId::EvalRo | CommandId::EvalshaRo);
-        let prepared = self.prepare(args, by_name, read_only, session, visit);
+        let prepared = self.prepare(args, by_name, read_only, session, cx);
         match prepared {
             Ok((callee, keys, rules)) => {
-                let row = command::get(id);
-                self.begin_script(row, callee, (keys, args), rules, session, visit);
+                let spec = command::get(id);
+                self.begin_script(spec, callee, (keys, args), rules, session, cx);
             }
             Err(why) => {
-                let mut reply = Reply::new(visit.buffer, session.protocol);
+                let mut reply = Reply::new(cx.buffer, session.protocol);
                 reply.error_bytes(why.as_bytes());
             }
         }
@@ -61,7 +61,7 @@ impl Node {
         by_name: bool,
         read_only: bool,
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Result<(Callee, usize, ScriptRules), String> {
         let name = if by_name {
             ScriptSha::try_from(args[1]).map(|name| name.to_ascii_lowercase()).unwrap_or_default()
@@ -82,7 +82,7 @@ impl Node {
         }?;
         let text = (!by_name).then_some(args[1]);
         let flags = self.scripting.find(&name, text, crate::REDIS_VERSION)?;
-        let rules = self.rules(flags, read_only, session, visit)?;
+        let rules = self.rules(flags, read_only, session, cx)?;
         let callee = self.scripting.callee(&name).ok_or("NOSCRIPT No matching script.")?;
         Ok((callee, keys, rules))
     }
@@ -93,10 +93,9 @@ impl Node {
         flags: Flags,
         read_only: bool,
         session: &Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) -> Result<ScriptRules, String> {
-        let short =
-            self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(visit.now, visit.out);
+        let short = self.active_gates & gate::MEMORY != 0 && !self.ensure_memory(cx.now, cx.out);
         let mut demands = admit::demands_of_script(flags);
         if !flags.declared {
             demands |= gate::FRESH;
@@ -125,15 +124,15 @@ impl Node {
     /// Calls a script or a function.
     pub(crate) fn begin_script(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         callee: Callee,
         (keys, args): (usize, &[&[u8]]),
         rules: ScriptRules,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let Some(mut engine) = self.scripting.take_engine(callee.function) else {
-            return Reply::new(visit.buffer, session.protocol)
+            return Reply::new(cx.buffer, session.protocol)
                 .error("ERR a script is already running");
         };
         let within = session.transaction.running.is_some();
@@ -145,8 +144,8 @@ impl Node {
             slot: keys.first().filter(|_| rules.one_slot).map(|key| self.data.slot(key)),
             wrote: false,
             in_transaction: within,
-            began: visit.now,
-            ticks: visit.ticks,
+            began: cx.now,
+            ticks: cx.ticks,
             own: ScriptSessionState::of(session),
             request: Requests::default(),
             orphan: None,
@@ -156,27 +155,27 @@ impl Node {
             self.stream.begin_transaction();
             session.transaction.running = Some(1);
         }
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         run.own.swap(session);
         let called = run.callee.clone();
         let call = script::Call { name: &called.name, keys, args: values };
-        let when = (visit.now, visit.stamp);
-        let mut caller = ScriptHost::new(self, session, &mut run, (visit.out, when));
+        let when = (cx.now, cx.stamp);
+        let mut caller = ScriptHost::new(self, session, &mut run, (cx.out, when));
         let outcome = engine.start(&called.script, call, &mut caller, &mut reply);
         run.own.swap(session);
         self.scripting.put_back(engine);
         self.scripting.set_error_counted(outcome == Outcome::Failed);
         if outcome == Outcome::Paused {
-            run.request.push(row, args, &[]);
+            run.request.push(spec, args, &[]);
             session.waiting.begin_with(Awaited::Script, args);
             self.pause.hold(hold::SCRIPT, true);
             self.scripting.pause(Box::new(run));
-            visit.out.more_work(SHARE);
+            cx.out.more_work(SHARE);
             return;
         }
         self.end_script(&run, session);
         // The command's duration includes all the script's calls.
-        visit.ticks = run.ticks;
+        cx.ticks = run.ticks;
     }
 
     /// Propagates the effects of a finished script.
@@ -227,24 +226,24 @@ impl Node {
             self.check_slow(now, out);
             return true;
         }
-        let (row, args, _) = run.request.get(0);
+        let (spec, args, _) = run.request.get(0);
         let position = self.stream.end();
         self.end_script(&run, &mut session);
         self.pause.hold(hold::SCRIPT, false);
         self.scripting.set_slow(false);
         session.waiting.end(Awaited::Script);
         let (ticks, read_at) = (run.ticks, out.ticks());
-        let mut visit = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at };
-        self.measure(row, &session, &args, before, &mut visit);
+        let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at };
+        self.measure(spec, &session, &args, before, &mut cx);
         if let Some(rest) = run.rest.take() {
             let rest = PendingTransaction { orphaned: gone, ..rest };
-            self.resume_transaction(rest, &mut session, &mut visit);
+            self.resume_transaction(rest, &mut session, &mut cx);
         }
         if self.stream.end() != position && self.files.aof().is_on() {
             // The AOF batches of the iterations in which it wrote did not contain its effects.
             session.written.batch = self.files.aof_mut().record_write(None);
         }
-        self.mute(&mut session, before, &mut visit);
+        self.mute(&mut session, before, &mut cx);
         if gone {
             self.leave_orphan(session);
         } else {
@@ -265,13 +264,13 @@ impl Node {
         &mut self,
         rest: PendingTransaction,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        self.exec_rest(rest, session, visit);
+        self.exec_rest(rest, session, cx);
         if !session.waiting.is_for(Awaited::Script) {
             // An error among the replies does not count as a failure of EXEC.
-            let end = visit.buffer.len();
-            self.measure(command::get(CommandId::Exec), session, &[b"exec"], end, visit);
+            let end = cx.buffer.len();
+            self.measure(command::get(CommandId::Exec), session, &[b"exec"], end, cx);
         }
     }
 
@@ -293,8 +292,8 @@ impl Node {
         if self.primary_link.may_switch() {
             self.switch_data(now, out);
         }
-        for letter in self.scripting.take_deferred_messages() {
-            self.on_control_message(Box::new(letter), now, out);
+        for message in self.scripting.take_deferred_messages() {
+            self.on_control_message(Box::new(message), now, out);
         }
         if let Some(signal) = self.shutdown.take_signal() {
             self.shut_down_on_signal(signal, now, out);
@@ -313,8 +312,8 @@ impl Node {
 
     /// Once the script exceeds `busy-reply-threshold`, logs it and sends BUSY to waiting clients.
     fn check_slow(&mut self, now: Now, out: &mut Out) {
-        let patience = self.config.clients.busy_after;
-        let due = self.scripting.deadline(patience).is_some_and(|at| at <= now.mono);
+        let timeout = self.config.clients.busy_after;
+        let due = self.scripting.deadline(timeout).is_some_and(|at| at <= now.mono);
         let Some(run) = self.scripting.paused().filter(|_| due) else { return };
         out.log(
             Level::Warning,
@@ -333,8 +332,8 @@ impl Node {
     }
 
     /// Returns the BUSY error if a slow script keeps this command from running.
-    pub(super) fn busy(&self, row: &Command) -> Option<&'static str> {
-        let refused = self.scripting.is_slow() && !row.flags.has(flag::ALLOW_BUSY);
+    pub(super) fn busy(&self, spec: &Command) -> Option<&'static str> {
+        let refused = self.scripting.is_slow() && !spec.flags.has(flag::ALLOW_BUSY);
         refused.then(|| self.busy_error())
     }
 
@@ -366,9 +365,9 @@ impl Node {
         id: CommandId,
         session: &Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         match id {
             CommandId::ScriptLoad => {
                 let name = digest(args[2]);
@@ -411,36 +410,36 @@ impl Node {
     /// Runs an admitted command on behalf of a script.
     pub(super) fn run_from_script(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         // Set aside the large values that belong to the enclosing reply.
         let outer = std::mem::take(&mut self.data.splices);
-        let start = visit.buffer.len();
+        let start = cx.buffer.len();
         self.data.counters.in_script = true;
-        self.run_observed(row, session, call, visit);
+        self.run_observed(spec, session, call, cx);
         self.data.counters.in_script = false;
         for splice in std::mem::replace(&mut self.data.splices, outer).into_iter().rev() {
             let at = splice.at.max(start);
             let bytes = splice.bytes[splice.range].iter().copied();
-            visit.buffer.splice(at..at, bytes);
+            cx.buffer.splice(at..at, bytes);
         }
     }
 
     /// Looks up a script's request. Also returns whether it uses a `rename-command` name.
     pub(super) fn look_up<'a>(&self, db: u32, args: &'a [&'a [u8]]) -> Option<(Call<'a>, bool)> {
         let ahead = self.look_ahead(db, args);
-        let row = ahead.row.filter(|row| row.implemented)?;
-        let row = match args.get(1) {
-            Some(word) if !row.subcommands.is_empty() => {
-                command::lookup_sub(row, word).filter(|row| row.implemented)?
+        let spec = ahead.spec.filter(|spec| spec.implemented)?;
+        let spec = match args.get(1) {
+            Some(word) if !spec.subcommands.is_empty() => {
+                command::lookup_sub(spec, word).filter(|spec| spec.implemented)?
             }
-            _ => row,
+            _ => spec,
         };
         let request = Request { args, hash: ahead.hash, bodies: &[] };
-        let call = Call { row: Some(row), request, slot: ahead.db_slot.slot(), raw: &[] };
+        let call = Call { spec: Some(spec), request, slot: ahead.db_slot.slot(), raw: &[] };
         Some((call, self.config.admission.renames.is_new(args[0])))
     }
 }

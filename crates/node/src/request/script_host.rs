@@ -36,20 +36,20 @@ impl<'c> ScriptHost<'c> {
     }
 
     /// Checks whether a command may run, in Redis's order.
-    fn admit(&mut self, row: &'static Command, call: &Call<'_>) -> Result<(), String> {
+    fn admit(&mut self, spec: &'static Command, call: &Call<'_>) -> Result<(), String> {
         let args = call.request.args;
-        if !row.accepts(args.len()) {
+        if !spec.accepts(args.len()) {
             return Err("ERR Wrong number of args calling Redis command from script".into());
         }
-        if row.flags.has(flag::NOSCRIPT) && !self.node.switches.all_in_scripts {
+        if spec.flags.has(flag::NOSCRIPT) && !self.node.switches.all_in_scripts {
             return Err("ERR This Redis command is not allowed from script".into());
         }
-        let demands = self.node.specs[row.id as usize].demands;
+        let demands = self.node.specs[spec.id as usize].demands;
         if self.node.active_gates & demands & gate::FRESH != 0 {
             return Err("ERR Can not execute the command on a stale replica".into());
         }
-        let writes = row.flags.has(flag::WRITE);
-        if self.run.rules.read_only && (writes || row.flags.has(flag::MAY_REPLICATE)) {
+        let writes = spec.flags.has(flag::WRITE);
+        if self.run.rules.read_only && (writes || spec.flags.has(flag::MAY_REPLICATE)) {
             return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }
         if writes && !self.run.wrote {
@@ -60,22 +60,22 @@ impl<'c> ScriptHost<'c> {
                 return Err(why.into());
             }
         }
-        if self.run.rules.oom && !self.run.wrote && row.flags.has(flag::DENYOOM) {
+        if self.run.rules.oom && !self.run.wrote && spec.flags.has(flag::DENYOOM) {
             return Err("OOM command not allowed when used memory > 'maxmemory'.".into());
         }
         self.run.wrote |= writes;
-        self.route(row, call)
+        self.route(spec, call)
     }
 
     /// In cluster mode, checks that this node serves the command's keys.
-    fn route(&mut self, row: &'static Command, call: &Call<'_>) -> Result<(), String> {
-        let demands = self.node.specs[row.id as usize].demands;
+    fn route(&mut self, spec: &'static Command, call: &Call<'_>) -> Result<(), String> {
+        let demands = self.node.specs[spec.id as usize].demands;
         let Some(clustering) = self.node.clustering.as_ref().filter(|_| demands & gate::KEYS != 0)
         else {
             return Ok(());
         };
         let (args, here) = (call.request.args, self.node.routing_context(self.now));
-        let routed = clustering.route(row, args, call.slot, self.session, &here);
+        let routed = clustering.route(spec, args, call.slot, self.session, &here);
         routed.map_err(|refusal| match refusal {
             RouteError::DownForWrites => {
                 "ERR Script attempted to execute a write command while the cluster is down and \
@@ -86,7 +86,7 @@ impl<'c> ScriptHost<'c> {
             }
             _ => "ERR Script attempted to access a non local key in a cluster node",
         })?;
-        let slot = common_slot(row, args).ok().flatten();
+        let slot = common_slot(spec, args).ok().flatten();
         if let Some(slot) = slot.filter(|_| self.run.rules.one_slot)
             && *self.run.slot.get_or_insert(slot) != slot
         {
@@ -106,23 +106,23 @@ impl Host for ScriptHost<'_> {
             Reply::new(reply, self.session.protocol).error(text);
             return self.node.statistics.rejected(None, reply);
         };
-        let Some(row) = call.row else { return };
-        if let Err(why) = self.admit(row, &call) {
+        let Some(spec) = call.spec else { return };
+        if let Err(why) = self.admit(spec, &call) {
             Reply::new(reply, self.session.protocol).error(&why);
-            return self.node.statistics.rejected(Some(row.id), reply);
+            return self.node.statistics.rejected(Some(spec.id), reply);
         }
         let ticks = if self.node.stages.clock { self.out.ticks() } else { 0 };
         let (now, stamp) = (self.now, self.stamp);
-        let mut visit =
+        let mut cx =
             RequestContext { now, out: self.out, buffer: reply, ticks, stamp, read_at: ticks };
         if renamed {
             let mut args = args.to_vec();
-            args[0] = row.name.as_bytes();
+            args[0] = spec.name.as_bytes();
             let request = Request { args: &args, ..call.request };
             let call = Call { request, ..call };
-            return self.node.run_from_script(row, self.session, &call, &mut visit);
+            return self.node.run_from_script(spec, self.session, &call, &mut cx);
         }
-        self.node.run_from_script(row, self.session, &call, &mut visit);
+        self.node.run_from_script(spec, self.session, &call, &mut cx);
     }
 
     fn set_protocol(&mut self, protocol: Protocol) {

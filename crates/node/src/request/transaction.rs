@@ -23,12 +23,12 @@ impl Node {
         id: CommandId,
         session: &mut Session,
         args: &[&[u8]],
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         let queueing = session.transaction.queue.is_some();
         match id {
-            CommandId::Exec => self.exec(session, visit),
+            CommandId::Exec => self.exec(session, cx),
             CommandId::Multi if queueing => reply.error("ERR MULTI calls can not be nested"),
             CommandId::Watch if queueing => reply.error("ERR WATCH inside MULTI is not allowed"),
             CommandId::Discard if !queueing => reply.error("ERR DISCARD without MULTI"),
@@ -43,7 +43,7 @@ impl Node {
             }
             CommandId::Watch => {
                 for key in &args[1..] {
-                    self.watch(session, key, visit.now);
+                    self.watch(session, key, cx.now);
                 }
                 reply.ok();
             }
@@ -57,25 +57,25 @@ impl Node {
     /// Puts a request into the session's queue.
     pub(crate) fn enqueue(
         &mut self,
-        row: &'static Command,
+        spec: &'static Command,
         session: &mut Session,
         call: &Call<'_>,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let Some(queue) = &mut session.transaction.queue else { return };
-        Reply::new(visit.buffer, session.protocol).simple("QUEUED");
+        Reply::new(cx.buffer, session.protocol).simple("QUEUED");
         if self.stages.clock {
-            visit.ticks = visit.out.ticks();
+            cx.ticks = cx.out.ticks();
         }
         if queue.aborted {
             // It will not run, so it need not be kept.
             return;
         }
-        queue.demands |= self.demands_in_queue(row, call.request.args);
-        queue.requests.push(row, call.request.args, call.request.bodies);
+        queue.demands |= self.demands_in_queue(spec, call.request.args);
+        queue.requests.push(spec, call.request.args, call.request.bodies);
         if queue.requests.bytes() > self.config.admission.max_query {
             session.closing = true;
-            visit.out.log(
+            cx.out.log(
                 Level::Warning,
                 format_args!(
                     "Closing client that reached max query buffer length: {}",
@@ -85,12 +85,12 @@ impl Node {
         }
     }
 
-    fn exec(&mut self, session: &mut Session, visit: &mut RequestContext<'_>) {
-        let changed = self.has_changed(session, visit.now);
+    fn exec(&mut self, session: &mut Session, cx: &mut RequestContext<'_>) {
+        let changed = self.has_changed(session, cx.now);
         let Some(queue) = self.end_transaction(session) else {
-            return Reply::new(visit.buffer, session.protocol).error("ERR EXEC without MULTI");
+            return Reply::new(cx.buffer, session.protocol).error("ERR EXEC without MULTI");
         };
-        let mut reply = Reply::new(visit.buffer, session.protocol);
+        let mut reply = Reply::new(cx.buffer, session.protocol);
         if queue.aborted {
             return reply.error("EXECABORT Transaction discarded because of previous errors.");
         }
@@ -99,12 +99,12 @@ impl Node {
         }
         let count = queue.requests.len();
         if count > 0 && (0..count).all(|index| is_change(queue.requests.get(index).0.id)) {
-            return self.ask_cluster_all(&queue, session, visit.out);
+            return self.ask_cluster_all(&queue, session, cx.out);
         }
         reply.array(count);
         self.stream.begin_transaction();
-        let rest = PendingTransaction { queue, next: 0, began: visit.ticks, orphaned: false };
-        self.exec_rest(rest, session, visit);
+        let rest = PendingTransaction { queue, next: 0, began: cx.ticks, orphaned: false };
+        self.exec_rest(rest, session, cx);
     }
 
     /// Runs the rest of a transaction. If a script in it yields, this continues after the script.
@@ -112,7 +112,7 @@ impl Node {
         &mut self,
         mut rest: PendingTransaction,
         session: &mut Session,
-        visit: &mut RequestContext<'_>,
+        cx: &mut RequestContext<'_>,
     ) {
         let (queue, count) = (&rest.queue, rest.queue.requests.len());
         session.transaction.running = Some(count);
@@ -120,15 +120,16 @@ impl Node {
         // before its end.
         let (written, mut wrote) = (session.written.offset, false);
         for index in rest.next..count {
-            let (row, args, bodies) = queue.requests.get(index);
-            if rest.orphaned && (is_subscription(row.id) || row.id == CommandId::ClientTracking) {
+            let (spec, args, bodies) = queue.requests.get(index);
+            if rest.orphaned && (is_subscription(spec.id) || spec.id == CommandId::ClientTracking) {
                 // The client is gone, and another one may have its connection ID.
                 continue;
             }
-            let Lookahead { hash, db_slot: place, .. } = self.look_ahead_as(row, session.db, &args);
+            let Lookahead { hash, db_slot: place, .. } =
+                self.look_ahead_as(spec, session.db, &args);
             let request = Request { args: &args, hash, bodies };
-            let call = Call { row: Some(row), request, slot: place.slot(), raw: &[] };
-            self.run_observed(row, session, &call, visit);
+            let call = Call { spec: Some(spec), request, slot: place.slot(), raw: &[] };
+            self.run_observed(spec, session, &call, cx);
             if session.waiting.is_for(Awaited::Script) {
                 rest.next = index + 1;
                 return self.scripting.keep_rest(rest);
@@ -140,7 +141,7 @@ impl Node {
             session.written.offset = Some(self.stream.end());
         }
         // EXEC's duration includes all its commands.
-        visit.ticks = rest.began;
+        cx.ticks = rest.began;
     }
 
     /// Ends a session's transaction without running it, and returns the queue.

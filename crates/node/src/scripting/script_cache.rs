@@ -33,19 +33,19 @@ struct CachedScript {
 impl ScriptCache {
     /// Marks a script as used and returns its flags.
     pub(super) fn touch(&mut self, name: &ScriptSha) -> Option<Flags> {
-        let row = self.scripts.get_mut(name)?;
+        let entry = self.scripts.get_mut(name)?;
         self.uses += 1;
-        row.used = self.uses;
-        Some(row.flags)
+        entry.used = self.uses;
+        Some(entry.flags)
     }
 
     pub(super) fn script(&self, name: &ScriptSha) -> Option<Script> {
-        self.scripts.get(name).map(|row| row.script)
+        self.scripts.get(name).map(|entry| entry.script)
     }
 
     pub(super) fn flags(&self, name: &[u8]) -> Option<Flags> {
         let name = <ScriptSha>::try_from(name.to_ascii_lowercase()).ok()?;
-        self.scripts.get(&name).map(|row| row.flags)
+        self.scripts.get(&name).map(|entry| entry.flags)
     }
 
     pub(super) fn has(&self, name: &[u8]) -> bool {
@@ -74,20 +74,20 @@ impl ScriptCache {
 
     /// Evicts the least recently used EVAL script if there are too many.
     pub(super) fn trim(&mut self, engine: &mut Engine) {
-        let last_use = |at: &usize| self.scripts.get(&self.evictable[*at]).map(|row| row.used);
+        let last_use = |at: &usize| self.scripts.get(&self.evictable[*at]).map(|entry| entry.used);
         if self.evictable.len() > MAX_EVAL_SCRIPTS
             && let Some(oldest) = (0..self.evictable.len()).min_by_key(last_use)
-            && let Some(row) = self.scripts.remove(&self.evictable.swap_remove(oldest))
+            && let Some(entry) = self.scripts.remove(&self.evictable.swap_remove(oldest))
         {
-            self.bytes -= row.len;
-            engine.forget(row.script);
+            self.bytes -= entry.len;
+            engine.forget(entry.script);
         }
     }
 
     /// Exempts a script from eviction, for SCRIPT LOAD.
     pub(super) fn keep(&mut self, name: &ScriptSha) {
-        if let Some(row) = self.scripts.get_mut(name).filter(|row| !row.pinned) {
-            row.pinned = true;
+        if let Some(entry) = self.scripts.get_mut(name).filter(|entry| !entry.pinned) {
+            entry.pinned = true;
             self.evictable.retain(|called| called != name);
         }
     }

@@ -120,8 +120,8 @@ struct Encoding {
     emptied: Option<Emptied>,
 }
 
-/// Encodes up to [`JOB_BYTES`] bytes of a portion, or the trailer. Shared values are dropped here, off
-/// the event loop, because the portion may hold the last reference.
+/// Encodes up to [`JOB_BYTES`] bytes of a portion, or the trailer. Shared values are dropped here,
+/// off the event loop, because the portion may hold the last reference.
 fn encode(
     mut encoder: Encoder,
     portion: Option<Records>,
@@ -499,7 +499,10 @@ impl FileSink {
         out: &mut Out,
     ) -> Progress {
         let appended = self.appends.front().is_some_and(|(first, _)| *first == ticket);
-        let finished = matches!(self.last, Some(FinalStep::Syncing(t) | FinalStep::Renaming(t)) if t == ticket);
+        let finished = match self.last {
+            Some(FinalStep::Syncing(last) | FinalStep::Renaming(last)) => last == ticket,
+            _ => false,
+        };
         if !appended && !finished {
             return Progress::Pending;
         }

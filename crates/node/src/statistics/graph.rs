@@ -21,8 +21,8 @@ pub(crate) fn latency_graph(event: &str, series: &Series, now: u64) -> String {
         series.longest,
         "-".repeat(COLUMNS)
     );
-    for row in (0..ROWS).rev() {
-        let line: String = samples.iter().map(|s| cell(s.millis, low, high, row)).collect();
+    for spec in (0..ROWS).rev() {
+        let line: String = samples.iter().map(|s| cell(s.millis, low, high, spec)).collect();
         text += line.trim_end_matches('\n');
         text.push('\n');
     }
@@ -37,11 +37,11 @@ pub(crate) fn latency_graph(event: &str, series: &Series, now: u64) -> String {
 }
 
 /// What a column shows in a row, counted from below.
-fn cell(millis: u64, low: u64, high: u64, row: usize) -> char {
+fn cell(millis: u64, low: u64, high: u64, spec: usize) -> char {
     let steps = ROWS * TOPS.len();
     let span = (high - low).max(1);
     let step = (((millis - low) as usize * steps) / span as usize).min(steps - 1);
-    match step.checked_sub(row * TOPS.len()) {
+    match step.checked_sub(spec * TOPS.len()) {
         None => ' ',
         Some(above) => TOPS.get(above).copied().unwrap_or('|'),
     }

@@ -39,10 +39,10 @@ impl Slowlog {
         args: &[&[u8]],
         seconds: u64,
         micros: u64,
-        who: (String, String),
+        client: (String, String),
         most: usize,
     ) {
-        let (peer, name) = who;
+        let (peer, name) = client;
         let entry = Entry { id: self.next, seconds, micros, args: shorten(args), peer, name };
         self.next += 1;
         self.entries.push_front(entry);

@@ -2,13 +2,13 @@
 
 use crate::deployment::{Deployment, line};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
 
 /// A client that has sent this, and waits.
-fn waiter(d: &mut Deployment, words: &str) -> Rc<RefCell<Desk>> {
+fn waiter(d: &mut Deployment, words: &str) -> Rc<RefCell<ClientQueue>> {
     let desk = d.client(0);
     desk.borrow_mut().outgoing.push_back(line(words));
     d.world.run_for(Span::millis(100));
@@ -16,7 +16,7 @@ fn waiter(d: &mut Deployment, words: &str) -> Rc<RefCell<Desk>> {
     desk
 }
 
-fn replies(desk: &Rc<RefCell<Desk>>) -> Vec<Value> {
+fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<Value> {
     desk.borrow_mut().replies.drain(..).collect()
 }
 

@@ -3,11 +3,11 @@
 use crate::deployment::{Deployment, line, request, show};
 use machine::Span;
 use node::config::Allowed;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-type Client = Rc<RefCell<Desk>>;
+type Client = Rc<RefCell<ClientQueue>>;
 
 /// A script in which `rest(n)` lasts for n seconds, or up to one less.
 fn eval(text: &str) -> Vec<u8> {
@@ -101,7 +101,7 @@ fn a_full_sync_outlasts_a_script() {
 /// Runs a transaction whose client leaves during its first script.
 fn abandon(d: &mut Deployment, rest: Vec<u8>) {
     let client = sent(d, 0, &[line("MULTI"), eval("rest(2)"), rest, line("EXEC")]);
-    client.borrow_mut().leave = true;
+    client.borrow_mut().disconnect = true;
     pass(d, 0, 5000);
 }
 

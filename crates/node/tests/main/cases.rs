@@ -205,7 +205,7 @@ fn wait_counts_replicas() {
     let leaver = d.client(0);
     leaver.borrow_mut().outgoing.push_back(line("WAIT 3 0"));
     d.world.run_for(Span::millis(50));
-    leaver.borrow_mut().leave = true;
+    leaver.borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(50));
     d.world.heal_all();
     assert_eq!(d.ask(0, "WAIT 2 5000"), ":2");

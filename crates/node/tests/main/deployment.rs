@@ -3,7 +3,7 @@
 use machine::{Address, Span};
 use node::config::{Admission, Config, Repl};
 use node::{Node, Setup, Stages};
-use sim::desk::{Clerk, Desk};
+use sim::local_client::{ClientQueue, LocalClient};
 use sim::{HostId, World};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ pub(crate) struct Deployment {
     pub(crate) hosts: Vec<HostId>,
     pub(crate) machines: Vec<Address>,
     clients: HostId,
-    desks: Vec<Rc<RefCell<Desk>>>,
-    chatters: Vec<Rc<RefCell<Desk>>>,
+    desks: Vec<Rc<RefCell<ClientQueue>>>,
+    chatters: Vec<Rc<RefCell<ClientQueue>>>,
     /// The highest offset seen of a server within a history.
     offsets: BTreeMap<(usize, String), u64>,
 }
@@ -105,24 +105,25 @@ impl Deployment {
     }
 
     /// Another client of a server.
-    pub(crate) fn client(&mut self, server: usize) -> Rc<RefCell<Desk>> {
-        let desk = Rc::new(RefCell::new(Desk::default()));
+    pub(crate) fn client(&mut self, server: usize) -> Rc<RefCell<ClientQueue>> {
+        let desk = Rc::new(RefCell::new(ClientQueue::default()));
         let (target, copy) = (SocketAddr::new(ip(server), 6379), Rc::clone(&desk));
-        self.world.start(self.clients, move |_| Box::new(Clerk::new(target, Rc::clone(&copy))));
+        self.world
+            .start(self.clients, move |_| Box::new(LocalClient::new(target, Rc::clone(&copy))));
         desk
     }
 
     /// A client that makes requests of its own, one each two milliseconds.
     pub(crate) fn chatter(&mut self, server: usize, make: impl FnMut() -> Vec<u8> + 'static) {
         let desk = self.client(server);
-        desk.borrow_mut().chatter = Some(Box::new(make));
+        desk.borrow_mut().load_generator = Some(Box::new(make));
         self.chatters.push(desk);
     }
 
     /// Ends the requests of chatterers.
     pub(crate) fn hush(&mut self) {
         for desk in self.chatters.drain(..) {
-            desk.borrow_mut().chatter = Some(Box::new(Vec::new));
+            desk.borrow_mut().load_generator = Some(Box::new(Vec::new));
         }
     }
 
@@ -180,7 +181,7 @@ impl Deployment {
         if reply.is_none() {
             desk.borrow_mut().outgoing.clear();
             // Its answer must not be taken for that of the next request.
-            desk.borrow_mut().leave = true;
+            desk.borrow_mut().disconnect = true;
             self.world.run_for(Span::millis(5));
         }
         reply

@@ -3,7 +3,7 @@
 use crate::deployment::{Deployment, ip, line, show};
 use machine::Span;
 use node::config::Config;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -21,14 +21,14 @@ fn await_base(d: &mut Deployment, server: usize) {
 }
 
 /// A client that has sent this, and what it hears.
-fn sent(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<Desk>> {
+fn sent(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
     let client = d.client(server);
     client.borrow_mut().outgoing.push_back(line(words));
     d.world.run_for(Span::millis(50));
     client
 }
 
-fn heard(client: &Rc<RefCell<Desk>>) -> Option<String> {
+fn heard(client: &Rc<RefCell<ClientQueue>>) -> Option<String> {
     client.borrow_mut().replies.pop_front().map(|reply| show(&reply))
 }
 

@@ -3,7 +3,7 @@
 use crate::cases::writer;
 use crate::deployment::{Deployment, ip, line};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -78,10 +78,12 @@ fn who_writes_is_refused_when_there_is_another_primary() {
         let mut d = Deployment::new(seed, 2);
         d.attach(1, 0);
         let clients: Vec<_> = (0..100).map(|_| d.client(0)).collect();
-        clients.iter().for_each(|client| client.borrow_mut().pace = Some(Span::micros(50)));
+        clients
+            .iter()
+            .for_each(|client| client.borrow_mut().poll_interval = Some(Span::micros(50)));
         d.world.run_for(Span::millis(100));
         assert_eq!(d.ask(0, "FAILOVER"), "OK");
-        let refused = |client: &Rc<RefCell<Desk>>| match client.borrow().replies.front() {
+        let refused = |client: &Rc<RefCell<ClientQueue>>| match client.borrow().replies.front() {
             Some(Value::Error(text)) => text.starts_with(b"READONLY "),
             _ => false,
         };

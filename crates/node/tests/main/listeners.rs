@@ -2,13 +2,13 @@
 
 use crate::deployment::{Deployment, ip, line, request, show};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use wire::value::Value;
 
-type Client = Rc<RefCell<Desk>>;
+type Client = Rc<RefCell<ClientQueue>>;
 
 /// What a client has got since it was last asked.
 fn heard(d: &mut Deployment, client: &Client) -> Vec<String> {
@@ -122,7 +122,7 @@ fn caches_are_right(seed: u64, server: usize, words: &str) {
     }
     let mut cache = BTreeMap::new();
     for _ in 0..400 {
-        let index = d.world.chance().between(0, lines.len() as u64 - 1) as usize;
+        let index = d.world.rng().between(0, lines.len() as u64 - 1) as usize;
         let line = lines[index].replace("PAYLOAD", "?").replace("EMPTY", "");
         d.ask(0, &line);
         d.ask(0, "CONFIG SET maxmemory 0");
@@ -208,7 +208,7 @@ fn who_listened_to_very_much_leaves_bit_by_bit() {
     drop((heard(&mut d, &many), heard(&mut d, &one)));
     assert_eq!(d.ask(0, "PUBSUB NUMPAT"), ":4500");
     assert_eq!(d.ask(0, "PUBLISH n4499x 1"), ":4");
-    many.borrow_mut().leave = true;
+    many.borrow_mut().disconnect = true;
     d.world.run_for(Span::secs(1));
     assert_eq!(d.ask(0, "PUBSUB NUMPAT"), ":1");
     assert_eq!(d.ask(0, "PUBLISH n7 1"), ":1");
@@ -229,7 +229,7 @@ fn messages_among_changes_spoil_neither_the_file_nor_the_place_in_the_history() 
                     format!("SELECT {}", n % 4),
                     "INCR n".to_string(),
                 ];
-                let chance = d.world.chance();
+                let chance = d.world.rng();
                 let (count, mut all) = (chance.between(1, 6), Vec::new());
                 let queued = chance.one_in(3);
                 let picks: Vec<usize> = (0..count).map(|_| chance.between(0, 3) as usize).collect();

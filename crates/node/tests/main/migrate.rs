@@ -2,11 +2,11 @@
 
 use crate::deployment::{Deployment, ip, line, request};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-type Client = Rc<RefCell<Desk>>;
+type Client = Rc<RefCell<ClientQueue>>;
 
 /// `MIGRATE` to server 1, a second at most.
 fn migrate(rest: &str) -> String {
@@ -120,7 +120,7 @@ fn who_would_change_a_key_under_way_waits_and_nobody_else() {
     }
     assert_eq!(d.info(0, "blocked_clients"), "7");
     // Who goes away is not waited for, and does nothing any more.
-    waiting[2].borrow_mut().leave = true;
+    waiting[2].borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(100));
     d.world.resume(d.machines[1]);
     d.world.run_for(Span::millis(500));

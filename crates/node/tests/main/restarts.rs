@@ -4,7 +4,7 @@ use crate::cases::writer;
 use crate::deployment::{Deployment, ip, line};
 use machine::Span;
 use node::config::Config;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -296,7 +296,7 @@ fn ended(d: &mut Deployment) -> u64 {
 }
 
 /// A replica that has stopped, and a SHUTDOWN of its primary, with the client that asked for it.
-fn leaving() -> (Deployment, Rc<RefCell<Desk>>) {
+fn leaving() -> (Deployment, Rc<RefCell<ClientQueue>>) {
     let mut d = Deployment::with(9, 2, |config| {
         config.repl_timeout = 60;
         config.process.shutdown_timeout = 5;

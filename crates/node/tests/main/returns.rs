@@ -11,7 +11,7 @@ fn count_up(d: &mut Deployment, millis: u64) -> i64 {
     let desk = d.client(0);
     for _ in 0..millis {
         desk.borrow_mut().outgoing.push_back(line("INCR count"));
-        let span = d.world.chance().between(900, 1_100);
+        let span = d.world.rng().between(900, 1_100);
         d.world.run_for(Span::micros(span));
     }
     let number = |reply: &Value| if let Value::Integer(n) = reply { Some(*n) } else { None };
@@ -26,13 +26,13 @@ fn story(seed: u64, replicas: usize, adjust: fn(&mut Config)) {
     (1..=replicas).for_each(|replica| d.attach(replica, 0));
     let mut told = 0;
     for _ in 0..6 {
-        let span = d.world.chance().between(5, 900);
+        let span = d.world.rng().between(5, 900);
         // In a short life nothing may be answered: writers wait for a replica.
         told = count_up(&mut d, span).max(told);
-        if d.world.chance().one_in(3) {
+        if d.world.rng().one_in(3) {
             d.ask(0, "SAVE");
         }
-        let pause = d.world.chance().between(1, 2_000);
+        let pause = d.world.rng().between(1, 2_000);
         d.world.kill(d.machines[0]);
         d.world.run_for(Span::millis(pause));
         d.restart(0);

@@ -2,7 +2,7 @@
 
 use crate::deployment::{Deployment, line, request, show};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -14,13 +14,13 @@ fn eval(text: &str) -> Vec<u8> {
     request(&[b"EVAL", text.as_bytes(), b"0"])
 }
 
-fn sent(d: &mut Deployment, bytes: Vec<u8>) -> Rc<RefCell<Desk>> {
+fn sent(d: &mut Deployment, bytes: Vec<u8>) -> Rc<RefCell<ClientQueue>> {
     let desk = d.client(0);
     desk.borrow_mut().outgoing.push_back(bytes);
     desk
 }
 
-fn replies(desk: &Rc<RefCell<Desk>>) -> Vec<String> {
+fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<String> {
     desk.borrow_mut().replies.drain(..).map(|value| show(&value)).collect()
 }
 
@@ -108,7 +108,7 @@ fn nobody_listens_for_a_client_that_is_gone() {
     }
     gone.borrow_mut().outgoing.extend([line("INCR a"), line("EXEC")]);
     d.world.run_for(Span::millis(200));
-    gone.borrow_mut().leave = true;
+    gone.borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(20));
     // It is back as another client, which may get the number of the connection that has ended.
     assert_eq!(gone.borrow().connections, 2);

@@ -2,11 +2,11 @@
 
 use crate::deployment::{Deployment, line, show};
 use machine::Span;
-use sim::desk::Desk;
+use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-type Reader = Rc<RefCell<Desk>>;
+type Reader = Rc<RefCell<ClientQueue>>;
 
 fn reader(d: &mut Deployment, server: usize, words: &str) -> Reader {
     let desk = d.client(server);

@@ -48,7 +48,7 @@ impl Tree {
 }
 
 fn draw(d: &mut Deployment, n: usize) -> usize {
-    d.world.chance().between(0, n as u64) as usize
+    d.world.rng().between(0, n as u64) as usize
 }
 
 /// An order that may have to wait for the end of a load.
@@ -201,7 +201,7 @@ fn story(seed: u64) {
         follow(&mut d, &tree, server);
     }
     for _ in 0..14 {
-        let pause = d.world.chance().between(10, 1500);
+        let pause = d.world.rng().between(10, 1500);
         d.world.run_for(Span::millis(pause));
         (0..SERVERS).for_each(|server| d.observe(server));
         disturb(&mut d, &mut tree);

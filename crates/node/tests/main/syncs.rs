@@ -207,7 +207,7 @@ fn cuts_anywhere_in_a_sync_leave_no_half_data() {
         d.follow(1, 0);
         d.follow(2, 0);
         for _ in 0..4 {
-            let span = d.world.chance().between(10, 900);
+            let span = d.world.rng().between(10, 900);
             d.world.run_for(Span::millis(span));
             d.world.reset(d.hosts[0], d.hosts[1 + (seed % 2) as usize]);
             d.world.run_for(Span::millis(20));

@@ -286,7 +286,7 @@ gamma:
    - 10.0.0.1:6379:4 b
 ";
         let server =
-            |name: &str, place, weight| Server { name: name.into(), endpoint: place, weight };
+            |name: &str, address, weight| Server { name: name.into(), endpoint: address, weight };
         let expected = Pool {
             name: String::from("gamma"),
             listen: Listen {

@@ -19,11 +19,11 @@ const ACCEPTED: &str = "\
 
 /// By command ID.
 static TABLE: LazyLock<Vec<bool>> = LazyLock::new(|| {
-    let is_listed = |row: &Command| ACCEPTED.split(' ').any(|name| name == row.name);
-    command::all().iter().map(|row| row.parent.is_none() && is_listed(row)).collect()
+    let is_listed = |spec: &Command| ACCEPTED.split(' ').any(|name| name == spec.name);
+    command::all().iter().map(|spec| spec.parent.is_none() && is_listed(spec)).collect()
 });
 
 /// Whether nutcracker accepts this command.
-pub(crate) fn accepts(row: &Command) -> bool {
-    TABLE[row.id as usize]
+pub(crate) fn accepts(spec: &Command) -> bool {
+    TABLE[spec.id as usize]
 }

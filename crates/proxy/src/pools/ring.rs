@@ -78,9 +78,9 @@ impl Ring {
         (self.points, self.divisor) = (points, divisor);
     }
 
-    /// Returns the index of the server for `key`, or `None` if no server is live. `chance` is an
+    /// Returns the index of the server for `key`, or `None` if no server is live. `random` is an
     /// arbitrary number that only [`Distribution::Random`] uses.
-    pub fn server_for(&self, key: &[u8], chance: u32) -> Option<usize> {
+    pub fn server_for(&self, key: &[u8], random: u32) -> Option<usize> {
         let first = self.points.first()?;
         if self.servers.len() == 1 {
             return Some(0);
@@ -88,7 +88,7 @@ impl Ring {
         let number = match self.distribution {
             Distribution::Ketama => self.number(key),
             Distribution::Modula => (u64::from(self.number(key)) % self.divisor) as u32,
-            Distribution::Random => (u64::from(chance) % self.divisor) as u32,
+            Distribution::Random => (u64::from(random) % self.divisor) as u32,
         };
         let at = self.points.partition_point(|point| point.at < number);
         Some(self.points.get(at).unwrap_or(first).server as usize)
@@ -168,8 +168,8 @@ mod tests {
             0 => format!("user{{{}}}x", n / 4),
             _ => format!("key:{n}"),
         };
-        let place = |n| ring.server_for(key(n).as_bytes(), n).unwrap().to_string();
-        (0..64).map(place).collect()
+        let address = |n| ring.server_for(key(n).as_bytes(), n).unwrap().to_string();
+        (0..64).map(address).collect()
     }
 
     #[test]

@@ -42,9 +42,9 @@ impl Relay {
             Backend::Pool(members) => Login::of_pool(&members.pool),
         };
         self.count_client(front);
-        let birth = self.sessions.last_id() as u32;
+        let generation = self.sessions.last_id() as u32;
         let client = Client {
-            replies: ReplyQueue::new(birth),
+            replies: ReplyQueue::new(generation),
             front,
             login: self.logins.acquire(&login),
             waits: false,

@@ -30,60 +30,59 @@ impl Relay {
         &mut self,
         id: CommandId,
         args: &[&[u8]],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> Option<bool> {
-        let clustered =
-            matches!(self.backends[usize::from(visit.client.front)], Backend::Cluster(_));
+        let clustered = matches!(self.backends[usize::from(cx.client.front)], Backend::Cluster(_));
         // Later requests use other connections and must not overtake earlier ones.
         let changes_login = matches!(id, CommandId::Auth | CommandId::Hello | CommandId::Reset);
-        if changes_login && !visit.is_answered() {
+        if changes_login && !cx.is_answered() {
             return Some(false);
         }
         if clustered
             && matches!(id, CommandId::Auth | CommandId::Hello)
             && let Some((credentials, hello)) = credentials(id, args)
         {
-            if self.admission(visit.client.front).password.is_empty() {
-                return Some(self.try_login(credentials, hello, args, visit));
+            if self.admission(cx.client.front).password.is_empty() {
+                return Some(self.try_login(credentials, hello, args, cx));
             }
-            self.log_in_locally(id, args, credentials, visit);
+            self.log_in_locally(id, args, credentials, cx);
             return Some(true);
         }
-        if let Backend::Pool(members) = &self.backends[usize::from(visit.client.front)]
+        if let Backend::Pool(members) = &self.backends[usize::from(cx.client.front)]
             && id == CommandId::Auth
             && members.pool.redis_auth.is_none()
         {
             // nutcracker's wording, which its clients recognize.
-            visit.reply_error("ERR Client sent AUTH, but no password is set");
+            cx.reply_error("ERR Client sent AUTH, but no password is set");
             return Some(true);
         }
         if matches!(id, CommandId::ClientReply) {
-            visit.reply_error("ERR CLIENT REPLY is not possible through a proxy");
+            cx.reply_error("ERR CLIENT REPLY is not possible through a proxy");
             return Some(true);
         }
         if id == CommandId::Reset {
-            visit.client.transaction = None;
-            visit.client.watched = None;
-            self.close_dedicated(visit);
-            for stream in std::mem::take(&mut visit.client.pubsub_links) {
-                self.links.remove(stream, visit.out);
+            cx.client.transaction = None;
+            cx.client.watched = None;
+            self.close_dedicated(cx);
+            for stream in std::mem::take(&mut cx.client.pubsub_links) {
+                self.links.remove(stream, cx.out);
             }
         }
-        let spoke = visit.session.protocol;
-        let mut said = Vec::new();
-        if self.run_connection_command(id, args, visit.session, visit.client.front, &mut said)
+        let previous_protocol = cx.session.protocol;
+        let mut encoded = Vec::new();
+        if self.run_connection_command(id, args, cx.session, cx.client.front, &mut encoded)
             == Handled::No
         {
             return None;
         }
-        if visit.session.protocol != spoke || id == CommandId::Reset && clustered {
+        if cx.session.protocol != previous_protocol || id == CommandId::Reset && clustered {
             let reset = id == CommandId::Reset && clustered;
-            visit.session.closed_gates |= if reset { gate::AUTH } else { 0 };
-            let old = if reset { Login::default() } else { self.logins.get(visit.client.login) };
-            let login = self.logins.acquire(&Login { protocol: visit.session.protocol, ..old });
-            self.release_login(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
+            cx.session.closed_gates |= if reset { gate::AUTH } else { 0 };
+            let old = if reset { Login::default() } else { self.logins.get(cx.client.login) };
+            let login = self.logins.acquire(&Login { protocol: cx.session.protocol, ..old });
+            self.release_login(std::mem::replace(&mut cx.client.login, login), cx.now.mono);
         }
-        visit.reply(&said);
+        cx.reply(&encoded);
         Some(true)
     }
 
@@ -93,7 +92,7 @@ impl Relay {
         args: &[&[u8]],
         session: &mut super::Session,
         front: u16,
-        said: &mut Vec<u8>,
+        encoded: &mut Vec<u8>,
     ) -> Handled {
         let login = front::ServerContext {
             admission: self.admission(front),
@@ -102,7 +101,7 @@ impl Relay {
             role: "master",
             version: self.setup.version,
         };
-        let mut reply = Reply::new(said, session.protocol);
+        let mut reply = Reply::new(encoded, session.protocol);
         front::connection_command(id, args, session, login, &mut reply)
     }
 
@@ -112,15 +111,15 @@ impl Relay {
         id: CommandId,
         args: &[&[u8]],
         credentials: Credentials,
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) {
         let mut reply = Vec::new();
-        self.run_connection_command(id, args, visit.session, visit.client.front, &mut reply);
+        self.run_connection_command(id, args, cx.session, cx.client.front, &mut reply);
         if !is_error(&reply) {
-            let login = self.logins.acquire(&Login::new(credentials, visit.session.protocol));
-            self.release_login(std::mem::replace(&mut visit.client.login, login), visit.now.mono);
+            let login = self.logins.acquire(&Login::new(credentials, cx.session.protocol));
+            self.release_login(std::mem::replace(&mut cx.client.login, login), cx.now.mono);
         }
-        visit.reply(&reply);
+        cx.reply(&reply);
     }
 
     /// Verifies credentials by sending AUTH to one of the servers.
@@ -129,69 +128,78 @@ impl Relay {
         credentials: Credentials,
         hello: Option<Vec<Vec<u8>>>,
         args: &[&[u8]],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        let any = self.any_shard(visit);
-        let Some((server, _)) = self.backends[usize::from(visit.client.front)].owner(any) else {
-            return self.defer(visit);
+        let any = self.any_shard(cx);
+        let Some((server, _)) = self.backends[usize::from(cx.client.front)].owner(any) else {
+            return self.defer(cx);
         };
-        visit.hold(args);
+        cx.hold(args);
         let mut request = Vec::new();
         encode_auth(&credentials, self.renames_at(server), &mut request);
-        let login = self.logins.acquire(&Login::new(credentials, visit.session.protocol));
-        visit.client.pending_auth = Some(Box::new(PendingAuth { login, hello }));
-        visit.client.waits = true;
-        let (conn, birth) = (visit.session.conn, visit.client.replies.generation);
-        let number = visit.client.replies.expect();
-        let whom = Recipient::Auth(RequestId { conn, generation: birth, number, part: 0 });
+        let login = self.logins.acquire(&Login::new(credentials, cx.session.protocol));
+        cx.client.pending_auth = Some(Box::new(PendingAuth { login, hello }));
+        cx.client.waits = true;
+        let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
+        let number = cx.client.replies.expect();
+        let recipient = Recipient::Auth(RequestId { conn, generation: birth, number, part: 0 });
         let sending = OutgoingRequest { shard: any, writes: false, request: &request };
-        let expected = PendingRequest::new(whom, &sending, visit.now.mono);
-        self.send_to(server, login, expected, &request, visit.out);
+        let expected = PendingRequest::new(recipient, &sending, cx.now.mono);
+        self.send_to(server, login, expected, &request, cx.out);
         true
     }
 
     /// Retries an AUTH or COMMAND INFO query whose node was lost.
     #[cold]
-    pub(super) fn retry_query(&mut self, place: RequestId, now: Now, out: &mut Out) {
-        let Some(client) = self.client_of(place.conn, place.generation) else { return };
+    pub(super) fn retry_query(&mut self, request_id: RequestId, now: Now, out: &mut Out) {
+        let Some(client) = self.client_of(request_id.conn, request_id.generation) else { return };
         client.replies.take_back();
         if let Some(trial) = client.pending_auth.take() {
             self.release_login(trial.login, now.mono);
         }
-        self.defer_held(place.conn, now, out);
+        self.defer_held(request_id.conn, now, out);
     }
 
     /// Handles the server's reply to a client's credentials.
     #[cold]
-    pub(super) fn auth_replied(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
+    pub(super) fn auth_replied(
+        &mut self,
+        request_id: RequestId,
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
         let client = self
-            .client_mut(place.conn)
-            .filter(|client| client.replies.generation == place.generation);
+            .client_mut(request_id.conn)
+            .filter(|client| client.replies.generation == request_id.generation);
         let Some(client) = client else { return };
         let Some(trial) = client.pending_auth.take() else { return };
         client.held = None;
         if is_error(reply) {
             self.release_login(trial.login, now.mono);
-            return self.deliver(place, reply, now, out);
+            return self.deliver(request_id, reply, now, out);
         }
-        let Some(client) = self.client_mut(place.conn) else { return };
+        let Some(client) = self.client_mut(request_id.conn) else { return };
         let front = client.front;
         let old = std::mem::replace(&mut client.login, trial.login);
         self.release_login(old, now.mono);
-        self.sessions.get_mut(place.conn).into_iter().for_each(|it| it.closed_gates &= !gate::AUTH);
-        let Some(hello) = trial.hello else { return self.deliver(place, reply, now, out) };
-        let Some(mut session) = self.sessions.take(place.conn) else { return };
+        self.sessions
+            .get_mut(request_id.conn)
+            .into_iter()
+            .for_each(|it| it.closed_gates &= !gate::AUTH);
+        let Some(hello) = trial.hello else { return self.deliver(request_id, reply, now, out) };
+        let Some(mut session) = self.sessions.take(request_id.conn) else { return };
         let args: Vec<&[u8]> = hello.iter().map(Vec::as_slice).collect();
-        let mut said = Vec::new();
-        self.run_connection_command(CommandId::Hello, &args, &mut session, front, &mut said);
+        let mut encoded = Vec::new();
+        self.run_connection_command(CommandId::Hello, &args, &mut session, front, &mut encoded);
         let login = Login { protocol: session.protocol, ..self.logins.get(trial.login) };
         self.sessions.put_back(session);
         let login = self.logins.acquire(&login);
-        if let Some(client) = self.client_mut(place.conn) {
+        if let Some(client) = self.client_mut(request_id.conn) {
             client.login = login;
         }
         self.release_login(trial.login, now.mono);
-        self.deliver(place, &said, now, out);
+        self.deliver(request_id, &encoded, now, out);
     }
 
     /// Releases one reference to a login.

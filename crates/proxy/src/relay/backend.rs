@@ -39,22 +39,22 @@ struct Health {
 impl Backend {
     /// Returns the shard of a key, or `None` if no server is live.
     #[inline]
-    pub(crate) fn shard_of(&self, key: &[u8], chance: u32) -> Option<u16> {
+    pub(crate) fn shard_of(&self, key: &[u8], random: u32) -> Option<u16> {
         match self {
             Backend::Cluster(_) => Some(wire::slot::slot(key)),
             Backend::Pool(members) => {
-                members.ring.server_for(key, chance).map(|index| index as u16)
+                members.ring.server_for(key, random).map(|index| index as u16)
             }
         }
     }
 
     /// Returns the first server index of a shard's owner, and its number of connections.
     #[inline]
-    pub(crate) fn owner(&self, spot: u16) -> Option<(u32, u32)> {
+    pub(crate) fn owner(&self, shard: u16) -> Option<(u32, u32)> {
         match self {
-            Backend::Cluster(cluster) => Some((cluster.owner(spot)?, 1)),
+            Backend::Cluster(cluster) => Some((cluster.owner(shard)?, 1)),
             Backend::Pool(members) => {
-                let first = members.first.get(usize::from(spot))?;
+                let first = members.first.get(usize::from(shard))?;
                 Some((*first, members.pool.server_connections.max(1)))
             }
         }
@@ -65,7 +65,8 @@ impl Backend {
         match self {
             Backend::Cluster(cluster) => cluster.shards.clone(),
             Backend::Pool(members) => {
-                let live = |spot: &u16| members.health[usize::from(*spot)].ejected_until.is_none();
+                let live =
+                    |shard: &u16| members.health[usize::from(*shard)].ejected_until.is_none();
                 (0..members.first.len() as u16).filter(live).collect()
             }
         }

@@ -24,50 +24,42 @@ impl Relay {
         &mut self,
         sending: &OutgoingRequest<'_>,
         why: DedicatedReason,
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        if !visit.is_answered() {
+        if !cx.is_answered() {
             return false;
         }
-        let owner = self.backends[usize::from(visit.client.front)].owner(sending.shard);
-        if visit.client.dedicated.is_none()
-            && owner.is_some_and(|(it, _)| !self.can_acquire(it, visit))
-        {
-            visit.reply_error(TOO_MANY_CLIENTS);
+        let owner = self.backends[usize::from(cx.client.front)].owner(sending.shard);
+        if cx.client.dedicated.is_none() && owner.is_some_and(|(it, _)| !self.can_acquire(it, cx)) {
+            cx.reply_error(TOO_MANY_CLIENTS);
             return true;
         }
-        let (conn, birth) = (visit.session.conn, visit.client.replies.generation);
-        let number = visit.client.replies.expect();
-        let whom = Recipient::Client(RequestId { conn, generation: birth, number, part: 0 });
+        let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
+        let number = cx.client.replies.expect();
+        let recipient = Recipient::Client(RequestId { conn, generation: birth, number, part: 0 });
         let expected = PendingRequest {
             dedicated: true,
             blocks: why == DedicatedReason::Blocks,
             skip_replies: if let DedicatedReason::Watches(passed) = why { passed } else { 0 },
-            ..PendingRequest::new(whom, sending, visit.now.mono)
+            ..PendingRequest::new(recipient, sending, cx.now.mono)
         };
-        visit.client.waits = true;
-        let front = visit.client.front;
+        cx.client.waits = true;
+        let front = cx.client.front;
         let Some((server, _)) = owner else {
-            let way = (front, visit.client.login);
-            self.send(way, expected, sending.request, visit.now.mono, visit.out);
+            let way = (front, cx.client.login);
+            self.send(way, expected, sending.request, cx.now.mono, cx.out);
             return true;
         };
-        let link =
-            match visit.client.dedicated.filter(|own| self.links.server(*own) == Some(server)) {
-                Some(own) => own,
-                None => {
-                    if let Some(old) = visit.client.dedicated.take() {
-                        self.links.remove(old, visit.out);
-                    }
-                    self.acquire(
-                        server,
-                        visit.client.login,
-                        Owner { conn, generation: birth },
-                        visit.out,
-                    )
+        let link = match cx.client.dedicated.filter(|own| self.links.server(*own) == Some(server)) {
+            Some(own) => own,
+            None => {
+                if let Some(old) = cx.client.dedicated.take() {
+                    self.links.remove(old, cx.out);
                 }
-            };
-        visit.client.dedicated = Some(link);
+                self.acquire(server, cx.client.login, Owner { conn, generation: birth }, cx.out)
+            }
+        };
+        cx.client.dedicated = Some(link);
         self.links.push(link, expected, sending.request);
         true
     }
@@ -76,13 +68,13 @@ impl Relay {
     #[cold]
     pub(super) fn send_dedicated(
         &mut self,
-        (server, place): (u32, RequestId),
+        (server, request_id): (u32, RequestId),
         expected: PendingRequest,
         request: &[u8],
         out: &mut Out,
     ) {
-        let Some(client) = self.client_mut(place.conn) else { return };
-        if client.replies.generation != place.generation {
+        let Some(client) = self.client_mut(request_id.conn) else { return };
+        if client.replies.generation != request_id.generation {
             return;
         }
         let (own, login) = (client.dedicated.take(), client.login);
@@ -92,19 +84,19 @@ impl Relay {
                 if let Some(old) = own {
                     self.links.remove(old, out);
                 }
-                let owner = Owner { conn: place.conn, generation: place.generation };
+                let owner = Owner { conn: request_id.conn, generation: request_id.generation };
                 self.acquire(server, login, owner, out)
             }
         };
-        if let Some(client) = self.client_mut(place.conn) {
+        if let Some(client) = self.client_mut(request_id.conn) {
             client.dedicated = Some(link);
         }
         self.links.push(link, expected, request);
     }
 
     /// Returns whether the client can get a dedicated connection to this server.
-    pub(super) fn can_acquire(&self, server: u32, visit: &ClientContext<'_>) -> bool {
-        self.has_files() || self.links.has_idle(server, visit.client.login)
+    pub(super) fn can_acquire(&self, server: u32, cx: &ClientContext<'_>) -> bool {
+        self.has_files() || self.links.has_idle(server, cx.client.login)
     }
 
     /// Takes an idle connection, or opens one, and dedicates it to `owner`.

@@ -20,20 +20,20 @@ impl Relay {
     /// Schedules the client's request to be dispatched again shortly. Returns true if it has timed
     /// out and was answered with an error instead.
     #[cold]
-    pub(super) fn defer(&mut self, visit: &mut ClientContext<'_>) -> bool {
-        if !visit.is_answered() {
+    pub(super) fn defer(&mut self, cx: &mut ClientContext<'_>) -> bool {
+        if !cx.is_answered() {
             return false;
         }
-        let now = visit.now.mono;
-        if visit.client.replies.tries_since(now) + RETRY_TIMEOUT <= now {
-            visit.reply(RETRY_TIMEOUT_ERROR);
+        let now = cx.now.mono;
+        if cx.client.replies.tries_since(now) + RETRY_TIMEOUT <= now {
+            cx.reply(RETRY_TIMEOUT_ERROR);
             return true;
         }
-        visit.client.waits = true;
-        if let Backend::Cluster(cluster) = &mut self.backends[usize::from(visit.client.front)] {
+        cx.client.waits = true;
+        if let Backend::Cluster(cluster) = &mut self.backends[usize::from(cx.client.front)] {
             cluster.refresh_soon(now);
         }
-        let owner = Owner { conn: visit.session.conn, generation: visit.client.replies.generation };
+        let owner = Owner { conn: cx.session.conn, generation: cx.client.replies.generation };
         self.deferred.0.push_back((now + RETRY_DELAY, owner));
         false
     }
@@ -42,9 +42,9 @@ impl Relay {
     #[cold]
     pub(super) fn defer_held(&mut self, conn: ConnId, now: Now, out: &mut Out) {
         let mut refused = false;
-        self.with_client(conn, now, out, |relay, visit| {
-            refused = relay.defer(visit);
-            visit.client.held.take_if(|_| refused);
+        self.with_client(conn, now, out, |relay, cx| {
+            refused = relay.defer(cx);
+            cx.client.held.take_if(|_| refused);
         });
         if refused {
             self.resume(conn, now, out);

@@ -26,16 +26,16 @@ impl Relay {
         &mut self,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        let row = self.admission(visit.client.front).renames.find(args[0]);
+        let spec = self.admission(cx.client.front).renames.find(args[0]);
         // With a margin for the ASKING that may be put before it.
         if raw.len() > LARGE / 2 {
-            return visit.in_isolation(|visit| self.dispatch_general(row, args, raw, visit));
+            return cx.in_isolation(|cx| self.dispatch_general(spec, args, raw, cx));
         }
-        match self.single_key(row, args, visit) {
-            Some((key, writes)) => self.route_single_key(key, writes, raw, visit),
-            None => self.dispatch_general(row, args, raw, visit),
+        match self.single_key(spec, args, cx) {
+            Some((key, writes)) => self.route_single_key(key, writes, raw, cx),
+            None => self.dispatch_general(spec, args, raw, cx),
         }
     }
 
@@ -43,21 +43,21 @@ impl Relay {
     #[inline]
     pub(super) fn single_key<'a>(
         &self,
-        row: Option<&Command>,
+        spec: Option<&Command>,
         args: &[&'a [u8]],
-        visit: &ClientContext<'_>,
+        cx: &ClientContext<'_>,
     ) -> Option<(&'a [u8], bool)> {
-        let row = row.filter(|row| row.one_key && !row.flags.has(flag::BLOCKING))?;
-        let is_plain = visit.session.closed_gates == 0 && !self.is_filtered(Some(row), visit);
-        let key = args.get(usize::from(row.first_key)).filter(|_| is_plain)?;
-        Some((key, !row.flags.has(flag::READONLY)))
+        let spec = spec.filter(|spec| spec.one_key && !spec.flags.has(flag::BLOCKING))?;
+        let is_plain = cx.session.closed_gates == 0 && !self.is_filtered(Some(spec), cx);
+        let key = args.get(usize::from(spec.first_key)).filter(|_| is_plain)?;
+        Some((key, !spec.flags.has(flag::READONLY)))
     }
 
     /// Whether the client's pool has `filter_commands`, and that rejects this command.
     #[inline]
-    pub(super) fn is_filtered(&self, row: Option<&Command>, visit: &ClientContext<'_>) -> bool {
-        self.setup.frontends[usize::from(visit.client.front)].filters_commands
-            && !row.is_some_and(filter::accepts)
+    pub(super) fn is_filtered(&self, spec: Option<&Command>, cx: &ClientContext<'_>) -> bool {
+        self.setup.frontends[usize::from(cx.client.front)].filters_commands
+            && !spec.is_some_and(filter::accepts)
     }
 
     /// Routes a single-key request.
@@ -67,10 +67,10 @@ impl Relay {
         key: &[u8],
         writes: bool,
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        self.route_by(key, visit, |relay, spot, visit| {
-            relay.forward(&OutgoingRequest { shard: spot, writes, request: raw }, visit);
+        self.route_by(key, cx, |relay, spot, cx| {
+            relay.forward(&OutgoingRequest { shard: spot, writes, request: raw }, cx);
         })
     }
 
@@ -79,17 +79,17 @@ impl Relay {
     pub(super) fn route_by(
         &mut self,
         key: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
         send: impl FnOnce(&mut Self, u16, &mut ClientContext<'_>),
     ) -> bool {
-        if !self.is_in_order(visit) {
+        if !self.is_in_order(cx) {
             return false;
         }
-        let behind = &self.backends[usize::from(visit.client.front)];
-        match behind.shard_of(key, visit.client.replies.generation) {
-            Some(spot) if !visit.may_follow(&[spot]) => return false,
-            Some(spot) => send(self, spot, visit),
-            None => self.no_server(visit),
+        let backend = &self.backends[usize::from(cx.client.front)];
+        match backend.shard_of(key, cx.client.replies.generation) {
+            Some(shard) if !cx.may_follow(&[shard]) => return false,
+            Some(shard) => send(self, shard, cx),
+            None => self.no_server(cx),
         }
         true
     }
@@ -97,26 +97,26 @@ impl Relay {
     /// Returns whether a request sent now would run after the client's earlier ones, which may be
     /// in flight to a former owner. If not, the client waits for them.
     #[inline]
-    pub(super) fn is_in_order(&self, visit: &mut ClientContext<'_>) -> bool {
-        let version = self.backends[usize::from(visit.client.front)].version();
-        if visit.client.replies.version != version && !visit.is_answered() {
+    pub(super) fn is_in_order(&self, cx: &mut ClientContext<'_>) -> bool {
+        let version = self.backends[usize::from(cx.client.front)].version();
+        if cx.client.replies.version != version && !cx.is_answered() {
             return false;
         }
-        visit.client.replies.version = version;
+        cx.client.replies.version = version;
         true
     }
 
     /// Records that a multi-key request for this shard is in flight.
-    pub(super) fn fence(&self, spot: u16, visit: &mut ClientContext<'_>) {
-        if let Backend::Cluster(_) = self.backends[usize::from(visit.client.front)] {
-            visit.client.replies.fenced.insert(spot);
+    pub(super) fn fence(&self, shard: u16, cx: &mut ClientContext<'_>) {
+        if let Backend::Cluster(_) = self.backends[usize::from(cx.client.front)] {
+            cx.client.replies.fenced.insert(shard);
         }
     }
 
     /// Forwards a request to the owner of its shard.
     #[inline]
-    pub(super) fn forward(&mut self, sending: &OutgoingRequest<'_>, visit: &mut ClientContext<'_>) {
-        self.forward_group(sending, 0, visit);
+    pub(super) fn forward(&mut self, sending: &OutgoingRequest<'_>, cx: &mut ClientContext<'_>) {
+        self.forward_group(sending, 0, cx);
     }
 
     /// Forwards a group of requests. The first `passed` replies are not sent to the client.
@@ -125,33 +125,33 @@ impl Relay {
         &mut self,
         sending: &OutgoingRequest<'_>,
         passed: u32,
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) {
-        let number = visit.client.replies.expect();
-        let place = RequestId {
-            conn: visit.session.conn,
-            generation: visit.client.replies.generation,
+        let number = cx.client.replies.expect();
+        let request_id = RequestId {
+            conn: cx.session.conn,
+            generation: cx.client.replies.generation,
             number,
             part: 0,
         };
-        self.send_for(place, sending, passed, visit);
+        self.send_for(request_id, sending, passed, cx);
     }
 
     /// Forwards one fragment of a client's request.
     #[inline]
     pub(super) fn send_for(
         &mut self,
-        place: RequestId,
+        request_id: RequestId,
         sending: &OutgoingRequest<'_>,
         passed: u32,
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) {
         let expected = PendingRequest {
             skip_replies: passed,
-            ..PendingRequest::new(Recipient::Client(place), sending, visit.now.mono)
+            ..PendingRequest::new(Recipient::Client(request_id), sending, cx.now.mono)
         };
-        let (front, login) = (visit.client.front, visit.client.login);
-        self.send((front, login), expected, sending.request, visit.now.mono, visit.out);
+        let (front, login) = (cx.client.front, cx.client.login);
+        self.send((front, login), expected, sending.request, cx.now.mono, cx.out);
     }
 
     /// Sends a request to the owner of its shard, or queues it for retry if there is none.
@@ -169,14 +169,14 @@ impl Relay {
             let retry = Retry { front, login, expected, bytes: request.to_vec() };
             return self.retry_later(retry, Cause::Unanswered, now, out);
         };
-        if let Recipient::Client(place) = expected.recipient
+        if let Recipient::Client(request_id) = expected.recipient
             && expected.dedicated
         {
-            return self.send_dedicated((first, place), expected, request, out);
+            return self.send_dedicated((first, request_id), expected, request, out);
         }
         // All requests of a client use the same connection, which preserves their order.
         let way = match expected.recipient {
-            Recipient::Client(place) if connections > 1 => place.conn.0 % connections,
+            Recipient::Client(request_id) if connections > 1 => request_id.conn.0 % connections,
             _ => 0,
         };
         self.send_to(first + way, login, expected, request, out);
@@ -207,44 +207,44 @@ impl Relay {
     /// Dispatches any request that is not a plain single-key request.
     pub(super) fn dispatch_general(
         &mut self,
-        row: Option<&'static Command>,
+        spec: Option<&'static Command>,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        let Some(parent) = row else { return self.unknown(args, raw, visit) };
-        let row = match self.admit(parent, args, visit) {
-            Ok(row) => row,
+        let Some(parent) = spec else { return self.unknown(args, raw, cx) };
+        let spec = match self.admit(parent, args, cx) {
+            Ok(spec) => spec,
             Err(why) => {
-                visit.reject(&why);
+                cx.reject(&why);
                 return true;
             }
         };
-        let shut = visit.session.closed_gates & gate::demands(row);
+        let shut = cx.session.closed_gates & gate::demands(spec);
         if shut & gate::QUEUED != 0 {
-            self.enqueue(row, args, raw, visit);
+            self.enqueue(spec, args, raw, cx);
             return true;
         }
-        if let Some(done) = self.transact(row, args, raw, visit) {
+        if let Some(done) = self.transact(spec, args, raw, cx) {
             return done;
         }
-        if gate::is_subscription(row) {
-            return self.subscription_command(row, args, raw, visit);
+        if gate::is_subscription(spec) {
+            return self.subscription_command(spec, args, raw, cx);
         }
-        if let Some(done) = self.connection_command(row.id, args, visit) {
+        if let Some(done) = self.connection_command(spec.id, args, cx) {
             return done;
         }
-        let keys = command::key_positions(row, args);
-        if !self.is_in_order(visit) {
+        let keys = command::key_positions(spec, args);
+        if !self.is_in_order(cx) {
             return false;
         }
         if keys.is_empty() {
             // Such as FLUSHALL, which concerns every slot.
-            let fenced = visit.client.replies.fenced.first().copied();
-            let follows = visit.may_follow(fenced.as_slice());
-            return follows && self.route_keyless(row, args, raw, visit);
+            let fenced = cx.client.replies.fenced.first().copied();
+            let follows = cx.may_follow(fenced.as_slice());
+            return follows && self.route_keyless(spec, args, raw, cx);
         }
-        self.route_multi_key(row, args, &keys, raw, visit)
+        self.route_multi_key(spec, args, &keys, raw, cx)
     }
 
     /// The command or subcommand of a request that the client may send, or the error reply.
@@ -252,30 +252,30 @@ impl Relay {
         &self,
         parent: &'static Command,
         args: &[&[u8]],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> Result<&'static Command, String> {
         // The servers may know more subcommands.
         let is_known = args.get(1).is_some_and(|word| command::lookup_sub(parent, word).is_some());
-        let row = match is_known || parent.subcommands.is_empty() || args.len() == 1 {
+        let spec = match is_known || parent.subcommands.is_empty() || args.len() == 1 {
             true => admission::resolve(Some(parent), args, |_| true)?,
             false => parent,
         };
         // The next request asks the nodes again whether it needs a password.
-        visit.client.probed = false;
-        self.admission(visit.client.front).authorize(row, args, visit.session)?;
-        if self.is_filtered(Some(parent), visit) {
+        cx.client.probed = false;
+        self.admission(cx.client.front).authorize(spec, args, cx.session)?;
+        if self.is_filtered(Some(parent), cx) {
             return Err(filtered(args[0]));
         }
-        Ok(row)
+        Ok(spec)
     }
 
     /// Rejects a request because all servers of the pool are ejected.
     #[cold]
-    pub(super) fn no_server(&mut self, visit: &mut ClientContext<'_>) {
-        if let Backend::Pool(members) = &mut self.backends[usize::from(visit.client.front)] {
+    pub(super) fn no_server(&mut self, cx: &mut ClientContext<'_>) {
+        if let Backend::Pool(members) = &mut self.backends[usize::from(cx.client.front)] {
             members.counts.forward_error += 1;
         }
-        visit.reply_error("ERR Connection refused");
+        cx.reply_error("ERR Connection refused");
     }
 }
 

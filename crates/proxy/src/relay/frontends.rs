@@ -34,7 +34,7 @@ impl Relay {
 
     pub(super) fn open(&mut self, front: Frontend, out: &mut Out) {
         let number = self.backends.len() as u16;
-        let behind = match &front.servers {
+        let backend = match &front.servers {
             BackendConfig::Cluster(seeds) => {
                 Backend::Cluster(Box::new(Cluster::new(seeds.clone())))
             }
@@ -43,7 +43,7 @@ impl Relay {
                 Backend::Pool(Box::new(PoolState::new(pool.clone(), first)))
             }
         };
-        self.backends.push(behind);
+        self.backends.push(backend);
         self.listen(number, &front, out);
         self.preconnect(number, out);
         self.setup.frontends.push(front.clone());
@@ -157,9 +157,11 @@ impl Relay {
     }
 
     fn replace_pool(&mut self, number: u16, pool: Pool) {
-        let nobody = Backend::Cluster(Box::new(Cluster::new(super::Seeds::default())));
+        let no_backend = Backend::Cluster(Box::new(Cluster::new(super::Seeds::default())));
         let at = usize::from(number);
-        let Backend::Pool(old) = std::mem::replace(&mut self.backends[at], nobody) else { return };
+        let Backend::Pool(old) = std::mem::replace(&mut self.backends[at], no_backend) else {
+            return;
+        };
         let first = self.number_servers(&pool, number, Some(&old));
         let mut members = PoolState::new(pool, first);
         members.version = old.version + 1;

@@ -37,25 +37,20 @@ impl Relay {
         &mut self,
         words: &[Arc<[u8]>],
         args: &[&[u8]],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> Option<bool> {
-        let row = self.admission(visit.client.front).renames.find(args[0]);
-        let (key, writes) = self.single_key(row, args, visit).filter(|_| self.has_files())?;
-        let send = |relay: &mut Self, spot, visit: &mut ClientContext<'_>| {
-            let (conn, birth, now) =
-                (visit.session.conn, visit.client.replies.generation, visit.now.mono);
-            let place = RequestId {
-                conn,
-                generation: birth,
-                number: visit.client.replies.expect(),
-                part: 0,
-            };
+        let spec = self.admission(cx.client.front).renames.find(args[0]);
+        let (key, writes) = self.single_key(spec, args, cx).filter(|_| self.has_files())?;
+        let send = |relay: &mut Self, spot, cx: &mut ClientContext<'_>| {
+            let (conn, birth, now) = (cx.session.conn, cx.client.replies.generation, cx.now.mono);
+            let request_id =
+                RequestId { conn, generation: birth, number: cx.client.replies.expect(), part: 0 };
             let sending = OutgoingRequest { shard: spot, writes, request: &[] };
-            let mut expected = PendingRequest::new(Recipient::Client(place), &sending, now);
+            let mut expected = PendingRequest::new(Recipient::Client(request_id), &sending, now);
             expected.words = Some(Arc::new(words.to_vec()));
-            relay.send((visit.client.front, visit.client.login), expected, &[], now, visit.out);
+            relay.send((cx.client.front, cx.client.login), expected, &[], now, cx.out);
         };
-        Some(visit.in_isolation(|visit| self.route_by(key, visit, send)))
+        Some(cx.in_isolation(|cx| self.route_by(key, cx, send)))
     }
 
     /// A connection for one large request. It is released when that is answered.
@@ -93,23 +88,25 @@ impl Relay {
         link.last_received = now.mono;
         let len = body.len() - 2;
         let header = format!("${len}\r\n").into_bytes();
-        let place = match link.pending.front() {
+        let request_id = match link.pending.front() {
             Some(PendingRequest {
-                recipient: Recipient::Client(place), skip_replies: 0, ..
-            }) if !link.is_pubsub => *place,
+                recipient: Recipient::Client(request_id),
+                skip_replies: 0,
+                ..
+            }) if !link.is_pubsub => *request_id,
             _ => return self.copied_reply(id, &[&header[..], &body].concat(), now, out),
         };
-        let client = self.client_of(place.conn, place.generation);
-        if !client.is_some_and(|client| client.replies.is_next(place))
-            || self.retries.has(place.conn)
+        let client = self.client_of(request_id.conn, request_id.generation);
+        if !client.is_some_and(|client| client.replies.is_next(request_id))
+            || self.retries.has(request_id.conn)
         {
             return self.copied_reply(id, &[&header[..], &body].concat(), now, out);
         }
         if let Some(link) = self.links.get_mut(id) {
             link.traffic.reply_bytes += (header.len() + len) as u64;
         }
-        out.queue(place.conn, &header);
-        out.queue_shared(place.conn, body, 0..len);
+        out.queue(request_id.conn, &header);
+        out.queue_shared(request_id.conn, body, 0..len);
         // The line ending takes the normal path and completes the request.
         self.copied_reply(id, b"\r\n", now, out);
     }

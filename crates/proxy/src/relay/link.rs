@@ -216,8 +216,8 @@ impl Link {
         let kept = std::mem::take(&mut self.resend_buffer);
         let mut rest = kept.all();
         let with_bytes = |expected: PendingRequest| {
-            let (request, behind) = rest.split_at(expected.len);
-            rest = behind;
+            let (request, backend) = rest.split_at(expected.len);
+            rest = backend;
             (expected, request.to_vec())
         };
         std::mem::take(&mut self.pending).into_iter().map(with_bytes).collect()

@@ -30,20 +30,20 @@ impl Login {
 
     /// Returns the encoded handshake requests and their count.
     pub(crate) fn greeting(&self, renames: &Renames) -> (Vec<u8>, u32) {
-        let (mut said, mut count) = (Vec::new(), 0);
+        let (mut encoded, mut count) = (Vec::new(), 0);
         if let Some(credentials) = &self.credentials {
-            encode_auth(credentials, renames, &mut said);
+            encode_auth(credentials, renames, &mut encoded);
             count += 1;
         }
         if self.protocol == Protocol::Resp3 {
-            renames.encode(CommandId::Hello, &[b"3"], &mut said);
+            renames.encode(CommandId::Hello, &[b"3"], &mut encoded);
             count += 1;
         }
         if self.db != 0 {
-            renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut said);
+            renames.encode(CommandId::Select, &[self.db.to_string().as_bytes()], &mut encoded);
             count += 1;
         }
-        (said, count)
+        (encoded, count)
     }
 }
 

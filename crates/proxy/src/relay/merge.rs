@@ -79,11 +79,11 @@ impl ReplyMerger {
 
     /// Stores a partial reply. Returns the merged reply if it was the last one.
     pub(crate) fn take(&mut self, part: u32, reply: &[u8]) -> Option<Vec<u8>> {
-        let place = self.parts.get_mut(part as usize)?;
-        if place.is_empty() {
+        let part_reply = self.parts.get_mut(part as usize)?;
+        if part_reply.is_empty() {
             self.missing -= 1;
         }
-        *place = reply.to_vec();
+        *part_reply = reply.to_vec();
         (self.missing == 0).then(|| self.merge())
     }
 
@@ -191,9 +191,9 @@ fn elements(list: &[u8]) -> Option<Vec<&[u8]>> {
     let mut all = Vec::with_capacity(count.min(rest.len() / 3 + 1));
     for _ in 0..count {
         let len = ReplyScanner::default().find(rest).ok()??;
-        let (element, behind) = rest.split_at(len);
+        let (element, backend) = rest.split_at(len);
         all.push(element);
-        rest = behind;
+        rest = backend;
     }
     Some(all)
 }
@@ -229,10 +229,10 @@ mod tests {
         let last = parts.len() - 1;
         // The last one is not always the last to come.
         for at in (1..=last).chain([0]) {
-            let said = join.take(at as u32, parts[at].as_bytes());
-            assert_eq!(said.is_some(), at == 0);
-            if let Some(said) = said {
-                assert_eq!(String::from_utf8_lossy(&said), whole);
+            let encoded = join.take(at as u32, parts[at].as_bytes());
+            assert_eq!(encoded.is_some(), at == 0);
+            if let Some(encoded) = encoded {
+                assert_eq!(String::from_utf8_lossy(&encoded), whole);
             }
         }
     }
@@ -261,25 +261,25 @@ mod tests {
 
     #[test]
     fn a_walk_goes_from_server_to_server() {
-        let said = |server, cursor: &str| {
+        let encoded = |server, cursor: &str| {
             let reply = format!("*2\r\n${}\r\n{cursor}\r\n*0\r\n", cursor.len());
             let whole = rewrite_scan_reply(reply.as_bytes(), ScanPosition { server, servers: 3 })
                 .expect("a portion");
             let text = String::from_utf8(whole).expect("text");
             text.lines().nth(2).expect("a cursor").parse::<u64>().expect("a number")
         };
-        assert_eq!(ScanPosition::split(said(0, "17"), 3), (0, 17));
-        assert_eq!(ScanPosition::split(said(0, "0"), 3), (1, 0));
-        assert_eq!(ScanPosition::split(said(2, "5"), 3), (2, 5));
-        assert_eq!(said(2, "0"), 0);
-        assert!(said(2, "281474976710655") < 1 << f64::MANTISSA_DIGITS);
+        assert_eq!(ScanPosition::split(encoded(0, "17"), 3), (0, 17));
+        assert_eq!(ScanPosition::split(encoded(0, "0"), 3), (1, 0));
+        assert_eq!(ScanPosition::split(encoded(2, "5"), 3), (2, 5));
+        assert_eq!(encoded(2, "0"), 0);
+        assert!(encoded(2, "281474976710655") < 1 << f64::MANTISSA_DIGITS);
     }
 
     #[test]
     fn info_tells_of_a_server_by_itself() {
-        let said = as_standalone_info(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
+        let encoded = as_standalone_info(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
         let text = "redis_mode:standalone\r\ncluster_enabled:0\r\n";
-        assert_eq!(said, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));
+        assert_eq!(encoded, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));
     }
 
     #[test]

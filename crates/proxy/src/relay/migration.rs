@@ -1,5 +1,5 @@
-//! Migration of a pool into a cluster: the PROXY command and the cutover. [`MigrationMarkers`] describes how
-//! the outcome is decided.
+//! Migration of a pool into a cluster: the PROXY command and the cutover. [`MigrationMarkers`]
+//! describes how the outcome is decided.
 
 use super::backend::{Backend, RETRY_DELAY};
 use super::dispatch::OutgoingRequest;
@@ -120,53 +120,56 @@ impl Relay {
 
     /// Handles PROXY POOL, PROXY TICKET and PROXY HOLD, which `holdfast cluster import` sends.
     #[cold]
-    pub(super) fn proxy_command(&mut self, args: &[&[u8]], visit: &mut ClientContext<'_>) {
-        let front = visit.client.front;
+    pub(super) fn proxy_command(&mut self, args: &[&[u8]], cx: &mut ClientContext<'_>) {
+        let front = cx.client.front;
         let Backend::Pool(members) = &self.backends[usize::from(front)] else {
-            return visit.reply_error("ERR A cluster serves this port already");
+            return cx.reply_error("ERR A cluster serves this port already");
         };
         let Some(moving) = self.migrations.get_mut(&front) else {
             let advice = "add 'cluster: HOST:PORT' to it, and send SIGHUP";
-            return visit.reply_error(&format!("ERR This pool names no cluster: {advice}"));
+            return cx.reply_error(&format!("ERR This pool names no cluster: {advice}"));
         };
         let word = if let [_, word] = args { word.to_ascii_lowercase() } else { Vec::new() };
-        let (conn, birth, now) =
-            (visit.session.conn, visit.client.replies.generation, visit.now.mono);
-        let mut place = || RequestId {
-            conn,
-            generation: birth,
-            number: visit.client.replies.expect(),
-            part: 0,
-        };
+        let (conn, birth, now) = (cx.session.conn, cx.client.replies.generation, cx.now.mono);
+        let mut request_id =
+            || RequestId { conn, generation: birth, number: cx.client.replies.expect(), part: 0 };
         match &word[..] {
             b"pool" => {
-                let (pool, mut said) = (&members.pool, Vec::new());
+                let (pool, mut encoded) = (&members.pool, Vec::new());
                 let (servers, db) = (pool.servers.len().to_string(), pool.redis_db.to_string());
-                encode(&[&pool.name, &servers, &db, &pool.layout()], &mut said);
-                visit.reply(&said);
+                encode(&[&pool.name, &servers, &db, &pool.layout()], &mut encoded);
+                cx.reply(&encoded);
             }
             // Reading the ticket proves that the proxy can access the same cluster as the importer.
             b"ticket" => {
                 let (ticket, mut request) = (MigrationMarkers::of(&moving.name).ticket, Vec::new());
                 encode(&["GET", &ticket], &mut request);
-                self.ask_cluster(front, Recipient::Client(place()), (&request, 0), now, visit.out);
+                self.ask_cluster(
+                    front,
+                    Recipient::Client(request_id()),
+                    (&request, 0),
+                    now,
+                    cx.out,
+                );
             }
             b"hold" if members.has_ejected() => {
-                visit
-                    .reply_error("ERR A server of the pool is ejected, and its keys map to others");
+                cx.reply_error("ERR A server of the pool is ejected, and its keys map to others");
             }
             b"hold" => {
-                moving.stage =
-                    MigrationState::Held { by: place(), told: false, until: now + HOLD_TIMEOUT };
+                moving.stage = MigrationState::Held {
+                    by: request_id(),
+                    told: false,
+                    until: now + HOLD_TIMEOUT,
+                };
                 let name = &moving.name;
                 let text =
                     format_args!("{name}: pausing reads and writes to switch to the cluster");
-                visit.out.log(Level::Warning, text);
+                cx.out.log(Level::Warning, text);
                 let others = self.clients.iter_mut().flatten().filter(|other| other.front == front);
                 others.for_each(|other| other.paused = true);
-                visit.client.paused = true;
+                cx.client.paused = true;
             }
-            _ => visit.reply_error("ERR PROXY takes one of POOL, TICKET and HOLD"),
+            _ => cx.reply_error("ERR PROXY takes one of POOL, TICKET and HOLD"),
         }
     }
 
@@ -174,18 +177,18 @@ impl Relay {
     fn ask_cluster(
         &mut self,
         front: u16,
-        whom: Recipient,
+        recipient: Recipient,
         (request, passed): (&[u8], u32),
         now: Instant,
         out: &mut Out,
     ) {
         let Migration { name, to, .. } = &self.migrations[&front];
-        let (spot, to) = (slot(MigrationMarkers::of(name).ticket.as_bytes()), *to);
+        let (marker_slot, to) = (slot(MigrationMarkers::of(name).ticket.as_bytes()), *to);
         let Backend::Cluster(cluster) = &mut self.backends[usize::from(to)] else { return };
         let login = cluster.login(&mut self.logins);
         let expected = PendingRequest::new(
-            whom,
-            &OutgoingRequest { shard: spot, writes: false, request },
+            recipient,
+            &OutgoingRequest { shard: marker_slot, writes: false, request },
             now,
         );
         self.send(

@@ -19,17 +19,18 @@ impl Relay {
         use CommandId::{Eval, EvalRo, Evalsha, EvalshaRo, Fcall, FcallRo};
         let (mut parsed, mut in_transaction) = (Parsed::default(), false);
         while let Some(words) = next_request(&mut bytes) {
-            let Some(row) = words.first().and_then(|name| self.command_named(front, name)) else {
+            let Some(spec) = words.first().and_then(|name| self.command_named(front, name)) else {
                 parsed.keys.extend(words.into_iter().nth(1));
                 continue;
             };
-            let row = subcommand(row, &words);
-            in_transaction |= row.id == CommandId::Multi;
-            let is_script = matches!(row.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
+            let spec = subcommand(spec, &words);
+            in_transaction |= spec.id == CommandId::Multi;
+            let is_script =
+                matches!(spec.id, Eval | EvalRo | Evalsha | EvalshaRo | Fcall | FcallRo);
             // In a transaction its error is an element of the reply.
             parsed.is_script |= is_script && !in_transaction;
-            parsed.writes_all |= row.keys.is_empty() && row.flags.has(flag::WRITE);
-            let keys = command::key_positions(row, &words);
+            parsed.writes_all |= spec.keys.is_empty() && spec.flags.has(flag::WRITE);
+            let keys = command::key_positions(spec, &words);
             parsed.keys.extend(keys.iter().map(|key| words[key.index].clone()));
         }
         parsed
@@ -38,13 +39,13 @@ impl Relay {
     /// Whether a request is a transaction.
     pub(super) fn is_transaction(&self, front: u16, mut bytes: &[u8]) -> bool {
         let first = next_request(&mut bytes).and_then(|words| words.into_iter().next());
-        let row = first.and_then(|name| self.command_named(front, &name));
-        row.is_some_and(|row| row.id == CommandId::Multi)
+        let spec = first.and_then(|name| self.command_named(front, &name));
+        spec.is_some_and(|spec| spec.id == CommandId::Multi)
     }
 }
 
-fn subcommand(row: &'static Command, words: &[Vec<u8>]) -> &'static Command {
-    words.get(1).and_then(|word| command::lookup_sub(row, word)).unwrap_or(row)
+fn subcommand(spec: &'static Command, words: &[Vec<u8>]) -> &'static Command {
+    words.get(1).and_then(|word| command::lookup_sub(spec, word)).unwrap_or(spec)
 }
 
 /// Takes the first request off `bytes`, in either form.

@@ -91,18 +91,17 @@ impl Relay {
 
     /// Whether the requests in `bytes` of an unauthenticated client have to wait for a probe.
     #[cold]
-    pub(super) fn awaits_probe(&mut self, bytes: &[u8], visit: &mut ClientContext<'_>) -> bool {
-        let (front, now) = (visit.client.front, visit.now.mono);
-        let is_decided = visit.client.probed || !self.admission(front).password.is_empty();
+    pub(super) fn awaits_probe(&mut self, bytes: &[u8], cx: &mut ClientContext<'_>) -> bool {
+        let (front, now) = (cx.client.front, cx.now.mono);
+        let is_decided = cx.client.probed || !self.admission(front).password.is_empty();
         let Some(cluster) = self.cluster_mut(front).filter(|_| !is_decided) else { return false };
         if now < cluster.probes.password_known_until && begins_with_credentials(bytes) {
             return false;
         }
-        if visit.is_answered() {
-            let owner =
-                Owner { conn: visit.session.conn, generation: visit.client.replies.generation };
+        if cx.is_answered() {
+            let owner = Owner { conn: cx.session.conn, generation: cx.client.replies.generation };
             cluster.probes.waiting.push((owner, now));
-            visit.client.waits = true;
+            cx.client.waits = true;
         }
         true
     }

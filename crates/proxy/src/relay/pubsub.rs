@@ -25,61 +25,58 @@ impl Relay {
     /// Dispatches a subscribe or unsubscribe command.
     pub(super) fn subscription_command(
         &mut self,
-        row: &Command,
+        spec: &Command,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        if !visit.is_answered() {
+        if !cx.is_answered() {
             return false;
         }
-        let behind = &self.backends[usize::from(visit.client.front)];
-        let birth = visit.client.replies.generation;
-        let keys = command::key_positions(row, args);
-        let spots: Vec<Option<u16>> =
-            keys.iter().map(|key| behind.shard_of(args[key.index], birth)).collect();
-        if spots.iter().any(|spot| *spot != spots[0]) {
-            visit.reply_error("CROSSSLOT Keys in request don't hash to the same slot");
+        let backend = &self.backends[usize::from(cx.client.front)];
+        let birth = cx.client.replies.generation;
+        let keys = command::key_positions(spec, args);
+        let shards: Vec<Option<u16>> =
+            keys.iter().map(|key| backend.shard_of(args[key.index], birth)).collect();
+        if shards.iter().any(|spot| *spot != shards[0]) {
+            cx.reply_error("CROSSSLOT Keys in request don't hash to the same slot");
             return true;
         }
-        let spot = spots.first().copied().flatten();
-        let first = visit.client.pubsub_links.first().and_then(|id| self.links.server(*id));
+        let spot = shards.first().copied().flatten();
+        let first = cx.client.pubsub_links.first().and_then(|id| self.links.server(*id));
         let server = match spot {
             None if first.is_some() => first,
-            spot => behind.owner(spot.unwrap_or(behind.pubsub_shard())).map(|(server, _)| server),
+            spot => backend.owner(spot.unwrap_or(backend.pubsub_shard())).map(|(server, _)| server),
         };
-        let Some(server) = server else { return self.defer(visit) };
+        let Some(server) = server else { return self.defer(cx) };
         let at = |id: &&LinkId| self.links.server(**id) == Some(server);
-        let known = visit.client.pubsub_links.iter().find(at).copied();
-        if known.is_none() && !self.can_acquire(server, visit) {
-            visit.reply_error(TOO_MANY_CLIENTS);
+        let known = cx.client.pubsub_links.iter().find(at).copied();
+        if known.is_none() && !self.can_acquire(server, cx) {
+            cx.reply_error(TOO_MANY_CLIENTS);
             return true;
         }
-        visit.hold(args);
-        let conn = visit.session.conn;
+        cx.hold(args);
+        let conn = cx.session.conn;
         let id = known.unwrap_or_else(|| {
-            let id = self.acquire(
-                server,
-                visit.client.login,
-                Owner { conn, generation: birth },
-                visit.out,
-            );
-            visit.client.pubsub_links.push(id);
+            let id =
+                self.acquire(server, cx.client.login, Owner { conn, generation: birth }, cx.out);
+            cx.client.pubsub_links.push(id);
             id
         });
         let mut request = raw.to_vec();
         self.renames_at(server).encode(CommandId::Ping, &[MARK.as_bytes()], &mut request);
-        let whom = Recipient::Client(RequestId { conn, generation: birth, number: 0, part: 0 });
+        let recipient =
+            Recipient::Client(RequestId { conn, generation: birth, number: 0, part: 0 });
         let sending = OutgoingRequest { shard: 0, writes: true, request: &request };
         let expected = PendingRequest {
             dedicated: true,
-            ..PendingRequest::new(whom, &sending, visit.now.mono)
+            ..PendingRequest::new(recipient, &sending, cx.now.mono)
         };
         if let Some(link) = self.links.get_mut(id) {
             link.is_pubsub = true;
         }
         self.links.push(id, expected, &request);
-        visit.client.waits = true;
+        cx.client.waits = true;
         true
     }
 
@@ -88,42 +85,42 @@ impl Relay {
         &mut self,
         id: LinkId,
         owner: Owner,
-        said: &[u8],
+        received: &[u8],
         now: Now,
         out: &mut Out,
     ) {
         let Some(link) = self.links.get_mut(id) else { return };
-        let kind = kind_of(said);
+        let kind = kind_of(received);
         if link.pending.is_empty() {
             return match kind {
                 // Its slot has moved. A plain client subscribes again only on a new connection.
                 b"sunsubscribe" => out.close_after_flush(owner.conn),
                 _ if out.queued(owner.conn) > MAX_OUTPUT => self.drop_subscriber(owner, out),
-                _ => out.queue(owner.conn, said),
+                _ => out.queue(owner.conn, received),
             };
         }
-        if is_error(said) && link.skipped == 0 {
+        if is_error(received) && link.skipped == 0 {
             link.skipped = 1;
-            link.first_error = Some(said.to_vec());
-        } else if is_error(said) || kind == b"pong" || said.starts_with(b"$") {
+            link.first_error = Some(received.to_vec());
+        } else if is_error(received) || kind == b"pong" || received.starts_with(b"$") {
             link.pop_request();
             link.skipped = 0;
             let refusal = link.first_error.take();
             // A rejected PING does not reveal the subscription state.
-            let listens = if is_error(said) { refusal.is_none() } else { kind == b"pong" };
+            let listens = if is_error(received) { refusal.is_none() } else { kind == b"pong" };
             let again = refusal.as_ref().and_then(|why| self.apply_redirect(id, why, now.mono));
             self.set_subscribed(id, owner, listens, out);
             if again.is_some() {
                 return self.defer_held(owner.conn, now, out);
             }
-            self.with_client(owner.conn, now, out, |_, visit| {
-                visit.client.held = None;
-                visit.reply(&refusal.unwrap_or_default());
+            self.with_client(owner.conn, now, out, |_, cx| {
+                cx.client.held = None;
+                cx.reply(&refusal.unwrap_or_default());
             });
             self.resume(owner.conn, now, out);
         } else {
             link.skipped |= u32::from(kind.ends_with(b"subscribe"));
-            out.queue(owner.conn, said);
+            out.queue(owner.conn, received);
         }
     }
 
@@ -154,6 +151,6 @@ impl Relay {
 }
 
 /// The first word of a list, such as `message`.
-fn kind_of(said: &[u8]) -> &[u8] {
-    said.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end()
+fn kind_of(received: &[u8]) -> &[u8] {
+    received.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().trim_ascii_end()
 }

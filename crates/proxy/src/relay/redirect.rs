@@ -37,25 +37,26 @@ impl Relay {
         if !is_cluster || cluster::redirect(error, asked).is_none() {
             return false;
         }
-        let whom = self.links.get_mut(id).and_then(|link| Some(link.pending.front()?.recipient));
-        let Some(Recipient::Client(place)) = whom else {
+        let recipient =
+            self.links.get_mut(id).and_then(|link| Some(link.pending.front()?.recipient));
+        let Some(Recipient::Client(request_id)) = recipient else {
             // The error of a verification is read by `verified`.
-            if !matches!(whom, Some(Recipient::Verify(_))) {
+            if !matches!(recipient, Some(Recipient::Verify(_))) {
                 self.apply_redirect(id, error, now.mono);
             }
             return false;
         };
-        let Some((retry, was_asking)) = self.take_for_retry(id, place, now.mono) else {
+        let Some((retry, was_asking)) = self.take_for_retry(id, request_id, now.mono) else {
             return true;
         };
         let parsed = self.parse(retry.front, &retry.bytes);
         if parsed.is_script {
-            self.verify((server, place), &retry, &parsed.keys, was_asking, out);
+            self.verify((server, request_id), &retry, &parsed.keys, was_asking, out);
             self.retry_later(retry, Cause::Unverified(error.to_vec()), now.mono, out);
         } else {
-            self.redirect(id, place, retry, error, now, out);
+            self.redirect(id, request_id, retry, error, now, out);
         }
-        self.hold_retries(id, place);
+        self.hold_retries(id, request_id);
         true
     }
 
@@ -64,7 +65,7 @@ impl Relay {
     pub(super) fn take_for_retry(
         &mut self,
         id: LinkId,
-        place: RequestId,
+        request_id: RequestId,
         now: Instant,
     ) -> Option<(Retry, bool)> {
         let link = self.links.get_mut(id)?;
@@ -72,7 +73,7 @@ impl Relay {
         let bytes = link.resend_buffer.all()[..expected.len].to_vec();
         self.finish_request(id, now);
         // Requests pipelined after it are redirected too, in order; no new ones may overtake them.
-        self.client_of(place.conn, place.generation)?.waits = true;
+        self.client_of(request_id.conn, request_id.generation)?.waits = true;
         let mut retry = Retry { front: self.servers[server as usize].1, login, expected, bytes };
         retry.expected.prepare_retry(now);
         retry.expected.tries = retry.expected.tries.saturating_add(1);
@@ -81,13 +82,16 @@ impl Relay {
     }
 
     /// Delays a client's retries until its other requests on this connection are answered.
-    pub(super) fn hold_retries(&mut self, id: LinkId, place: RequestId) {
+    pub(super) fn hold_retries(&mut self, id: LinkId, request_id: RequestId) {
         if let Some(link) = self.links.get_mut(id) {
-            let is_own = |it: &PendingRequest| matches!(it.recipient, Recipient::Client(it) if it.conn == place.conn);
+            let is_own = |pending: &PendingRequest| match pending.recipient {
+                Recipient::Client(other) => other.conn == request_id.conn,
+                _ => false,
+            };
             let sent = link.traffic.requests;
             // A dedicated connection may block for long, or be reused by other clients.
             if link.owner.is_none() && link.pending.iter().any(is_own) {
-                self.retries.add_barrier(place.conn, id, sent);
+                self.retries.add_barrier(request_id.conn, id, sent);
             }
         }
     }
@@ -114,7 +118,7 @@ impl Relay {
     fn redirect(
         &mut self,
         id: LinkId,
-        place: RequestId,
+        request_id: RequestId,
         mut retry: Retry,
         error: &[u8],
         now: Now,
@@ -132,10 +136,10 @@ impl Relay {
         };
         if retry.expected.dedicated && self.is_transaction(retry.front, &retry.bytes) {
             // The watched keys have been migrated and may have changed.
-            return self.abort_exec(place, now, out);
+            return self.abort_exec(request_id, now, out);
         }
         let is_next =
-            !self.retries.precedes(place) && now.mono < retry.expected.since + RETRY_TIMEOUT;
+            !self.retries.precedes(request_id) && now.mono < retry.expected.since + RETRY_TIMEOUT;
         match cause {
             Cause::Redirected(importer)
                 if is_next && (importer.is_some() || retry.expected.retries_immediately()) =>
@@ -156,14 +160,14 @@ impl Relay {
     ) {
         let Retry { front, login, mut expected, mut bytes } = retry;
         expected.sent = now;
-        let (Some(server), Recipient::Client(place)) = (importer, expected.recipient) else {
+        let (Some(server), Recipient::Client(request_id)) = (importer, expected.recipient) else {
             return self.send((front, login), expected, &bytes, now, out);
         };
         bytes.splice(..0, self.asking(front));
         expected.len = bytes.len();
         expected.skip_replies += 1;
         match expected.dedicated {
-            true => self.send_dedicated((server, place), expected, &bytes, out),
+            true => self.send_dedicated((server, request_id), expected, &bytes, out),
             false => self.send_to(server, login, expected, &bytes, out),
         }
     }
@@ -172,7 +176,7 @@ impl Relay {
     /// It is believed only if the same node rejects a read of the script's keys too.
     fn verify(
         &mut self,
-        (server, place): (u32, RequestId),
+        (server, request_id): (u32, RequestId),
         script: &Retry,
         keys: &[Vec<u8>],
         with_asking: bool,
@@ -185,7 +189,7 @@ impl Relay {
         let sending =
             OutgoingRequest { shard: script.expected.shard, writes: false, request: &request };
         let mut expected =
-            PendingRequest::new(Recipient::Verify(place), &sending, script.expected.sent);
+            PendingRequest::new(Recipient::Verify(request_id), &sending, script.expected.sent);
         expected.skip_replies = u32::from(with_asking);
         self.send_to(server, script.login, expected, &request, out);
     }
@@ -195,20 +199,22 @@ impl Relay {
     pub(super) fn verified(
         &mut self,
         id: LinkId,
-        place: RequestId,
+        request_id: RequestId,
         reply: &[u8],
         now: Now,
         out: &mut Out,
     ) {
-        let Some((retry, error)) = self.retries.take_unverified(place, now.mono) else { return };
+        let Some((retry, error)) = self.retries.take_unverified(request_id, now.mono) else {
+            return;
+        };
         let asked = self.links.server(id).map(|server| &self.servers[server as usize].0);
         if is_error(reply) && asked.is_some_and(|asked| cluster::redirect(reply, asked).is_some()) {
-            return self.redirect(id, place, retry, reply, now, out);
+            return self.redirect(id, request_id, retry, reply, now, out);
         }
         if let Backend::Cluster(cluster) = &mut self.backends[usize::from(retry.front)] {
             cluster.refresh_soon(now.mono);
         }
-        self.deliver(place, if reply.is_empty() { OUTCOME_UNKNOWN } else { &error }, now, out);
+        self.deliver(request_id, if reply.is_empty() { OUTCOME_UNKNOWN } else { &error }, now, out);
     }
 
     /// Updates the slot map from a redirect error, and returns the parsed redirect.
@@ -233,10 +239,10 @@ impl Relay {
     }
 
     /// Answers EXEC with a null, as if a watched key had changed.
-    fn abort_exec(&mut self, place: RequestId, now: Now, out: &mut Out) {
-        let speaks = self.sessions.get(place.conn).map(|session| session.protocol);
+    fn abort_exec(&mut self, request_id: RequestId, now: Now, out: &mut Out) {
+        let speaks = self.sessions.get(request_id.conn).map(|session| session.protocol);
         let nothing: &[u8] = if speaks == Some(Protocol::Resp3) { b"_\r\n" } else { b"*-1\r\n" };
-        self.deliver(place, nothing, now, out);
+        self.deliver(request_id, nothing, now, out);
     }
 
     /// Returns the index of a frontend's server, registering the server if it is new.
@@ -285,36 +291,36 @@ impl Relay {
             let in_doubt = expected.writes && has_left;
             sent = sent.saturating_sub(expected.len);
             match expected.recipient {
-                Recipient::Client(place)
+                Recipient::Client(request_id)
                     if expected.dedicated && !in_doubt && self.is_transaction(front, &bytes) =>
                 {
-                    self.abort_exec(place, now, out);
+                    self.abort_exec(request_id, now, out);
                 }
-                Recipient::Client(place) if clustered && !in_doubt => {
-                    self.retry_lost(place, Retry { front, login, expected, bytes }, now, out);
+                Recipient::Client(request_id) if clustered && !in_doubt => {
+                    self.retry_lost(request_id, Retry { front, login, expected, bytes }, now, out);
                 }
-                Recipient::Client(place) => self.deliver(place, &error, now, out),
+                Recipient::Client(request_id) => self.deliver(request_id, &error, now, out),
                 Recipient::SlotMap(front) => {
                     if let Backend::Cluster(cluster) = &mut self.backends[usize::from(front)] {
                         cluster.refresh_failed(now.mono);
                     }
                 }
                 Recipient::Migration(front) => self.markers_checked(front, &error, now.mono, out),
-                Recipient::Auth(place) | Recipient::Lookup(place) if clustered => {
-                    self.retry_query(place, now, out);
+                Recipient::Auth(request_id) | Recipient::Lookup(request_id) if clustered => {
+                    self.retry_query(request_id, now, out);
                 }
-                Recipient::Auth(place) | Recipient::Lookup(place) => {
-                    self.looked_up(place, &error, now, out)
+                Recipient::Auth(request_id) | Recipient::Lookup(request_id) => {
+                    self.looked_up(request_id, &error, now, out)
                 }
-                Recipient::Verify(place) => self.verified(id, place, b"", now, out),
+                Recipient::Verify(request_id) => self.verified(id, request_id, b"", now, out),
                 Recipient::Probe(step) => self.probed((server, id), step, None, now, out),
             }
         }
     }
 
     /// Retries a request that lost its connection and is read-only or was never sent.
-    fn retry_lost(&mut self, place: RequestId, mut retry: Retry, now: Now, out: &mut Out) {
-        if let Some(client) = self.client_of(place.conn, place.generation) {
+    fn retry_lost(&mut self, request_id: RequestId, mut retry: Retry, now: Now, out: &mut Out) {
+        if let Some(client) = self.client_of(request_id.conn, request_id.generation) {
             client.waits = true;
             self.strip_asking(&mut retry);
             self.retry_later(retry, Cause::Unanswered, now.mono, out);

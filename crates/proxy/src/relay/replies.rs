@@ -71,15 +71,18 @@ impl Relay {
         }
         link.traffic.replies += 1;
         link.traffic.reply_bytes += reply.len() as u64;
-        if let Some(PendingRequest { recipient: Recipient::Client(place), skip_replies: 0, .. }) =
-            link.pending.front()
+        if let Some(PendingRequest {
+            recipient: Recipient::Client(request_id),
+            skip_replies: 0,
+            ..
+        }) = link.pending.front()
             && link.is_plain()
             && !matches!(reply[0], b'-' | b'!' | b'>')
-            && !self.retries.has(place.conn)
+            && !self.retries.has(request_id.conn)
         {
-            let place = *place;
+            let request_id = *request_id;
             link.pop_request();
-            return self.deliver_batched(place, reply, now, out);
+            return self.deliver_batched(request_id, reply, now, out);
         }
         self.reply_writer.flush(out);
         self.check_health(id, reply, now, out);
@@ -95,7 +98,7 @@ impl Relay {
         }
         // Unsolicited data is a push message, and shared connections have no subscribers.
         let Some(expected) = link.pending.front().filter(|_| reply[0] != b'>') else { return };
-        let whom = expected.recipient;
+        let recipient = expected.recipient;
         if link.skipped < expected.skip_replies {
             link.skipped += 1;
             if is_error(reply) && link.first_error.is_none() {
@@ -109,7 +112,9 @@ impl Relay {
         if is_error(reply) && errors.any(|error| self.handle_redirect(id, error, now, out)) {
             return;
         }
-        if matches!(whom, Recipient::Client(place) if self.repeats_read(id, place, now, out)) {
+        if let Recipient::Client(request_id) = recipient
+            && self.repeats_read(id, request_id, now, out)
+        {
             return;
         }
         let apart = omen.is_some() && reply.starts_with(b"-ERR EXEC without MULTI");
@@ -117,28 +122,28 @@ impl Relay {
         if let Some(owner) = owner {
             self.release_dedicated(id, owner, now.mono, out);
         }
-        let reply = match whom {
+        let reply = match recipient {
             Recipient::Migration(_) => omen.as_deref().unwrap_or(reply),
             _ if apart => NO_MULTI,
             _ => reply,
         };
-        self.route_reply(whom, (server, id), reply, now, out);
+        self.route_reply(recipient, (server, id), reply, now, out);
     }
 
     /// Passes a reply received on `link` to its recipient.
     fn route_reply(
         &mut self,
-        whom: Recipient,
+        recipient: Recipient,
         link: (u32, LinkId),
         reply: &[u8],
         now: Now,
         out: &mut Out,
     ) {
-        match whom {
-            Recipient::Client(place) => self.deliver(place, reply, now, out),
-            Recipient::Auth(place) => self.auth_replied(place, reply, now, out),
-            Recipient::Lookup(place) => self.looked_up(place, reply, now, out),
-            Recipient::Verify(place) => self.verified(link.1, place, reply, now, out),
+        match recipient {
+            Recipient::Client(request_id) => self.deliver(request_id, reply, now, out),
+            Recipient::Auth(request_id) => self.auth_replied(request_id, reply, now, out),
+            Recipient::Lookup(request_id) => self.looked_up(request_id, reply, now, out),
+            Recipient::Verify(request_id) => self.verified(link.1, request_id, reply, now, out),
             Recipient::Probe(step) => self.probed(link, step, Some(reply), now, out),
             Recipient::SlotMap(_) => self.slots_received(link.0, reply, now.mono, out),
             Recipient::Migration(front) => self.markers_checked(front, reply, now.mono, out),
@@ -161,18 +166,18 @@ impl Relay {
 
     /// Whether the oldest request of a connection is a read that has overtaken an earlier write of
     /// its client. It is then sent again after that write.
-    fn repeats_read(&mut self, id: LinkId, place: RequestId, now: Now, out: &mut Out) -> bool {
-        let link = self.links.get_mut(id).filter(|_| self.retries.precedes(place));
+    fn repeats_read(&mut self, id: LinkId, request_id: RequestId, now: Now, out: &mut Out) -> bool {
+        let link = self.links.get_mut(id).filter(|_| self.retries.precedes(request_id));
         let Some((link, expected)) = link.and_then(|link| Some((&*link, link.pending.front()?)))
         else {
             return false;
         };
         let (expected, bytes) =
             (expected.clone(), link.resend_buffer.all()[..expected.len].to_vec());
-        if !self.has_overtaken((place, &expected), &bytes, now, out) {
+        if !self.has_overtaken((request_id, &expected), &bytes, now, out) {
             return false;
         }
-        if let Some((retry, _)) = self.take_for_retry(id, place, now.mono) {
+        if let Some((retry, _)) = self.take_for_retry(id, request_id, now.mono) {
             self.retry_later(retry, Cause::Unanswered, now.mono, out);
         }
         true
@@ -225,33 +230,35 @@ impl Relay {
 
     /// Like [`Relay::deliver`], but batches consecutive replies.
     #[inline]
-    fn deliver_batched(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
-        let client = self.clients.get_mut(place.conn.0 as usize).and_then(Option::as_deref_mut);
-        let Some(client) = client.filter(|client| client.replies.generation == place.generation)
+    fn deliver_batched(&mut self, request_id: RequestId, reply: &[u8], now: Now, out: &mut Out) {
+        let client =
+            self.clients.get_mut(request_id.conn.0 as usize).and_then(Option::as_deref_mut);
+        let Some(client) =
+            client.filter(|client| client.replies.generation == request_id.generation)
         else {
             return;
         };
-        client.replies.take(place, reply, self.reply_writer.buffer_for(place.conn, out));
+        client.replies.take(request_id, reply, self.reply_writer.buffer_for(request_id.conn, out));
         if client.waits && client.replies.is_empty() {
             self.reply_writer.flush(out);
-            self.resume(place.conn, now, out);
+            self.resume(request_id.conn, now, out);
         }
     }
 
     /// Gives a client a reply, or a part of one.
-    pub(super) fn deliver(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
-        let Some(client) = self.client_mut(place.conn) else { return };
-        if client.replies.generation != place.generation {
+    pub(super) fn deliver(&mut self, request_id: RequestId, reply: &[u8], now: Now, out: &mut Out) {
+        let Some(client) = self.client_mut(request_id.conn) else { return };
+        if client.replies.generation != request_id.generation {
             return;
         }
-        let mut buffer = out.take_reply(place.conn);
+        let mut buffer = out.take_reply(request_id.conn);
         let before = buffer.len();
-        client.replies.take(place, reply, &mut buffer);
-        let goes_on = client.waits && client.replies.is_empty();
-        out.put_reply(place.conn, buffer, before);
-        self.retries.answered(place, now.mono);
-        if goes_on {
-            self.resume(place.conn, now, out);
+        client.replies.take(request_id, reply, &mut buffer);
+        let continues = client.waits && client.replies.is_empty();
+        out.put_reply(request_id.conn, buffer, before);
+        self.retries.answered(request_id, now.mono);
+        if continues {
+            self.resume(request_id.conn, now, out);
         }
     }
 

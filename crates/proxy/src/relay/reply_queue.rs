@@ -62,9 +62,10 @@ impl ReplyQueue {
         self.answers.len()
     }
 
-    /// Returns whether the reply for `place` is unfragmented and the next one to be sent.
-    pub(crate) fn is_next(&self, place: RequestId) -> bool {
-        place.number == self.first && matches!(self.answers.front(), Some(PendingReply::Awaited))
+    /// Returns whether the reply for `request_id` is unfragmented and the next one to be sent.
+    pub(crate) fn is_next(&self, request_id: RequestId) -> bool {
+        request_id.number == self.first
+            && matches!(self.answers.front(), Some(PendingReply::Awaited))
     }
 
     /// Returns the time of the next request's first attempt. All earlier ones must be answered.
@@ -107,8 +108,8 @@ impl ReplyQueue {
 
     /// Stores a reply, and appends to `to` all replies that can now be sent.
     #[inline]
-    pub(crate) fn take(&mut self, place: RequestId, reply: &[u8], to: &mut Vec<u8>) {
-        let index = place.number.wrapping_sub(self.first) as usize;
+    pub(crate) fn take(&mut self, request_id: RequestId, reply: &[u8], to: &mut Vec<u8>) {
+        let index = request_id.number.wrapping_sub(self.first) as usize;
         match self.answers.get_mut(index) {
             Some(PendingReply::Awaited) if index == 0 => {
                 to.extend_from_slice(reply);
@@ -116,7 +117,7 @@ impl ReplyQueue {
             }
             Some(answer @ PendingReply::Awaited) => *answer = PendingReply::Ready(reply.to_vec()),
             Some(PendingReply::Joined(join)) => {
-                if let Some(whole) = join.take(place.part, reply) {
+                if let Some(whole) = join.take(request_id.part, reply) {
                     self.answers[index] = PendingReply::Ready(whole);
                 }
             }
@@ -149,19 +150,19 @@ mod tests {
         let conn = ConnId(1);
         let mut out = Out::new(Stopwatch::Virtual(0));
         let mut line = ReplyQueue::new(7);
-        let place = |number, part| RequestId { conn, generation: 7, number, part };
+        let request_id = |number, part| RequestId { conn, generation: 7, number, part };
         let first = line.expect();
         let joined = line.expect_parts(ReplyMerger::new(MergePolicy::Sum, 2));
         line.push_local(conn, b"+PONG\r\n", &mut out);
         let last = line.expect();
-        let mut said = Vec::new();
-        line.take(place(last, 0), b"+last\r\n", &mut said);
-        line.take(place(joined, 1), b":1\r\n", &mut said);
-        line.take(place(joined, 0), b":2\r\n", &mut said);
-        assert_eq!((said.len(), out.queued(conn)), (0, 0));
-        line.take(place(first, 0), b"+first\r\n", &mut said);
+        let mut encoded = Vec::new();
+        line.take(request_id(last, 0), b"+last\r\n", &mut encoded);
+        line.take(request_id(joined, 1), b":1\r\n", &mut encoded);
+        line.take(request_id(joined, 0), b":2\r\n", &mut encoded);
+        assert_eq!((encoded.len(), out.queued(conn)), (0, 0));
+        line.take(request_id(first, 0), b"+first\r\n", &mut encoded);
         assert!(line.is_empty());
-        assert_eq!(said, b"+first\r\n:3\r\n+PONG\r\n+last\r\n");
+        assert_eq!(encoded, b"+first\r\n:3\r\n+PONG\r\n+last\r\n");
         line.push_local(conn, b"+now\r\n", &mut out);
         let (output, _) = out.output_of(conn);
         let all: Vec<u8> = output.writable().flatten().copied().collect();

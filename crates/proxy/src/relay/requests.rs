@@ -23,8 +23,8 @@ impl Relay {
             return out.consumed(bytes.len());
         };
         session.times.active = now.mono;
-        let mut visit = ClientContext { session: &mut session, client: &mut client, now, out };
-        let consumed = self.decode(bytes, &mut visit);
+        let mut cx = ClientContext { session: &mut session, client: &mut client, now, out };
+        let consumed = self.decode(bytes, &mut cx);
         out.consumed(consumed);
         // The connection closes once all earlier requests are answered.
         client.waits |= session.closing && !client.replies.is_empty();
@@ -71,79 +71,79 @@ impl Relay {
     }
 
     /// Decodes and dispatches requests. Returns the number of bytes consumed.
-    fn decode(&mut self, bytes: &[u8], visit: &mut ClientContext<'_>) -> usize {
+    fn decode(&mut self, bytes: &[u8], cx: &mut ClientContext<'_>) -> usize {
         let mut at = 0;
         let mut batch = Batch::new();
-        while at < bytes.len() && can_dispatch(visit) {
-            if !visit.session.is_authenticated() && self.awaits_probe(&bytes[at..], visit) {
+        while at < bytes.len() && can_dispatch(cx) {
+            if !cx.session.is_authenticated() && self.awaits_probe(&bytes[at..], cx) {
                 break;
             }
-            let limits = self.admission(visit.client.front).limits(visit.session);
+            let limits = self.admission(cx.client.front).limits(cx.session);
             batch.clear();
-            match visit.session.decoder.decode(&bytes[at..], &mut batch, &limits) {
+            match cx.session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) if batch.is_empty() => return at + consumed,
                 Ok(Progress::More { consumed }) => {
                     for index in 0..batch.len() {
                         let raw = batch.raw(index);
-                        if !can_dispatch(visit) || !self.request(batch.args(index), raw, visit) {
+                        if !can_dispatch(cx) || !self.request(batch.args(index), raw, cx) {
                             // The rest is offered again when the client resumes.
-                            visit.session.decoder.rewind();
+                            cx.session.decoder.rewind();
                             return raw.as_ptr() as usize - bytes.as_ptr() as usize;
                         }
-                        visit.client.waits |= std::mem::take(&mut self.links.heavy)
-                            && !visit.client.replies.is_empty();
+                        cx.client.waits |=
+                            std::mem::take(&mut self.links.heavy) && !cx.client.replies.is_empty();
                     }
                     at += consumed;
                 }
                 Ok(Progress::Want { consumed, len }) => {
-                    visit.out.request_body(len);
+                    cx.out.request_body(len);
                     return at + consumed;
                 }
                 Ok(Progress::Assembled { consumed, request }) => {
                     at += consumed;
-                    self.assembled(request.args, visit);
+                    self.assembled(request.args, cx);
                 }
                 Err(error) => {
-                    (visit.session.closing, visit.client.protocol_error) = (true, true);
+                    (cx.session.closing, cx.client.protocol_error) = (true, true);
                     if !error.is_silent() {
-                        visit.reply_error(&format!("ERR Protocol error: {error}"));
+                        cx.reply_error(&format!("ERR Protocol error: {error}"));
                     }
                 }
             }
         }
-        if visit.session.closing { bytes.len() } else { at }
+        if cx.session.closing { bytes.len() } else { at }
     }
 
     /// A request that owns its arguments. If it has to wait, it is held, since its bytes are not
     /// offered again.
     #[cold]
-    fn assembled(&mut self, held: Vec<Arc<[u8]>>, visit: &mut ClientContext<'_>) {
+    fn assembled(&mut self, held: Vec<Arc<[u8]>>, cx: &mut ClientContext<'_>) {
         let args: Vec<&[u8]> = held.iter().map(|arg| &arg[..]).collect();
         let is_large = args.iter().any(|arg| arg.len() > LARGE);
-        let shared = is_large.then(|| self.request_uncopied(&held, &args, visit)).flatten();
+        let shared = is_large.then(|| self.request_uncopied(&held, &args, cx)).flatten();
         let is_taken = shared.unwrap_or_else(|| {
             let mut raw = Vec::new();
             encode(&args, &mut raw);
-            self.request(&args, &raw, visit)
+            self.request(&args, &raw, cx)
         });
         if !is_taken {
-            visit.client.held = Some(held);
+            cx.client.held = Some(held);
         }
     }
 
     /// Resumes a client that was waiting for its pending replies.
     pub(super) fn resume(&mut self, conn: ConnId, now: Now, out: &mut Out) {
-        self.with_client(conn, now, out, |relay, visit| {
-            if !std::mem::take(&mut visit.client.waits) {
+        self.with_client(conn, now, out, |relay, cx| {
+            if !std::mem::take(&mut cx.client.waits) {
                 return;
             }
-            let takes = visit.out.queued(conn) <= MAX_QUEUED / 4;
-            visit.client.window =
-                if takes { MAX_WINDOW.min(visit.client.window * 2) } else { INITIAL_WINDOW };
-            if let Some(held) = visit.client.held.take() {
-                relay.assembled(held, visit);
+            let takes = cx.out.queued(conn) <= MAX_QUEUED / 4;
+            cx.client.window =
+                if takes { MAX_WINDOW.min(cx.client.window * 2) } else { INITIAL_WINDOW };
+            if let Some(held) = cx.client.held.take() {
+                relay.assembled(held, cx);
             }
-            visit.out.act(Action::ResumeReads { conn });
+            cx.out.act(Action::ResumeReads { conn });
         });
     }
 
@@ -159,15 +159,15 @@ impl Relay {
 }
 
 /// Returns whether the client's next request can be dispatched now.
-fn can_dispatch(visit: &mut ClientContext<'_>) -> bool {
-    let Client { replies: line, waits, full, paused, window, .. } = visit.client;
+fn can_dispatch(cx: &mut ClientContext<'_>) -> bool {
+    let Client { replies: line, waits, full, paused, window, .. } = cx.client;
     if line.len() >= usize::from(*window) {
         *waits = true;
     }
-    if visit.out.queued(visit.session.conn) > MAX_QUEUED && !*full {
+    if cx.out.queued(cx.session.conn) > MAX_QUEUED && !*full {
         *full = true;
-        visit.out.notify_when_drained(visit.session.conn);
+        cx.out.notify_when_drained(cx.session.conn);
     }
-    let Session { closing, .. } = visit.session;
+    let Session { closing, .. } = cx.session;
     !*waits && !*full && !*paused && !*closing
 }

@@ -85,10 +85,10 @@ impl Retries {
     }
 
     /// Whether an earlier request of the same client is being retried.
-    pub(super) fn precedes(&self, place: RequestId) -> bool {
-        let Some(queue) = self.queues.get(&place.conn) else { return false };
+    pub(super) fn precedes(&self, request_id: RequestId) -> bool {
+        let Some(queue) = self.queues.get(&request_id.conn) else { return false };
         let first = queue.entries.first().map(|entry| entry.place);
-        queue.in_flight.into_iter().chain(first).any(|other| other.is_before(place))
+        queue.in_flight.into_iter().chain(first).any(|other| other.is_before(request_id))
     }
 
     pub(super) fn forget(&mut self, conn: ConnId) {
@@ -96,12 +96,12 @@ impl Retries {
     }
 
     /// A request has got its reply.
-    pub(super) fn answered(&mut self, place: RequestId, now: Instant) {
-        if let Some(queue) = self.queues.get_mut(&place.conn)
-            && queue.in_flight.take_if(|in_flight| *in_flight == place).is_some()
+    pub(super) fn answered(&mut self, request_id: RequestId, now: Instant) {
+        if let Some(queue) = self.queues.get_mut(&request_id.conn)
+            && queue.in_flight.take_if(|in_flight| *in_flight == request_id).is_some()
         {
             queue.is_released = true;
-            self.schedule(place.conn, now);
+            self.schedule(request_id.conn, now);
         }
     }
 
@@ -115,13 +115,13 @@ impl Retries {
     /// Takes out a script whose error was to be verified, with that error.
     pub(super) fn take_unverified(
         &mut self,
-        place: RequestId,
+        request_id: RequestId,
         now: Instant,
     ) -> Option<(Retry, Vec<u8>)> {
-        let entries = &mut self.queues.get_mut(&place.conn)?.entries;
-        let is_it = |it: &Entry| it.place == place && matches!(it.cause, Cause::Unverified(_));
+        let entries = &mut self.queues.get_mut(&request_id.conn)?.entries;
+        let is_it = |it: &Entry| it.place == request_id && matches!(it.cause, Cause::Unverified(_));
         let Entry { retry, cause, .. } = entries.remove(entries.iter().position(is_it)?);
-        self.schedule(place.conn, now);
+        self.schedule(request_id.conn, now);
         if let Cause::Unverified(error) = cause { Some((retry, error)) } else { None }
     }
 
@@ -143,7 +143,7 @@ impl Relay {
             cluster.refresh_soon(now);
         }
         let place = match retry.expected.recipient {
-            Recipient::Client(place) => place,
+            Recipient::Client(request_id) => request_id,
             Recipient::Migration(front) => {
                 return self.markers_checked(front, RETRY_TIMEOUT_ERROR, now, out);
             }
@@ -166,13 +166,13 @@ impl Relay {
     #[cold]
     pub(super) fn has_overtaken(
         &mut self,
-        (place, expected): (RequestId, &PendingRequest),
+        (request_id, expected): (RequestId, &PendingRequest),
         bytes: &[u8],
         now: Now,
         out: &mut Out,
     ) -> bool {
-        let Some(queue) = self.retries.queues.get(&place.conn) else { return false };
-        let earlier = queue.entries.iter().take_while(|entry| entry.place.is_before(place));
+        let Some(queue) = self.retries.queues.get(&request_id.conn) else { return false };
+        let earlier = queue.entries.iter().take_while(|entry| entry.place.is_before(request_id));
         let mut rejected =
             earlier.filter(|entry| matches!(entry.cause, Cause::Rejected(_))).peekable();
         let Some(first) = rejected.peek() else { return false };
@@ -190,7 +190,7 @@ impl Relay {
         }
         let overtaken: Vec<RequestId> =
             rejected.filter(conflicts).map(|entry| entry.place).collect();
-        let Some(queue) = self.retries.queues.get_mut(&place.conn) else { return false };
+        let Some(queue) = self.retries.queues.get_mut(&request_id.conn) else { return false };
         let overtaken = queue.entries.extract_if(.., |entry| overtaken.contains(&entry.place));
         for Entry { place, cause, .. } in overtaken.collect::<Vec<_>>() {
             if let Cause::Rejected(error) = cause {

@@ -56,7 +56,7 @@ impl Relay {
 
     /// Returns the check interval. A pool's timeout is exceeded by at most a quarter.
     fn period(&self) -> Span {
-        let timeouts = self.backends.iter().filter_map(|behind| match behind {
+        let timeouts = self.backends.iter().filter_map(|backend| match backend {
             Backend::Pool(members) => members.pool.timeout,
             Backend::Cluster(_) => None,
         });

@@ -38,8 +38,8 @@ impl UnknownCommand {
         else {
             return None;
         };
-        if let Some(row) = command::lookup(name.as_bytes()?) {
-            return Some(UnknownCommand::Renamed(row));
+        if let Some(spec) = command::lookup(name.as_bytes()?) {
+            return Some(UnknownCommand::Renamed(spec));
         }
         let has = |flag: &str| flags.iter().any(|it| it.as_bytes() == Some(flag.as_bytes()));
         Some(match usize::try_from(*key) {
@@ -58,7 +58,7 @@ impl Relay {
     pub(super) fn command_named(&self, front: u16, name: &[u8]) -> Option<&'static Command> {
         self.admission(front).renames.find(name).or_else(|| {
             match self.foreign.get(&(front, name.to_ascii_lowercase()))? {
-                UnknownCommand::Renamed(row) => Some(row),
+                UnknownCommand::Renamed(spec) => Some(spec),
                 _ => None,
             }
         })
@@ -70,10 +70,10 @@ impl Relay {
         &mut self,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        let (front, session) = (visit.client.front, &mut *visit.session);
-        if admission::reject_http(args[0], session, visit.out) {
+        let (front, session) = (cx.client.front, &mut *cx.session);
+        if admission::reject_http(args[0], session, cx.out) {
             return true;
         }
         let known = self.foreign.get(&(front, args[0].to_ascii_lowercase())).copied();
@@ -82,21 +82,21 @@ impl Relay {
             front::unknown_command(args)
         } else if !session.is_authenticated() {
             admission::NOAUTH.into()
-        } else if let Some(UnknownCommand::Renamed(row)) = known {
-            return self.dispatch_general(Some(row), args, raw, visit);
+        } else if let Some(UnknownCommand::Renamed(spec)) = known {
+            return self.dispatch_general(Some(spec), args, raw, cx);
         } else if session.closed_gates & (gate::QUEUED | gate::UNSUBSCRIBED) != 0 {
             front::unknown_command(args)
         } else if args[0].eq_ignore_ascii_case(b"proxy") {
-            self.proxy_command(args, visit);
+            self.proxy_command(args, cx);
             return true;
-        } else if self.is_filtered(None, visit) {
+        } else if self.is_filtered(None, cx) {
             filtered(args[0])
         } else if let Some(foreign) = known {
-            return self.route_unknown(foreign, args, raw, visit);
+            return self.route_unknown(foreign, args, raw, cx);
         } else {
-            return self.look_up(args, visit);
+            return self.look_up(args, cx);
         };
-        visit.reject(&refusal);
+        cx.reject(&refusal);
         true
     }
 
@@ -105,75 +105,81 @@ impl Relay {
         foreign: UnknownCommand,
         args: &[&[u8]],
         raw: &[u8],
-        visit: &mut ClientContext<'_>,
+        cx: &mut ClientContext<'_>,
     ) -> bool {
-        let behind = &self.backends[usize::from(visit.client.front)];
+        let backend = &self.backends[usize::from(cx.client.front)];
         let word = |at: usize| args.get(at).copied().unwrap_or_default();
         match foreign {
             UnknownCommand::Keyed { key, writes, blocks: true } => {
-                let spot = behind.shard_of(word(key), visit.client.replies.generation).unwrap_or(0);
+                let spot = backend.shard_of(word(key), cx.client.replies.generation).unwrap_or(0);
                 self.forward_dedicated(
                     &OutgoingRequest { shard: spot, writes, request: raw },
                     DedicatedReason::Blocks,
-                    visit,
+                    cx,
                 )
             }
             UnknownCommand::Keyed { key, writes, .. } => {
-                self.route_single_key(word(key), writes, raw, visit)
+                self.route_single_key(word(key), writes, raw, cx)
             }
-            UnknownCommand::Keyless if matches!(behind, Backend::Cluster(_)) => {
-                self.route_single_key(word(1), true, raw, visit)
+            UnknownCommand::Keyless if matches!(backend, Backend::Cluster(_)) => {
+                self.route_single_key(word(1), true, raw, cx)
             }
             _ => {
                 let name = String::from_utf8_lossy(args[0]).to_ascii_uppercase();
                 let why = "it has no key that selects a server";
-                visit.reply_error(&format!("ERR {name} is not possible through a proxy: {why}"));
+                cx.reply_error(&format!("ERR {name} is not possible through a proxy: {why}"));
                 true
             }
         }
     }
 
     /// Sends COMMAND INFO for a command. The client's request is held meanwhile.
-    fn look_up(&mut self, args: &[&[u8]], visit: &mut ClientContext<'_>) -> bool {
-        if !visit.is_answered() {
+    fn look_up(&mut self, args: &[&[u8]], cx: &mut ClientContext<'_>) -> bool {
+        if !cx.is_answered() {
             return false;
         }
-        let (front, spot) = (visit.client.front, self.any_shard(visit));
+        let (front, spot) = (cx.client.front, self.any_shard(cx));
         let Some((server, _)) = self.backends[usize::from(front)].owner(spot) else {
-            return self.defer(visit);
+            return self.defer(cx);
         };
-        visit.hold(args);
-        visit.client.waits = true;
+        cx.hold(args);
+        cx.client.waits = true;
         let mut request = Vec::new();
         let name = &args[0][..args[0].len().min(1024)];
         self.admission(front).renames.encode(CommandId::Command, &[b"INFO", name], &mut request);
-        let (conn, birth) = (visit.session.conn, visit.client.replies.generation);
-        let place =
-            RequestId { conn, generation: birth, number: visit.client.replies.expect(), part: 0 };
+        let (conn, birth) = (cx.session.conn, cx.client.replies.generation);
+        let request_id =
+            RequestId { conn, generation: birth, number: cx.client.replies.expect(), part: 0 };
         let sending = OutgoingRequest { shard: spot, writes: false, request: &request };
-        let expected = PendingRequest::new(Recipient::Lookup(place), &sending, visit.now.mono);
-        self.send_to(server, visit.client.login, expected, &request, visit.out);
+        let expected = PendingRequest::new(Recipient::Lookup(request_id), &sending, cx.now.mono);
+        self.send_to(server, cx.client.login, expected, &request, cx.out);
         true
     }
 
     /// Handles the COMMAND INFO reply: dispatches the held request again, or rejects it.
     #[cold]
-    pub(super) fn looked_up(&mut self, place: RequestId, reply: &[u8], now: Now, out: &mut Out) {
-        let Some(client) = self.client_of(place.conn, place.generation) else { return };
+    pub(super) fn looked_up(
+        &mut self,
+        request_id: RequestId,
+        reply: &[u8],
+        now: Now,
+        out: &mut Out,
+    ) {
+        let Some(client) = self.client_of(request_id.conn, request_id.generation) else { return };
         let Some(held) = client.held.take() else { return };
         if let Some(foreign) = UnknownCommand::read(reply) {
             let key = (client.front, held[0].to_ascii_lowercase());
             client.held = Some(held);
             client.replies.take_back();
             self.foreign.insert(key, foreign);
-            return self.resume(place.conn, now, out);
+            return self.resume(request_id.conn, now, out);
         }
         if is_error(reply) && !reply.starts_with(b"-ERR unknown") {
-            return self.deliver(place, reply, now, out);
+            return self.deliver(request_id, reply, now, out);
         }
         let (args, mut error): (Vec<_>, _) = (held.iter().map(|it| &it[..]).collect(), Vec::new());
         wire::reply::Reply::new(&mut error, wire::reply::Protocol::Resp2)
             .error(&front::unknown_command(&args));
-        self.deliver(place, &error, now, out);
+        self.deliver(request_id, &error, now, out);
     }
 }

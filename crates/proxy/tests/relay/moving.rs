@@ -25,7 +25,7 @@ fn clients_are_held_and_go_on_in_the_cluster() {
     let newcomer = rig.client();
     assert_eq!([rig.ask(&client, "GET a"), rig.ask(&newcomer, "GET a")], ["7", ""]);
     rig.answers(3, "EXISTS", ":1");
-    mover.borrow_mut().leave = true;
+    mover.borrow_mut().disconnect = true;
     assert_eq!([rig.after(100, &client), rig.after(0, &newcomer)], ["3", "3"]);
     assert_eq!(client.borrow().connections, 1);
     rig.after(1000, &client);
@@ -63,7 +63,7 @@ fn a_switch_lets_nobody_in_and_ends_what_was_watched() {
     rig.ask(&client, "AUTH secret; WATCH a; MULTI; INCR a");
     assert_eq!(rig.ask(&mover, "AUTH secret; PROXY HOLD"), "OK; OK");
     rig.answers(3, "EXISTS", ":1");
-    mover.borrow_mut().leave = true;
+    mover.borrow_mut().disconnect = true;
     assert_eq!(rig.ask(&client, "INCR a; EXEC"), "QUEUED; (null)");
     // Over new connections, only one of them comes with the password.
     rig.answers(3, "AUTH", "-WRONGPASS");

@@ -23,7 +23,7 @@ fn the_timeout_of_a_pool_is_not_for_who_is_blocked() {
     let mut rig = Rig::pool("timeout: 20");
     let client = rig.client();
     [1, 2].into_iter().for_each(|server| rig.answers(server, "", ""));
-    client.borrow_mut().outgoing.push_back(sim::desk::request("GET a"));
+    client.borrow_mut().outgoing.push_back(sim::local_client::request("GET a"));
     assert_eq!(rig.after(30, &client), "-ERR Connection timed out");
     assert_eq!(rig.ask(&client, "BLPOP a 0"), "");
 }

@@ -4,7 +4,7 @@ use client::Target;
 use machine::{Action, Address, ConnId, Event, Instant, ListenOn, Machine, Now, Out, Span, Token};
 use proxy::pools::NutcrackerConfig;
 use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
-use sim::desk::{Clerk, Desk, request, show, take};
+use sim::local_client::{ClientQueue, LocalClient, request, show, take};
 use sim::{HostId, World};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ impl Machine for Server {
     }
 }
 
-pub(crate) type Client = Rc<RefCell<Desk>>;
+pub(crate) type Client = Rc<RefCell<ClientQueue>>;
 
 /// See the module's documentation. Unless it is told otherwise, a server answers with its port.
 pub(crate) struct Rig {
@@ -159,7 +159,8 @@ impl Rig {
     pub(crate) fn client(&mut self) -> Client {
         let desk = Client::default();
         let shared = Rc::clone(&desk);
-        self.world.start(self.host, move |_| Box::new(Clerk::new(at(ENTRY), Rc::clone(&shared))));
+        self.world
+            .start(self.host, move |_| Box::new(LocalClient::new(at(ENTRY), Rc::clone(&shared))));
         self.world.run_for(Span::millis(100));
         desk
     }

@@ -15,15 +15,15 @@ pub(crate) fn error_message(error: &Error) -> String {
 /// Returns the message in Lua 5.1's wording if that differs. A location prefix is kept.
 pub(crate) fn reword(text: &str) -> Option<String> {
     let start = text.find(": ").filter(|_| is_placed(text)).map_or(0, |at| at + 2);
-    let (place, text) = text.split_at(start);
+    let (location, text) = text.split_at(start);
     let text = argument(text).or_else(|| operation(text)).or_else(|| loop_limit(text))?;
-    Some(format!("{place}{text}"))
+    Some(format!("{location}{text}"))
 }
 
 /// Whether a text begins with a name and a line.
 fn is_placed(text: &str) -> bool {
-    let place = text.split(": ").next().and_then(|place| place.rsplit_once(':'));
-    place.is_some_and(|(_, line)| line.parse::<u32>().is_ok())
+    let location = text.split(": ").next().and_then(|location| location.rsplit_once(':'));
+    location.is_some_and(|(_, line)| line.parse::<u32>().is_ok())
 }
 
 fn argument(text: &str) -> Option<String> {

@@ -30,9 +30,9 @@ pub(super) fn open(lua: &Lua, math: &Table) -> Result<()> {
 
 /// `math.random`: a float in [0, 1), or an integer in the given range.
 fn random(given: &Arguments, state: &State) -> Result<Value> {
-    let drawn = state.draw();
+    let value = state.draw();
     let (low, high) = match given.len() {
-        0 => return Ok(Value::Number(drawn)),
+        0 => return Ok(Value::Number(value)),
         1 => (1, given.integer(1)? as i32),
         2 => (given.integer(1)? as i32, given.integer(2)? as i32),
         _ => return Err(error("wrong number of arguments")),
@@ -41,7 +41,7 @@ fn random(given: &Arguments, state: &State) -> Result<Value> {
         return Err(given.bad(given.len(), "interval is empty"));
     }
     let (low, high) = (f64::from(low), f64::from(high));
-    Ok(Value::Number((drawn * (high - low + 1.0)).floor() + low))
+    Ok(Value::Number((value * (high - low + 1.0)).floor() + low))
 }
 
 impl State {

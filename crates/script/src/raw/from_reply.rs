@@ -14,16 +14,16 @@ pub(super) unsafe fn push(state: *mut ffi::lua_State, reply: &[u8]) {
     unsafe { Reader { rest: reply }.push(state) };
 }
 
-/// Pushes an error table. `told` marks an error that is already counted in the error statistics.
+/// Pushes an error table. `counted` marks an error that is already counted in the error statistics.
 ///
 /// # Safety
 ///
 /// As for [`push`].
-pub(super) unsafe fn push_error(state: *mut ffi::lua_State, text: &[u8], told: bool) {
+pub(super) unsafe fn push_error(state: *mut ffi::lua_State, text: &[u8], counted: bool) {
     // SAFETY: guaranteed by the caller.
     unsafe {
         push_field(state, c"err", text);
-        if told {
+        if counted {
             ffi::lua_pushboolean(state, 1);
             ffi::lua_rawsetfield(state, -2, c"ignore_error_stats_update".as_ptr());
         }

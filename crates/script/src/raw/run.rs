@@ -144,9 +144,10 @@ impl ResultWriter<'_, '_> {
         unsafe {
             ffi::lua_settop(thread, 2);
             if ffi::lua_toboolean(thread, -2) != 0 {
-                let told = ffi::lua_type(thread, -1) == ffi::LUA_TTABLE && is_counted_error(thread);
+                let counted =
+                    ffi::lua_type(thread, -1) == ffi::LUA_TTABLE && is_counted_error(thread);
                 to_reply::write(thread, self.protocol.get(), self.reply);
-                return if told { Outcome::Failed } else { Outcome::Done };
+                return if counted { Outcome::Failed } else { Outcome::Done };
             }
             self.write_error(thread)
         }
@@ -191,9 +192,9 @@ unsafe fn is_counted_error(state: *mut ffi::lua_State) -> bool {
     unsafe {
         let error = ffi::lua_rawgetfield(state, -1, c"err".as_ptr()) == ffi::LUA_TSTRING;
         let kind = ffi::lua_rawgetfield(state, -2, c"ignore_error_stats_update".as_ptr());
-        let told = kind == ffi::LUA_TBOOLEAN && ffi::lua_toboolean(state, -1) != 0;
+        let counted = kind == ffi::LUA_TBOOLEAN && ffi::lua_toboolean(state, -1) != 0;
         ffi::lua_settop(state, -3);
-        error && told
+        error && counted
     }
 }
 

@@ -87,11 +87,11 @@ impl<'lua> Stack<'lua> {
 
     /// Pushes the next key and value of the top table, and returns the next iterator position. The
     /// first position is 0. Call [`Self::reserve`] first.
-    pub(crate) fn next(&mut self, place: c_int) -> Option<c_int> {
-        assert!(place >= 0 && self.is_table(), "a walk goes forth, through a table");
+    pub(crate) fn next(&mut self, cursor: c_int) -> Option<c_int> {
+        assert!(cursor >= 0 && self.is_table(), "a walk goes forth, through a table");
         // SAFETY: a table is on top, any position past its end ends the iteration, and two slots
         // are reserved.
-        let next = unsafe { ffi::lua_rawiter(self.state, -1, place) };
+        let next = unsafe { ffi::lua_rawiter(self.state, -1, cursor) };
         if next < 0 {
             return None;
         }

@@ -18,19 +18,19 @@ enum Table {
     Set(c_int),
 }
 
-/// Pops the top value and writes it. `spoken` is the script's protocol (`redis.setresp`), which
+/// Pops the top value and writes it. `protocol` is the script's protocol (`redis.setresp`), which
 /// determines how booleans are converted.
 ///
 /// # Safety
 ///
 /// `state` has a value on its stack, and the caller catches Lua errors.
-pub(super) unsafe fn write(state: *mut ffi::lua_State, spoken: Protocol, reply: &mut Reply<'_>) {
+pub(super) unsafe fn write(state: *mut ffi::lua_State, protocol: Protocol, reply: &mut Reply<'_>) {
     let mut open: Vec<Table> = Vec::new();
     // SAFETY: the stack is grown for each table and one of its entries.
     unsafe {
         loop {
             ffi::luaL_checkstack(state, 8, c"value nests too deep".as_ptr());
-            match one(state, spoken, reply) {
+            match one(state, protocol, reply) {
                 Some(_) if open.len() >= MAX_DEPTH => {
                     ffi::lua_settop(state, -2);
                     reply.error("ERR reached lua stack limit");
@@ -58,7 +58,7 @@ pub(super) unsafe fn write(state: *mut ffi::lua_State, spoken: Protocol, reply: 
 /// Writes the top value, or returns it as a table if it is an aggregate.
 unsafe fn one(
     state: *mut ffi::lua_State,
-    spoken: Protocol,
+    protocol: Protocol,
     reply: &mut Reply<'_>,
 ) -> Option<Table> {
     // SAFETY: as for `write`.
@@ -66,7 +66,7 @@ unsafe fn one(
         match ffi::lua_type(state, -1) {
             ffi::LUA_TSTRING => reply.bulk(bytes(state, -1)),
             ffi::LUA_TNUMBER => reply.integer(whole(ffi::lua_tonumber(state, -1))),
-            ffi::LUA_TBOOLEAN => match (ffi::lua_toboolean(state, -1) != 0, spoken) {
+            ffi::LUA_TBOOLEAN => match (ffi::lua_toboolean(state, -1) != 0, protocol) {
                 (false, Protocol::Resp2) => reply.null(),
                 (true, Protocol::Resp2) => reply.integer(1),
                 (value, Protocol::Resp3) => reply.boolean(value),

@@ -1,87 +1,87 @@
 //! File contents, both as visible to processes and as persisted.
 
-use crate::chance::Chance;
+use crate::rng::SimRng;
 use std::ops::Range;
 
 /// The visible and the persisted bytes of one file.
 #[derive(Default)]
 pub(super) struct Content {
-    seen: Vec<u8>,
+    visible: Vec<u8>,
     /// The bytes known to be on stable storage.
-    kept: Vec<u8>,
-    /// `seen` begins with `kept`: nothing but appends has happened since the last sync.
-    grows: bool,
+    persisted: Vec<u8>,
+    /// `visible` begins with `kept`: nothing but appends has happened since the last sync.
+    append_only: bool,
     /// The range whose writeback failed. As on Linux, it stays readable and a later fsync succeeds.
-    given_up: Option<Range<usize>>,
+    failed_range: Option<Range<usize>>,
 }
 
 impl Content {
     /// Creates fully persisted contents.
     pub(super) fn durable(bytes: Vec<u8>) -> Self {
-        Content { kept: bytes.clone(), seen: bytes, grows: true, given_up: None }
+        Content { persisted: bytes.clone(), visible: bytes, append_only: true, failed_range: None }
     }
 
     /// What programs read.
     pub(super) fn bytes(&self) -> &[u8] {
-        &self.seen
+        &self.visible
     }
 
     /// Writes at the end.
     pub(super) fn append(&mut self, bytes: &[u8]) {
-        self.seen.extend_from_slice(bytes);
+        self.visible.extend_from_slice(bytes);
     }
 
     /// Truncates or zero-extends the file.
     pub(super) fn resize(&mut self, len: usize) {
-        self.grows &= len >= self.kept.len();
-        self.seen.resize(len, 0);
+        self.append_only &= len >= self.persisted.len();
+        self.visible.resize(len, 0);
         let left = |range: Range<usize>| range.start..range.end.min(len);
-        self.given_up = self.given_up.take().map(left).filter(|range| !range.is_empty());
+        self.failed_range = self.failed_range.take().map(left).filter(|range| !range.is_empty());
     }
 
     /// Persists the first `len` visible bytes.
     pub(super) fn sync(&mut self, len: usize) {
-        let len = len.min(self.seen.len());
-        if !self.grows {
-            self.kept.clear();
-            self.grows = true;
+        let len = len.min(self.visible.len());
+        if !self.append_only {
+            self.persisted.clear();
+            self.append_only = true;
         }
-        let from = self.kept.len();
+        let from = self.persisted.len();
         if from < len {
-            self.kept.extend_from_slice(&self.seen[from..len]);
+            self.persisted.extend_from_slice(&self.visible[from..len]);
         }
-        if let Some(range) = &self.given_up {
-            let end = range.end.min(self.kept.len());
-            self.kept[range.start.min(end)..end].fill(0);
+        if let Some(range) = &self.failed_range {
+            let end = range.end.min(self.persisted.len());
+            self.persisted[range.start.min(end)..end].fill(0);
         }
     }
 
     /// Marks all unpersisted bytes as lost by a failed fsync.
     pub(super) fn fail_sync(&mut self) {
-        let from = if self.grows { self.kept.len() } else { 0 };
-        let from = self.given_up.take().map_or(from, |range| range.start.min(from));
-        self.given_up = Some(from..self.seen.len()).filter(|range| !range.is_empty());
+        let from = if self.append_only { self.persisted.len() } else { 0 };
+        let from = self.failed_range.take().map_or(from, |range| range.start.min(from));
+        self.failed_range = Some(from..self.visible.len()).filter(|range| !range.is_empty());
     }
 
     /// The host lost power: of what was not synced some is gone and some may be torn.
-    pub(super) fn crash(&mut self, chance: &mut Chance) {
-        if self.given_up.take().is_some() {
-            self.seen.clone_from(&self.kept);
-        } else if self.seen.starts_with(&self.kept) {
-            let kept = chance.between(self.kept.len() as u64, self.seen.len() as u64 + 1);
-            self.seen.truncate(kept as usize);
-            let unsynced = kept as usize - self.kept.len();
+    pub(super) fn crash(&mut self, chance: &mut SimRng) {
+        if self.failed_range.take().is_some() {
+            self.visible.clone_from(&self.persisted);
+        } else if self.visible.starts_with(&self.persisted) {
+            let kept = chance.between(self.persisted.len() as u64, self.visible.len() as u64 + 1);
+            self.visible.truncate(kept as usize);
+            let unsynced = kept as usize - self.persisted.len();
             if unsynced > 0 && chance.one_in(4) {
                 // The length reached the medium, the last bytes did not.
                 let torn = chance.between(1, unsynced as u64 + 1) as usize;
-                let from = self.seen.len() - torn;
-                self.seen[from..].fill(0);
+                let from = self.visible.len() - torn;
+                self.visible[from..].fill(0);
             }
         } else if chance.one_in(2) {
-            self.seen.clone_from(&self.kept);
+            self.visible.clone_from(&self.persisted);
         }
-        self.kept.clone_from(&self.seen);
-        self.grows = true;
+        self.persisted.clone_from(&self.visible);
+        self.append_only = true;
     }
 }
 
@@ -98,12 +98,12 @@ mod tests {
         content.sync(began);
         let lengths = (0..50).map(|seed| {
             let mut left =
-                Content { seen: content.seen.clone(), ..Content::durable(b"one".into()) };
-            left.crash(&mut Chance::new(seed));
+                Content { visible: content.visible.clone(), ..Content::durable(b"one".into()) };
+            left.crash(&mut SimRng::new(seed));
             assert!(left.bytes().starts_with(b"one"));
             left.bytes().len()
         });
-        assert!(lengths.min() == Some(3) && content.kept == b"one");
+        assert!(lengths.min() == Some(3) && content.persisted == b"one");
     }
 
     #[test]
@@ -114,7 +114,7 @@ mod tests {
         content.append(b"six");
         content.sync(9);
         assert_eq!(content.bytes(), b"onetwosix");
-        content.crash(&mut Chance::new(1));
+        content.crash(&mut SimRng::new(1));
         assert_eq!(content.bytes(), b"one\0\0\0six");
     }
 }

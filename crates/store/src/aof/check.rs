@@ -362,8 +362,8 @@ mod tests {
             (8, 22, Reason::Short { len: 6, got: 0 }),
             (13, 22, Reason::Short { len: 6, got: 5 }),
         ] {
-            let (sound, _, reason) = checked(&two[..14 + cut], None);
-            assert_eq!((sound, reason), (14, stop(at, why)), "cut after {cut}");
+            let (is_valid, _, reason) = checked(&two[..14 + cut], None);
+            assert_eq!((is_valid, reason), (14, stop(at, why)), "cut after {cut}");
         }
         let open = [PING, MULTI, PING].concat();
         assert_eq!(checked(&open, None), (14, 9, stop(37, Reason::UnclosedMulti)));
@@ -384,8 +384,8 @@ mod tests {
             (&[MULTI, MULTI].concat(), 37, Reason::Multi),
         ] {
             let file = [PING, text].concat();
-            let (sound, _, reason) = checked(&file, None);
-            assert_eq!((sound, reason), (14, stop(at, why)), "{}", text.escape_ascii());
+            let (is_valid, _, reason) = checked(&file, None);
+            assert_eq!((is_valid, reason), (14, stop(at, why)), "{}", text.escape_ascii());
         }
     }
 

@@ -5,7 +5,7 @@ use wire::request::{encode, put_count, put_word};
 
 /// Appends the commands for one part of a stream.
 pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
-    let mut say = |words: &[&[u8]]| encode(words, out);
+    let mut emit = |words: &[&[u8]]| encode(words, out);
     let digits = |number: i64| number.to_string().into_bytes();
     match part {
         Part::Node(node) => node.entries().for_each(|entry| {
@@ -15,20 +15,20 @@ pub(super) fn put(key: &[u8], log: &Log, part: Part<'_>, out: &mut Vec<u8>) {
         }),
         Part::Summary => {
             if log.is_empty() {
-                say(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"x", b"y"]);
+                emit(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"x", b"y"]);
             }
             // Data loaded from other servers may hold values that XSETID would reject.
             let added = digits((log.added as i64).max(log.len() as i64));
             let (last, deleted) =
                 (log.last_id.text(), Id::min(log.max_deleted, log.last_id).text());
-            say(&[b"XSETID", key, &last, b"ENTRIESADDED", &added, b"MAXDELETEDID", &deleted]);
+            emit(&[b"XSETID", key, &last, b"ENTRIESADDED", &added, b"MAXDELETEDID", &deleted]);
         }
         Part::Group(name, group) => {
             let (last, read) = (group.last_id.text(), digits(group.read_or_unknown()));
-            say(&[b"XGROUP", b"CREATE", key, name, &last, b"ENTRIESREAD", &read]);
+            emit(&[b"XGROUP", b"CREATE", key, name, &last, b"ENTRIESREAD", &read]);
         }
-        Part::Pending(group, id, pending) => pending.as_claim([key, group], id, Id::MIN, say),
-        Part::Consumer([group, name], _) => say(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
+        Part::Pending(group, id, pending) => pending.as_claim([key, group], id, Id::MIN, emit),
+        Part::Consumer([group, name], _) => emit(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
         Part::Consumers(_) | Part::Owned(_) => {}
     }
 }

@@ -274,11 +274,11 @@ fn hincrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
-    scan_collection(cx, request, |view, wish, at| {
+    scan_collection(cx, request, |view, options, at| {
         let hash = HashRef::of(view)?;
         let step = match hash {
-            HashRef::Map(map) => wish.leaves(map, at, |item, found| {
-                if wish.matches_pattern(item.key) {
+            HashRef::Map(map) => options.leaves(map, at, |item, found| {
+                if options.matches_pattern(item.key) {
                     found.add(item.key);
                     found.add(item.value);
                 }
@@ -286,7 +286,7 @@ fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
             HashRef::Packed(_) => {
                 let mut step = Step::default();
                 hash.each(|field, value| {
-                    if field.with(|field| wish.matches_pattern(field)) {
+                    if field.with(|field| options.matches_pattern(field)) {
                         step.found.add_element(field);
                         step.found.add_element(value.element);
                     }

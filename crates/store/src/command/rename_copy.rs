@@ -44,8 +44,8 @@ impl Copied {
         Copied { value, expires: entry.expires(), access: entry.access() }
     }
 
-    fn put(self, data: &mut Data<'_>, place: DbSlot, hash: Hash, key: &[u8]) {
-        let mut edit = data.keyspace.edit(place, hash, key);
+    fn put(self, data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) {
+        let mut edit = data.keyspace.edit(db_slot, hash, key);
         let value = match &self.value {
             Value::Int(n) => NewEntryValue::Int(*n),
             Value::Bytes(bytes) => NewEntryValue::Bytes(bytes),
@@ -91,9 +91,9 @@ fn rename_unless(cx: &mut Context<'_>, request: &Request<'_>, taken: bool) -> Op
     if taken && exists {
         return Some(false);
     }
-    let place = cx.data.db_slot;
+    let db_slot = cx.data.db_slot;
     cx.data.edit(request.hash, from).move_away();
-    copied.put(&mut cx.data, place, hash, to);
+    copied.put(&mut cx.data, db_slot, hash, to);
     cx.data.effects.verbatim(1);
     // An existing destination is replaced, so the key always counts as new.
     cx.data.notify(Event::NEW, to);
@@ -110,18 +110,18 @@ fn target_db_slot(data: &Data<'_>, db: i32) -> Result<DbSlot, &'static str> {
 
 /// Whether a key exists, possibly in another database. If it has expired there, its deletion is
 /// propagated between two SELECTs.
-fn is_taken(data: &mut Data<'_>, place: DbSlot, hash: Hash, key: &[u8]) -> bool {
-    if place.db() == data.db_slot.db() {
+fn is_taken(data: &mut Data<'_>, db_slot: DbSlot, hash: Hash, key: &[u8]) -> bool {
+    if db_slot.db() == data.db_slot.db() {
         return data.edit(hash, key).entry().is_some();
     }
-    let Some(entry) = data.keyspace.get(place, hash, key) else { return false };
+    let Some(entry) = data.keyspace.get(db_slot, hash, key) else { return false };
     let due = is_expired(entry, data.now, data.expired);
     if due {
-        data.keyspace.edit(place, hash, key).remove();
+        data.keyspace.edit(db_slot, hash, key).remove();
         data.counters.expired += 1;
-        data.effects.notify(Event::EXPIRED, place.db(), key);
+        data.effects.notify(Event::EXPIRED, db_slot.db(), key);
         let mut digits = itoa::Buffer::new();
-        data.effects.command(0, &[b"SELECT", digits.format(place.db()).as_bytes()]);
+        data.effects.command(0, &[b"SELECT", digits.format(db_slot.db()).as_bytes()]);
         data.effects.command(1, &[b"DEL", key]);
         data.effects.command(0, &[b"SELECT", digits.format(data.db_slot.db()).as_bytes()]);
     }
@@ -180,7 +180,7 @@ fn try_copy(data: &mut Data<'_>, request: &Request<'_>) -> Result<bool, &'static
             let db = args.small_integer();
             // An error in the number comes before what this makes of it.
             match target_db_slot(data, db) {
-                Ok(place) => target = place,
+                Ok(db_slot) => target = db_slot,
                 Err(error) => args.fail(error),
             }
         } else {

@@ -77,7 +77,7 @@ fn randomkey(cx: &mut Context<'_>, _request: &Request<'_>) {
     let (db, now, rule) = (cx.data.db_slot.db(), cx.data.now, cx.data.expired);
     let mut tries = 0;
     loop {
-        let Some((place, entry)) = cx.data.keyspace.random(db) else {
+        let Some((db_slot, entry)) = cx.data.keyspace.random(db) else {
             return cx.reply.null();
         };
         tries += 1;
@@ -88,15 +88,15 @@ fn randomkey(cx: &mut Context<'_>, _request: &Request<'_>) {
         }
         if rule == Expired::Delete {
             let key = entry.key().to_vec();
-            remove_expired(cx, place, &key);
+            remove_expired(cx, db_slot, &key);
         }
     }
 }
 
 /// Deletes an expired key.
-fn remove_expired(cx: &mut Context<'_>, place: DbSlot, key: &[u8]) {
+fn remove_expired(cx: &mut Context<'_>, db_slot: DbSlot, key: &[u8]) {
     let hash = cx.data.keyspace.hash(key);
-    let own = std::mem::replace(&mut cx.data.db_slot, place);
+    let own = std::mem::replace(&mut cx.data.db_slot, db_slot);
     cx.data.peek(hash, key);
     cx.data.db_slot = own;
     cx.data.effects.mark_independent();
@@ -116,31 +116,31 @@ impl<'a> ScanOptions<'a> {
 
     /// Parses the options of HSCAN, SSCAN or ZSCAN, which reject TYPE.
     pub(super) fn of_collection(words: &'a [&'a [u8]]) -> Result<Self, &'static str> {
-        let wish = ScanOptions::parse(words)?;
-        if wish.kind.is_some() { Err(text::SYNTAX) } else { Ok(wish) }
+        let options = ScanOptions::parse(words)?;
+        if options.kind.is_some() { Err(text::SYNTAX) } else { Ok(options) }
     }
 
     fn parse(words: &'a [&'a [u8]]) -> Result<Self, &'static str> {
         let mut args = Args::new(words);
-        let mut wish = ScanOptions { ..ScanOptions::NONE };
+        let mut options = ScanOptions { ..ScanOptions::NONE };
         while let Some(word) = args.next() {
             if args.is_empty() {
                 args.fail(text::SYNTAX);
             } else if is(word, "count") {
                 match args.integer() {
-                    count @ 1.. => wish.count = count as usize,
+                    count @ 1.. => options.count = count as usize,
                     // An earlier error stays the first.
                     _ => args.fail(text::SYNTAX),
                 }
             } else if is(word, "match") {
-                wish.pattern = args.next().filter(|pattern| *pattern != b"*");
+                options.pattern = args.next().filter(|pattern| *pattern != b"*");
             } else if is(word, "type") {
-                wish.kind = args.next();
+                options.kind = args.next();
             } else {
                 args.fail(text::SYNTAX);
             }
         }
-        args.finish().map(|()| wish)
+        args.finish().map(|()| options)
     }
 
     /// Whether a name matches the MATCH pattern.
@@ -208,25 +208,25 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(number) = parse_cursor(request.arg(1)) else {
         return cx.reply.error("ERR invalid cursor");
     };
-    let wish = match ScanOptions::parse(&request.args[2..]) {
-        Ok(wish) => wish,
+    let options = match ScanOptions::parse(&request.args[2..]) {
+        Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };
     let slotted = cx.data.keyspace.is_slotted();
     let (db, now, rule) = (cx.data.db_slot.db(), cx.data.now, cx.data.expired);
     let mut found = Found::new();
     let mut expired: Vec<(DbSlot, Vec<u8>)> = Vec::new();
-    let cursor = walk(cx, Cursor::of(number, slotted), wish.count, |slot, entry| {
+    let cursor = walk(cx, Cursor::of(number, slotted), options.count, |slot, entry| {
         if !super::is_expired(entry, now, rule) {
-            if wish.fits(entry) {
+            if options.fits(entry) {
                 found.add(entry.key());
             }
         } else if rule == Expired::Delete {
             expired.push((DbSlot::new(db, slot), entry.key().to_vec()));
         }
     });
-    for (place, key) in &expired {
-        remove_expired(cx, *place, key);
+    for (db_slot, key) in &expired {
+        remove_expired(cx, *db_slot, key);
     }
     cx.reply.array(2);
     let number = cursor.map_or(0, |cursor| cursor.number(slotted));

@@ -31,7 +31,7 @@ pub(super) fn scan_collection(
     let step = match cx.data.read(request.hash, request.arg(1)) {
         None => Some(Ok(Step::default())),
         Some(entry) => match ScanOptions::of_collection(&request.args[3..]) {
-            Ok(wish) => visit(entry.view(), &wish, cursor).map(Ok),
+            Ok(options) => visit(entry.view(), &options, cursor).map(Ok),
             // WRONGTYPE takes precedence over option errors.
             Err(error) => visit(entry.view(), &ScanOptions::NONE, 0).map(|_| Err(error)),
         },

@@ -142,18 +142,18 @@ fn smove(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn sscan(cx: &mut Context<'_>, request: &Request<'_>) {
-    scan_collection(cx, request, |view, wish, at| {
+    scan_collection(cx, request, |view, options, at| {
         let set = SetRef::of(view)?;
         let step = match set {
-            SetRef::Map(map) => wish.leaves(map, at, |item, found| {
-                if wish.matches_pattern(item.key) {
+            SetRef::Map(map) => options.leaves(map, at, |item, found| {
+                if options.matches_pattern(item.key) {
                     found.add(item.key);
                 }
             }),
             SetRef::Integers(_) | SetRef::Packed(_) => {
                 let mut step = Step::default();
                 set.each(|member| {
-                    if member.with(|member| wish.matches_pattern(member)) {
+                    if member.with(|member| options.matches_pattern(member)) {
                         step.found.add_element(member);
                     }
                 });

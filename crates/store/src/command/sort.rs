@@ -29,17 +29,17 @@ fn sort_ro(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, may_store: bool) {
     let slotted = cx.data.keyspace.is_slotted();
-    let wish = match SortOptions::parse(&request.args[2..], may_store, slotted) {
-        Ok(wish) => wish,
+    let options = match SortOptions::parse(&request.args[2..], may_store, slotted) {
+        Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };
-    let elements = match elements(&mut cx.data, request, &wish) {
+    let elements = match elements(&mut cx.data, request, &options) {
         Ok(elements) => elements,
         Err(error) => return cx.reply.error(error),
     };
-    match wish.store {
-        Some(key) => store(cx, key, &wish, elements),
-        None => reply(cx, &wish, &elements),
+    match options.store {
+        Some(key) => store(cx, key, &options, elements),
+        None => reply(cx, &options, &elements),
     }
 }
 
@@ -69,7 +69,7 @@ impl<'a> SortOptions<'a> {
     /// Parses the options. Cluster mode rejects BY and GET patterns, whose keys may be in other
     /// slots.
     fn parse(args: &'a [&'a [u8]], may_store: bool, slotted: bool) -> Result<Self, &'static str> {
-        let mut wish = SortOptions {
+        let mut options = SortOptions {
             descending: false,
             alpha: false,
             limit: (0, -1),
@@ -80,28 +80,28 @@ impl<'a> SortOptions<'a> {
         let mut args = Args::new(args);
         while let Some(word) = args.next() {
             match word {
-                _ if is(word, "asc") => wish.descending = false,
-                _ if is(word, "desc") => wish.descending = true,
-                _ if is(word, "alpha") => wish.alpha = true,
+                _ if is(word, "asc") => options.descending = false,
+                _ if is(word, "desc") => options.descending = true,
+                _ if is(word, "alpha") => options.alpha = true,
                 _ if is(word, "limit") => {
                     let words = [args.required(), args.required()];
                     // A missing argument is reported before an invalid number.
                     if !args.has_failed() {
                         let [start, count] = words.map(number::parse_i64);
-                        wish.limit = start.zip(count).ok_or(text::NOT_INTEGER)?;
+                        options.limit = start.zip(count).ok_or(text::NOT_INTEGER)?;
                     }
                 }
-                _ if is(word, "store") && may_store => wish.store = Some(args.required()),
+                _ if is(word, "store") && may_store => options.store = Some(args.required()),
                 _ if is(word, "by") => {
                     let pattern = args.required();
                     let real = pattern.contains(&b'*');
                     if real && slotted {
                         args.fail("ERR BY option of SORT denied in cluster mode.");
                     }
-                    wish.by = if real { By::Pattern(pattern) } else { By::Nothing };
+                    options.by = if real { By::Pattern(pattern) } else { By::Nothing };
                 }
                 _ if is(word, "get") => {
-                    wish.get.push(args.required());
+                    options.get.push(args.required());
                     if slotted {
                         args.fail("ERR GET option of SORT denied in cluster mode.");
                     }
@@ -109,7 +109,7 @@ impl<'a> SortOptions<'a> {
                 _ => args.fail(text::SYNTAX),
             }
         }
-        args.finish().map(|()| wish)
+        args.finish().map(|()| options)
     }
 
     /// Returns the range that LIMIT selects from `len` elements.
@@ -125,28 +125,28 @@ impl<'a> SortOptions<'a> {
 fn elements(
     data: &mut Data<'_>,
     request: &Request<'_>,
-    wish: &SortOptions<'_>,
+    options: &SortOptions<'_>,
 ) -> Result<Vec<Vec<u8>>, &'static str> {
     let in_script = data.counters.in_script;
     let view = data.read(request.hash, request.arg(1)).map(EntryRef::view);
     let Some(view) = view else { return Ok(Vec::new()) };
     // A script gets a set in order, as in Redis.
     let needs_order = in_script && SetRef::of(view).is_some();
-    if let (By::Nothing, false) = (wish.by, needs_order)
-        && let Some(elements) = in_place(view, wish)
+    if let (By::Nothing, false) = (options.by, needs_order)
+        && let Some(elements) = in_place(view, options)
     {
         return Ok(elements);
     }
     let mut elements = all(view).ok_or(text::WRONG_TYPE)?;
-    if SetRef::of(view).is_some() && wish.alpha && matches!(wish.by, By::Pattern(_)) {
+    if SetRef::of(view).is_some() && options.alpha && matches!(options.by, By::Pattern(_)) {
         // Set order is unspecified, and replicas must compute the same result.
         elements.sort_unstable();
     }
-    let range = wish.range(elements.len());
-    let weights = weights(data, wish, &elements)?.into_iter().zip(elements).enumerate();
+    let range = options.range(elements.len());
+    let weights = weights(data, options, &elements)?.into_iter().zip(elements).enumerate();
     let row = |(place, (weight, element))| SortItem { weight, element, place };
     let mut rows: Vec<SortItem> = weights.map(row).collect();
-    let compare = |a: &SortItem, b: &SortItem| a.compare(b, wish.descending);
+    let compare = |a: &SortItem, b: &SortItem| a.compare(b, options.descending);
     if range.end > 0 && range.end < rows.len() {
         // Elements past the limit need no sorting.
         rows.select_nth_unstable_by(range.end - 1, compare);
@@ -158,14 +158,14 @@ fn elements(
 }
 
 /// Returns elements in stored order; `None` for a set whose result is stored.
-fn in_place(view: View<'_>, wish: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
+fn in_place(view: View<'_>, options: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
     if let Some(list) = ListRef::of(view) {
-        let range = wish.range(list.len());
+        let range = options.range(list.len());
         let text = |item: crate::list::Item<'_>| item.element().to_vec();
         if range.is_empty() {
             return Some(Vec::new());
         }
-        return Some(match wish.descending {
+        return Some(match options.descending {
             false => list.items(range.start).take(range.len()).map(text).collect(),
             true => {
                 let last = list.len() - 1 - range.start;
@@ -174,17 +174,17 @@ fn in_place(view: View<'_>, wish: &SortOptions<'_>) -> Option<Vec<Vec<u8>>> {
         });
     }
     if let Some(sorted) = ZsetRef::of(view) {
-        let (mut range, len) = (wish.range(sorted.len()), sorted.len());
-        if wish.descending {
+        let (mut range, len) = (options.range(sorted.len()), sorted.len());
+        if options.descending {
             range = len - range.end..len - range.start;
         }
         let mut members = Vec::with_capacity(range.len());
-        sorted.range(range, wish.descending, |member, _| members.push(member.to_vec()));
+        sorted.range(range, options.descending, |member, _| members.push(member.to_vec()));
         return Some(members);
     }
-    let set = SetRef::of(view).filter(|_| wish.store.is_none())?;
+    let set = SetRef::of(view).filter(|_| options.store.is_none())?;
     let members = set.members();
-    Some(members[wish.range(members.len())].iter().map(|member| member.to_vec()).collect())
+    Some(members[options.range(members.len())].iter().map(|member| member.to_vec()).collect())
 }
 
 /// All elements, unless the value is of another type.
@@ -233,11 +233,11 @@ impl SortItem {
 
 fn weights(
     data: &mut Data<'_>,
-    wish: &SortOptions<'_>,
+    options: &SortOptions<'_>,
     elements: &[Vec<u8>],
 ) -> Result<Vec<Weight>, &'static str> {
-    let weight = |element: &Vec<u8>| match wish.by {
-        By::Pattern(pattern) if wish.alpha => {
+    let weight = |element: &Vec<u8>| match options.by {
+        By::Pattern(pattern) if options.alpha => {
             Some(Weight::Text(look_up(data, pattern, element, |found| found.map(Found::into_text))))
         }
         By::Pattern(pattern) => {
@@ -246,7 +246,7 @@ fn weights(
         }
         // A set is stored in the order of its members' bytes if in no other.
         By::Nothing => Some(Weight::Itself),
-        By::Element if wish.alpha => Some(Weight::Itself),
+        By::Element if options.alpha => Some(Weight::Itself),
         By::Element => score(element).map(Weight::Number),
     };
     let weights: Option<Vec<Weight>> = elements.iter().map(weight).collect();
@@ -312,14 +312,14 @@ fn look_up<R>(
     })
 }
 
-fn reply(cx: &mut Context<'_>, wish: &SortOptions<'_>, elements: &[Vec<u8>]) {
+fn reply(cx: &mut Context<'_>, options: &SortOptions<'_>, elements: &[Vec<u8>]) {
     let Context { data, reply, splices, .. } = cx;
-    reply.array(elements.len() * wish.get.len().max(1));
+    reply.array(elements.len() * options.get.len().max(1));
     for element in elements {
-        if wish.get.is_empty() {
+        if options.get.is_empty() {
             reply.bulk(element);
         }
-        for pattern in &wish.get {
+        for pattern in &options.get {
             look_up(data, pattern, element, |found| match found {
                 None => reply.null(),
                 Some(Found::String(view)) => reply_string(reply, splices, view),
@@ -331,10 +331,11 @@ fn reply(cx: &mut Context<'_>, wish: &SortOptions<'_>, elements: &[Vec<u8>]) {
 }
 
 /// Stores the result as a list, replacing the key. An empty result deletes it.
-fn store(cx: &mut Context<'_>, key: &[u8], wish: &SortOptions<'_>, elements: Vec<Vec<u8>>) {
+fn store(cx: &mut Context<'_>, key: &[u8], options: &SortOptions<'_>, elements: Vec<Vec<u8>>) {
     let mut texts = elements;
-    if !wish.get.is_empty() {
-        let pairs = texts.iter().flat_map(|element| wish.get.iter().map(move |get| (element, get)));
+    if !options.get.is_empty() {
+        let pairs =
+            texts.iter().flat_map(|element| options.get.iter().map(move |get| (element, get)));
         let text = |found: Option<Found<'_>>| found.map(Found::into_text).unwrap_or_default();
         texts = pairs.map(|(element, get)| look_up(&mut cx.data, get, element, text)).collect();
     }

@@ -147,8 +147,8 @@ mod tests {
             steps in prop::collection::vec((0..=16usize, 0..40usize, 0..30usize), 1..300),
         ) {
             let (mut strip, mut model) = (GapBuffer::default(), Vec::new());
-            for (index, (place, removed, added)) in steps.into_iter().enumerate() {
-                let start = model.len() * place / 16;
+            for (index, (db_slot, removed, added)) in steps.into_iter().enumerate() {
+                let start = model.len() * db_slot / 16;
                 let range = start..model.len().min(start + removed);
                 let with = vec![index as u8; added];
                 strip.splice(range.clone(), &with);

@@ -34,9 +34,9 @@ pub fn from_listpack(bytes: &[u8]) -> Option<(&[u8], usize)> {
     let (&[a, b, c, d, e, f], rest) = bytes.split_first_chunk::<HEADER>()?;
     let (&end, entries) = rest.split_last()?;
     let count = check(entries)?;
-    let said = u16::from_le_bytes([e, f]);
+    let declared_len = u16::from_le_bytes([e, f]);
     let right = u32::from_le_bytes([a, b, c, d]) as usize == bytes.len()
-        && (said == UNKNOWN || usize::from(said) == count)
+        && (declared_len == UNKNOWN || usize::from(declared_len) == count)
         && end == END;
     right.then_some((entries, count))
 }

@@ -95,19 +95,19 @@ impl Loader {
     /// # Errors
     /// As [`Loader::load`].
     pub fn load_all(&mut self, batch: &Batch, keyspace: &mut Keyspace) -> Result<(), LoadError> {
-        let mut spots = [KeyLocation::default(); PREFETCH_BATCH];
+        let mut locations = [KeyLocation::default(); PREFETCH_BATCH];
         for items in batch.chunks(PREFETCH_BATCH) {
-            for (item, spot) in items.clone().zip(&mut spots) {
+            for (item, location) in items.clone().zip(&mut locations) {
                 if let Read::Key(key) = item
                     && key.db < keyspace.databases()
                 {
-                    *spot = self.locate(&key, keyspace);
-                    keyspace.prefetch_bucket(spot.0, spot.1);
+                    *location = self.locate(&key, keyspace);
+                    keyspace.prefetch_bucket(location.0, location.1);
                 }
             }
-            for (item, spot) in items.zip(spots) {
+            for (item, location) in items.zip(locations) {
                 match item {
-                    Read::Key(key) => self.load_key(key, spot, keyspace)?,
+                    Read::Key(key) => self.load_key(key, location, keyspace)?,
                     Read::Item(item) => self.load(item, keyspace)?,
                 }
             }
@@ -129,8 +129,8 @@ impl Loader {
         match item {
             Item::Key(item) => {
                 let key = KeyRead::from(item);
-                let spot = self.locate(&key, keyspace);
-                self.load_key(key, spot, keyspace)
+                let location = self.locate(&key, keyspace);
+                self.load_key(key, location, keyspace)
             }
             Item::SelectDb(db) => {
                 check_database(*db, keyspace)?;
@@ -156,7 +156,7 @@ impl Loader {
     fn load_key(
         &mut self,
         item: KeyRead<'_>,
-        (place, hash): KeyLocation,
+        (db_slot, hash): KeyLocation,
         keyspace: &mut Keyspace,
     ) -> Result<(), LoadError> {
         let KeyRead { db, key, expires, idle, freq, value, .. } = item;
@@ -169,7 +169,7 @@ impl Loader {
             self.keys_empty += 1;
             return Ok(());
         };
-        let mut edit = keyspace.edit(place, hash, key);
+        let mut edit = keyspace.edit(db_slot, hash, key);
         if edit.entry().is_some() {
             return Err(LoadError::Duplicate { db, key: key.to_vec() });
         }

@@ -44,9 +44,9 @@ impl Compressor {
         let table = &mut self.table[..1 << bits];
         let (mut at, mut literals) = (0, 0);
         while at + *MATCH.start() <= input.len() {
-            let place = hash(&input[at..at + 3], bits);
-            let seen = table[place];
-            table[place] = base + at as u32;
+            let bucket = hash(&input[at..at + 3], bits);
+            let seen = table[bucket];
+            table[bucket] = base + at as u32;
             let from = seen.wrapping_sub(base) as usize;
             if seen < base || at - from > REACH || input[from..from + 3] != input[at..at + 3] {
                 // The longer nothing repeats, the larger the steps.

@@ -57,8 +57,8 @@ pub(super) fn read(base: Id, listpack: &[u8], log: &mut Log) -> Option<()> {
             node.push_body(id, &words, usual);
         }
     }
-    let sound = elements.next().is_none() && node.as_ref().map_or(0, Node::len) == live;
-    sound.then(|| node.into_iter().for_each(|node| log.push_node(node)))
+    let is_valid = elements.next().is_none() && node.as_ref().map_or(0, Node::len) == live;
+    is_valid.then(|| node.into_iter().for_each(|node| log.push_node(node)))
 }
 
 fn integer(elements: &mut Iter<'_>) -> Option<i64> {

@@ -73,12 +73,12 @@ fn put_compressed(bytes: &[u8], compressor: Option<&mut Compressor>, out: &mut V
         return false;
     }
     let packed = (out.len() - body) as u32;
-    let place = &mut out[start + 1..];
+    let dest = &mut out[start + 1..];
     if wide == 2 {
-        place[..2].copy_from_slice(&[length::BITS_14 | (packed >> 8) as u8, packed as u8]);
+        dest[..2].copy_from_slice(&[length::BITS_14 | (packed >> 8) as u8, packed as u8]);
     } else {
-        place[0] = length::BITS_32;
-        place[1..5].copy_from_slice(&packed.to_be_bytes());
+        dest[0] = length::BITS_32;
+        dest[1..5].copy_from_slice(&packed.to_be_bytes());
     }
     true
 }

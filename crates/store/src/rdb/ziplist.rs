@@ -40,10 +40,10 @@ impl<'a> Ziplist<'a> {
             at = next;
             len += 1;
         }
-        let said = u16::from_le_bytes([i, j]);
+        let declared_len = u16::from_le_bytes([i, j]);
         let right = u32::from_le_bytes([a, b, c, d]) as usize == bytes.len()
             && u32::from_le_bytes([e, f, g, h]) as usize == HEADER + last
-            && (said == UNKNOWN || usize::from(said) == len)
+            && (declared_len == UNKNOWN || usize::from(declared_len) == len)
             && end == END;
         right.then_some(Ziplist { entries, len })
     }
@@ -113,14 +113,14 @@ pub(super) struct Zipmap<'a> {
 impl<'a> Zipmap<'a> {
     /// Validates `bytes` as a zipmap.
     pub(super) fn new(bytes: &'a [u8]) -> Option<Self> {
-        let (&said, rest) = bytes.split_first()?;
+        let (&declared_len, rest) = bytes.split_first()?;
         let (&end, entries) = rest.split_last()?;
         let (mut at, mut len) = (0, 0);
         while at < entries.len() {
             at = pair(entries, at)?.1;
             len += 1;
         }
-        let right = (said >= WIDE || usize::from(said) == len) && end == END;
+        let right = (declared_len >= WIDE || usize::from(declared_len) == len) && end == END;
         right.then_some(Zipmap { entries, len })
     }
 

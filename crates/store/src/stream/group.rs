@@ -46,19 +46,19 @@ impl Pending {
         now.saturating_sub(self.delivered)
     }
 
-    /// Passes `say` the XCLAIM that recreates this entry and advances the group to `last_id`.
+    /// Passes `emit` the XCLAIM that recreates this entry and advances the group to `last_id`.
     pub(crate) fn as_claim(
         &self,
         [key, group]: [&[u8]; 2],
         id: Id,
         last_id: Id,
-        say: impl FnOnce(&[&[u8]]),
+        emit: impl FnOnce(&[&[u8]]),
     ) {
         let [mut time, mut count] = [itoa::Buffer::new(); 2];
         let time = time.format(self.delivered as i64).as_bytes();
         let count = count.format(self.count as i64).as_bytes();
         let (name, id, last) = (&self.consumer, &id.text(), &last_id.text());
-        say(&[
+        emit(&[
             b"XCLAIM",
             key,
             group,

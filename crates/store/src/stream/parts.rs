@@ -77,9 +77,9 @@ impl<F: FnMut(Part<'_>) -> bool> PartVisitor<F> {
         Some(())
     }
 
-    /// Skips those of the next `places` positions that were already visited; returns their count.
-    fn skip(&mut self, places: usize) -> usize {
-        let skipped = self.from.saturating_sub(self.at).min(places);
+    /// Skips those of the next `count` positions that were already visited; returns their count.
+    fn skip(&mut self, count: usize) -> usize {
+        let skipped = self.from.saturating_sub(self.at).min(count);
         self.at += skipped;
         skipped
     }

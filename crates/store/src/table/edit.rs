@@ -35,7 +35,7 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Ends the edit and returns the entry.
     #[inline]
     pub fn into_entry(self) -> Option<EntryRef<'t>> {
-        self.position.map(|place| EntryRef::new(place.entry()))
+        self.position.map(|position| EntryRef::new(position.entry()))
     }
 
     /// Sets the access bits for an entry that this edit adds.
@@ -53,14 +53,14 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Returns the current entry.
     #[inline]
     pub fn entry(&self) -> Option<EntryRef<'_>> {
-        self.position.map(|place| EntryRef::new(place.entry()))
+        self.position.map(|position| EntryRef::new(position.entry()))
     }
 
     /// Stores a value with this expiry, in place of any old one.
     #[inline]
     pub fn put(&mut self, value: NewEntryValue<'_>, expires: Option<u64>) {
         match self.position {
-            Some(place) => self.overwrite(place, value, expires),
+            Some(position) => self.overwrite(position, value, expires),
             None => self.insert(value, expires),
         }
     }
@@ -72,9 +72,14 @@ impl<'t, 'k> Edit<'t, 'k> {
     }
 
     #[inline]
-    fn overwrite(&mut self, place: EntryPosition, value: NewEntryValue<'_>, expires: Option<u64>) {
-        self.capture(place);
-        let old = place.entry();
+    fn overwrite(
+        &mut self,
+        position: EntryPosition,
+        value: NewEntryValue<'_>,
+        expires: Option<u64>,
+    ) {
+        self.capture(position);
+        let old = position.entry();
         let before = old.footprint();
         let was_volatile = old.has_ttl().then(|| old.index());
         let new = if was_volatile.is_some() == expires.is_some() {
@@ -86,20 +91,20 @@ impl<'t, 'k> Edit<'t, 'k> {
             old.free_later(self.snapshot.dropped());
             new
         };
-        self.settle(place, new, before, was_volatile);
+        self.settle(position, new, before, was_volatile);
     }
 
     /// Stores a possibly reallocated entry in its bucket and updates the accounting.
     #[inline]
     fn settle(
         &mut self,
-        place: EntryPosition,
+        position: EntryPosition,
         new: Entry,
         before: usize,
         was_volatile: Option<u32>,
     ) {
         // SAFETY: the place is valid, and `&mut self` excludes references into the bucket.
-        unsafe { (*place.bucket()).moved(place.lane(), new) };
+        unsafe { (*position.bucket()).moved(position.lane(), new) };
         let table = &mut *self.table;
         table.footprint = table.footprint - before + new.footprint();
         match (was_volatile, new.has_ttl()) {
@@ -150,17 +155,17 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Notifies WATCH and the snapshot before the entry changes.
     #[inline]
-    fn capture(&mut self, place: EntryPosition) {
+    fn capture(&mut self, position: EntryPosition) {
         if self.snapshot.observes_writes() {
             self.touch_watched_key();
-            self.capture_bucket(place);
+            self.capture_bucket(position);
         }
     }
 
     #[inline]
-    fn capture_bucket(&mut self, place: EntryPosition) {
+    fn capture_bucket(&mut self, position: EntryPosition) {
         if self.snapshot.is_running() {
-            let bucket = self.table.bucket_index(self.hash.0, place);
+            let bucket = self.table.bucket_index(self.hash.0, position);
             self.table.capture(self.hash.0, bucket, self.snapshot);
         }
     }
@@ -180,11 +185,11 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Removes the key and returns whether it existed.
     pub fn remove(&mut self) -> bool {
-        let Some(place) = self.position else { return false };
-        self.capture(place);
-        let entry = place.entry();
+        let Some(position) = self.position else { return false };
+        self.capture(position);
+        let entry = position.entry();
         // SAFETY: the place is valid, and `&mut self` excludes references into the bucket.
-        unsafe { (*place.bucket()).clear(place.lane()) };
+        unsafe { (*position.bucket()).clear(position.lane()) };
         self.table.len -= 1;
         self.table.footprint -= entry.footprint();
         if entry.has_ttl() {
@@ -204,22 +209,22 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Sets or clears the expiry. Returns whether the key exists.
     pub fn set_expires(&mut self, expires: Option<u64>) -> bool {
-        let Some(place) = self.position else { return false };
-        self.capture(place);
-        let old = place.entry();
+        let Some(position) = self.position else { return false };
+        self.capture(position);
+        let old = position.entry();
         let before = old.footprint();
         let was_volatile = old.has_ttl().then(|| old.index());
         let new = old.set_expires(expires);
-        self.settle(place, new, before, was_volatile);
+        self.settle(position, new, before, was_volatile);
         true
     }
 
     /// Overwrites an integer-encoded value. Returns false for any other value.
     #[inline]
     pub fn set_int(&mut self, n: i64) -> bool {
-        let Some(place) = self.position else { return false };
-        self.capture(place);
-        place.entry().set_int(n)
+        let Some(position) = self.position else { return false };
+        self.capture(position);
+        position.entry().set_int(n)
     }
 
     /// Replaces a byte range of a packed collection. Does nothing for other values.
@@ -229,9 +234,9 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// [`PACKED_MAX`](crate::value::PACKED_MAX).
     #[inline]
     pub fn splice(&mut self, range: Range<usize>, with: &[u8]) {
-        let Some(place) = self.position else { return };
-        self.capture(place);
-        let old = place.entry();
+        let Some(position) = self.position else { return };
+        self.capture(position);
+        let old = position.entry();
         if old.packed().is_none() {
             return;
         }
@@ -242,13 +247,13 @@ impl<'t, 'k> Edit<'t, 'k> {
         let before = old.footprint();
         let was_volatile = old.has_ttl().then(|| old.index());
         let new = old.splice(range, with);
-        self.settle(place, new, before, was_volatile);
+        self.settle(position, new, before, was_volatile);
     }
 
     /// A packed collection's bytes; empty when the key holds none.
     #[inline]
     pub fn packed(&self) -> &[u8] {
-        self.position.and_then(|place| place.entry().packed()).unwrap_or_default()
+        self.position.and_then(|position| position.entry().packed()).unwrap_or_default()
     }
 
     /// Changes a large collection; `None` when the key holds none.
@@ -262,10 +267,10 @@ impl<'t, 'k> Edit<'t, 'k> {
     /// Like `change_large`, but does not trigger WATCH.
     #[inline]
     pub fn change_large_unwatched<T>(&mut self, change: impl FnOnce(&mut Large) -> T) -> Option<T> {
-        let place = self.position?;
-        self.capture_bucket(place);
+        let position = self.position?;
+        self.capture_bucket(position);
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
-        let large = unsafe { place.entry().large_mut() }?;
+        let large = unsafe { position.entry().large_mut() }?;
         let before = large.footprint();
         let result = change(large);
         let after = large.footprint();
@@ -278,9 +283,9 @@ impl<'t, 'k> Edit<'t, 'k> {
 
     /// Changes a big string in place; `None` when the key holds no such value.
     pub fn change_big<T>(&mut self, change: impl FnOnce(&mut BigString) -> T) -> Option<T> {
-        let place = self.position?;
-        self.capture(place);
-        let entry = place.entry();
+        let position = self.position?;
+        self.capture(position);
+        let entry = position.entry();
         let before = entry.footprint();
         // SAFETY: readers borrow the table, which this edit has borrowed for changing.
         let result = change(unsafe { entry.big_mut() }?);

@@ -7,10 +7,10 @@ use siphasher::sip::SipHasher13;
 pub struct Hash(pub(crate) u64);
 
 impl Hash {
-    /// Maps the hash to an index below `places`, for side tables keyed by hash.
+    /// Maps the hash to an index below `len`, for side tables keyed by hash.
     #[inline]
-    pub fn index(self, places: usize) -> usize {
-        (self.0 >> 8) as usize % places
+    pub fn index(self, len: usize) -> usize {
+        (self.0 >> 8) as usize % len
     }
 }
 

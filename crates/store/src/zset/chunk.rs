@@ -74,7 +74,7 @@ impl Scores {
     }
 
     /// Where the elements are.
-    fn place(&self) -> Range<usize> {
+    fn element_range(&self) -> Range<usize> {
         self.first as usize..(self.first + self.len) as usize
     }
 
@@ -88,11 +88,11 @@ impl Scores {
     }
 
     pub(super) fn scores(&self) -> &[f64] {
-        &self.scores[self.place()]
+        &self.scores[self.element_range()]
     }
 
     pub(super) fn hashes(&self) -> &[u64] {
-        &self.hashes[self.place()]
+        &self.hashes[self.element_range()]
     }
 
     /// Counts the leading scores for which `before` holds.
@@ -116,15 +116,15 @@ impl Scores {
     /// Adds an element at a place.
     pub(super) fn insert(&mut self, at: usize, score: f64, hash: u64) -> tree::Change<Self> {
         if self.len() < FULL {
-            let last = self.place().end == FULL;
+            let last = self.element_range().end == FULL;
             if self.first > 0 && (last || at < self.len() / 2) {
                 self.shift(0..at, -1);
                 self.first -= 1;
             } else {
                 self.shift(at..self.len(), 1);
             }
-            let place = self.first as usize + at;
-            (self.scores[place], self.hashes[place]) = (score, hash);
+            let db_slot = self.first as usize + at;
+            (self.scores[db_slot], self.hashes[db_slot]) = (score, hash);
             self.len += 1;
             return tree::Change::Kept;
         }

@@ -25,10 +25,10 @@ fn pairs<'a>(pack: Pack<'a>) -> impl Iterator<Item = (Element<'a>, f64)> {
 }
 
 pub(super) fn rank(pack: Pack<'_>, member: &[u8]) -> Option<(usize, f64)> {
-    let (place, score) = find(pack, member)?;
+    let (position, score) = find(pack, member)?;
     let mut at = pack.front()?;
     let mut rank = 0;
-    while at < place {
+    while at < position {
         at = pack.next(pack.next(at)?)?;
         rank += 1;
     }
@@ -50,12 +50,12 @@ pub(super) fn range<'a>(
         return;
     }
     let first = if reverse { ranks.end - 1 } else { ranks.start };
-    let mut place = pack.nth(2 * first as i64);
+    let mut position = pack.nth(2 * first as i64);
     for _ in ranks {
-        let Some(at) = place else { return };
+        let Some(at) = position else { return };
         let Some(next) = pack.next(at) else { return };
         each(pack.get(at), score(pack.get(next)));
-        place = match reverse {
+        position = match reverse {
             true => pack.prev(at).and_then(|at| pack.prev(at)),
             false => pack.next(next),
         };

@@ -157,7 +157,8 @@ proptest! {
         ops in prop::collection::vec(op(), 1..60),
     ) {
         let (list, model, frozen) = (List::default(), vec![], vec![]);
-        let mut pair = Pair { list, model, limit: ChunkLimit::new(setting).with_plain(plain), frozen };
+        let limit = ChunkLimit::new(setting).with_plain(plain);
+        let mut pair = Pair { list, model, limit, frozen };
         for op in ops {
             pair.apply(op);
             agree(&pair.list, &pair.model);

@@ -28,8 +28,12 @@ pub fn frame(bytes: &[u8], limit: usize) -> Result<Option<usize>, BusError> {
         // Only light packets may be this short, which is known once the type has arrived.
         Ok(usable) if (light::HEAD..HEADER.min(limit)).contains(&usable) => {
             let light = light::is_light(bytes);
-            let told = bytes.len() >= light::HEAD;
-            if told && !light { Err(BusError::Length(length)) } else { Ok(light.then_some(usable)) }
+            let has_header = bytes.len() >= light::HEAD;
+            if has_header && !light {
+                Err(BusError::Length(length))
+            } else {
+                Ok(light.then_some(usable))
+            }
         }
         Ok(usable) if (HEADER..=limit).contains(&usable) => Ok(Some(usable)),
         _ => Err(BusError::Length(length)),
@@ -87,7 +91,7 @@ fn name(bytes: &[u8], at: usize) -> Result<Name, BusError> {
 
 fn header(bytes: &[u8]) -> Result<Header, BusError> {
     let primary: Name = array(bytes, at::PRIMARY);
-    let ours = bytes[at::OWN..].starts_with(MAGIC);
+    let is_holdfast = bytes[at::OWN..].starts_with(MAGIC);
     Ok(Header {
         port: u16_at(bytes, at::PORT),
         plain_port: u16_at(bytes, at::PLAIN_PORT),
@@ -99,7 +103,7 @@ fn header(bytes: &[u8]) -> Result<Header, BusError> {
         slots: SlotSet::from_bytes(&array(bytes, at::SLOTS)),
         primary: if primary == [0; 40] { None } else { Some(name(bytes, at::PRIMARY)?) },
         ip: text(&bytes[at::IP..at::IP + IP_LEN])?,
-        holdfast: ours.then(|| HoldfastFields {
+        holdfast: is_holdfast.then(|| HoldfastFields {
             boot_id: u64_at(bytes, at::OWN + 4),
             flags: u16_at(bytes, at::OWN + 12),
             history: u64_at(bytes, at::OWN + 14),

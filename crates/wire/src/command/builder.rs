@@ -107,12 +107,12 @@ impl Command {
     }
 }
 
-const fn implied(flags: Flags, said: Categories) -> u32 {
-    let mut all = said.0;
+const fn implied(flags: Flags, declared: Categories) -> u32 {
+    let mut all = declared.0;
     if flags.has(flag::WRITE) {
         all |= category::IN_WRITE;
     }
-    if flags.has(flag::READONLY) && !said.has(category::IN_SCRIPTING) {
+    if flags.has(flag::READONLY) && !declared.has(category::IN_SCRIPTING) {
         all |= category::IN_READ;
     }
     if flags.has(flag::ADMIN) {

@@ -3,7 +3,7 @@
 //! The test name `*` allows the file to abort early. A reason that begins with `skip:` skips the
 //! test, because it would hang or break later tests.
 
-use super::suite::Excused;
+use super::suite::ExpectedFailures;
 use anyhow::{Context, Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -40,14 +40,14 @@ impl Exceptions {
     }
 
     /// Tests of a file that are not expected to pass.
-    pub(crate) fn excused(&self, file: &str) -> Excused {
+    pub(crate) fn excused(&self, file: &str) -> ExpectedFailures {
         let of_file = self.reasons.iter().filter(|((f, _), _)| f == file);
         let (left_out, may_fail): (Vec<_>, Vec<_>) =
             of_file.partition(|(_, reason)| reason.starts_with("skip:"));
         let names = |tests: Vec<(&(String, String), &String)>| -> BTreeSet<String> {
             tests.into_iter().map(|((_, test), _)| test.clone()).collect()
         };
-        Excused { may_fail: names(may_fail), left_out: names(left_out) }
+        ExpectedFailures { may_fail: names(may_fail), skipped: names(left_out) }
     }
 
     /// Removes an exception.

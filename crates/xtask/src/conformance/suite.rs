@@ -26,34 +26,34 @@ const DEPLOYMENTS: [&str; 2] = ["cluster", "sentinel"];
 /// Files with this in front of their names are Valkey's.
 const VALKEY: &str = "valkey/";
 /// Time limit for one test file.
-const PATIENCE: Duration = Duration::from_secs(900);
+const FILE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time limit without any output.
-const SILENCE: Duration = Duration::from_secs(240);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The project that a suite comes from.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Make {
+pub(crate) enum SuiteSource {
     Redis,
     Valkey,
 }
 
-impl Make {
+impl SuiteSource {
     /// Returns the suite that a test file belongs to.
     pub(crate) fn of(file: &str) -> Self {
-        if file.starts_with(VALKEY) { Make::Valkey } else { Make::Redis }
+        if file.starts_with(VALKEY) { SuiteSource::Valkey } else { SuiteSource::Redis }
     }
 
     fn name(self) -> &'static str {
         match self {
-            Make::Redis => "redis",
-            Make::Valkey => "valkey",
+            SuiteSource::Redis => "redis",
+            SuiteSource::Valkey => "valkey",
         }
     }
 }
 
 /// A private copy of a suite, because a run cleans up the files of all runs in its directory.
 pub(crate) struct Suite {
-    folder: PathBuf,
+    dir: PathBuf,
     /// The first of [`ports::BLOCK`] ports.
     first_port: u16,
 }
@@ -61,16 +61,16 @@ pub(crate) struct Suite {
 impl Drop for Suite {
     fn drop(&mut self) {
         // Cleanup is best effort.
-        let _ = fs::remove_dir_all(&self.folder);
+        let _ = fs::remove_dir_all(&self.dir);
     }
 }
 
 /// Tests of a file that are not expected to pass.
-pub(crate) struct Excused {
+pub(crate) struct ExpectedFailures {
     /// The file continues after these fail, even where the suite would abort.
     pub(crate) may_fail: BTreeSet<String>,
     /// They are not run.
-    pub(crate) left_out: BTreeSet<String>,
+    pub(crate) skipped: BTreeSet<String>,
 }
 
 /// The result of one test.
@@ -89,7 +89,7 @@ pub(crate) struct Report {
 
 impl Suite {
     /// Downloads the suite unless cached, copies it, and links Holdfast under the expected names.
-    pub(crate) fn obtain(make: Make, ours: &Path) -> Result<Self> {
+    pub(crate) fn obtain(make: SuiteSource, ours: &Path) -> Result<Self> {
         let ours = ours.canonicalize().with_context(|| format!("{}", ours.display()))?;
         let home = std::env::var_os("HOME").context("HOME is not set")?;
         let cache = Path::new(&home).join(".cache/holdfast-peers");
@@ -109,7 +109,7 @@ impl Suite {
         if !copied.success() {
             bail!("the suite cannot be copied to {}", folder.display());
         }
-        if make == Make::Redis {
+        if make == SuiteSource::Redis {
             adapt(&folder)?;
         }
         // Of runs before there were copies.
@@ -119,16 +119,16 @@ impl Suite {
             // It may be there from another build.
             let _ = fs::remove_file(&link);
             symlink(&ours, &link).with_context(|| format!("{}", link.display()))?;
-            if make == Make::Valkey {
+            if make == SuiteSource::Valkey {
                 wrap(&link, &folder.join("src").join(format!("valkey-{name}")))?;
             }
         }
         fs::create_dir_all(folder.join("tests/tmp"))?;
-        Ok(Self { folder, first_port })
+        Ok(Self { dir: folder, first_port })
     }
 
     /// Runs one test file in its own process group.
-    pub(crate) fn run(&self, file: &str, excused: &Excused, loud: bool) -> Result<Report> {
+    pub(crate) fn run(&self, file: &str, excused: &ExpectedFailures, loud: bool) -> Result<Report> {
         let began = Instant::now();
         let mut command = match file.split_once('/') {
             Some((kind, name)) if DEPLOYMENTS.contains(&kind) => {
@@ -136,11 +136,11 @@ impl Suite {
             }
             _ => self.command(file.trim_start_matches(VALKEY), excused)?,
         };
-        command.current_dir(&self.folder).env("TERM", "dumb").process_group(0);
+        command.current_dir(&self.dir).env("TERM", "dumb").process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = command.spawn().context("starting tclsh (Debian: tcl)")?;
-        let mut reading = Reading::default();
-        let cut = follow(&mut child, |line| {
+        let mut reading = OutputParser::default();
+        let cut = read_lines(&mut child, |line| {
             if loud {
                 println!("    {line}");
             }
@@ -154,21 +154,26 @@ impl Suite {
         Ok(Report { tests: reading.tests, aborted, took: began.elapsed() })
     }
 
-    fn command(&self, file: &str, excused: &Excused) -> Result<Command> {
+    fn command(&self, file: &str, excused: &ExpectedFailures) -> Result<Command> {
         let mut command = Command::new("tclsh");
         // The suite itself listens in the 32 ports below the servers.
         let port = (self.first_port + 32).to_string();
         command.args(["tests/test_helper.tcl", "--durable", "--clients", "1", "--single", file]);
         command.args(["--baseport", &port, "--portcount", &(ports::BLOCK - 33).to_string()]);
-        for test in excused.left_out.iter().filter(|test| *test != "*") {
+        for test in excused.skipped.iter().filter(|test| *test != "*") {
             command.args(["--skiptest", test]);
         }
         Ok(command)
     }
 
     /// The same for a file of [`DEPLOYMENTS`], each of which has a program of its own.
-    fn deployment_command(&self, kind: &str, name: &str, excused: &Excused) -> Result<Command> {
-        let folder = self.folder.join("tests").join(kind);
+    fn deployment_command(
+        &self,
+        kind: &str,
+        name: &str,
+        excused: &ExpectedFailures,
+    ) -> Result<Command> {
+        let folder = self.dir.join("tests").join(kind);
         if !folder.join("tests").join(format!("{name}.tcl")).exists() {
             bail!("there is no {kind}/{name}");
         }
@@ -190,7 +195,7 @@ impl Suite {
         }
         command.env("HOLDFAST_PORT", self.first_port.to_string());
         command.env("HOLDFAST_MAY_FAIL", lines(&excused.may_fail));
-        command.env("HOLDFAST_LEFT_OUT", lines(&excused.left_out));
+        command.env("HOLDFAST_LEFT_OUT", lines(&excused.skipped));
         Ok(command)
     }
 }
@@ -217,7 +222,7 @@ fn adapt(folder: &Path) -> Result<()> {
 }
 
 /// Passes each line of a child's output to `each`. Returns the reason if it timed out.
-fn follow(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
+fn read_lines(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
     let stdout = child.stdout.take()?;
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || {
@@ -230,17 +235,17 @@ fn follow(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
             line.clear();
         }
     });
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + FILE_TIMEOUT;
     while Instant::now() < deadline {
-        match lines.recv_timeout(SILENCE) {
+        match lines.recv_timeout(IDLE_TIMEOUT) {
             Ok(line) => each(&line),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {
-                return Some(format!("nothing was heard for {SILENCE:.0?}"));
+                return Some(format!("nothing was heard for {IDLE_TIMEOUT:.0?}"));
             }
         }
     }
-    Some(format!("not done within {PATIENCE:.0?}"))
+    Some(format!("not done within {FILE_TIMEOUT:.0?}"))
 }
 
 /// Prefixes of lines that report an aborted file.
@@ -252,7 +257,7 @@ const DONE: &[&str] =
 
 /// The parser state for one file's output.
 #[derive(Default)]
-struct Reading {
+struct OutputParser {
     tests: Vec<(String, Outcome)>,
     done: bool,
     /// Lines of an exception that ends the file.
@@ -261,9 +266,9 @@ struct Reading {
     explaining: bool,
 }
 
-impl Reading {
+impl OutputParser {
     fn line(&mut self, line: &str) {
-        let line = plain(line);
+        let line = strip_colors(line);
         if std::mem::take(&mut self.explaining)
             && let Some((_, Outcome::Failed(why))) = self.tests.last_mut()
         {
@@ -297,7 +302,7 @@ impl Reading {
 }
 
 /// A line without the escapes of colours.
-fn plain(line: &str) -> String {
+fn strip_colors(line: &str) -> String {
     let mut text = String::new();
     let mut rest = line;
     while let Some((before, after)) = rest.split_once('\x1b') {
@@ -313,7 +318,7 @@ mod tests {
 
     #[test]
     fn outcomes_are_read_with_their_reasons() {
-        let mut reading = Reading::default();
+        let mut reading = OutputParser::default();
         let lines = [
             "\x1b[0;32m[ok]\x1b[0m: SET and GET (an item) (3 ms)",
             "[\x1b[0;32mok\x1b[0m]: not so",
@@ -338,14 +343,14 @@ mod tests {
         assert!(reading.aborted(true).is_some());
         // The other program's last words.
         for (last, done) in [("WARNING 1 test(s) failed.", true), ("Cleaning up...", false)] {
-            let mut reading = Reading::default();
+            let mut reading = OutputParser::default();
             reading.line("[err]: Cluster is up in tests/cluster");
             reading.line("assertion:no");
             reading.line(last);
             assert_eq!(reading.aborted(true).is_none(), done);
         }
         // An error between two tests is none of a test.
-        let mut reading = Reading::default();
+        let mut reading = OutputParser::default();
         reading.line("[err]: n command 'hset', with args beginning with: '898'");
         reading.line("!!! WARNING The following tests failed:");
         assert!(reading.tests.is_empty());

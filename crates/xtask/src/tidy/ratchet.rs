@@ -8,7 +8,7 @@ use std::fs;
 
 use anyhow::{Context, Result};
 
-use super::{Finding, built};
+use super::{Finding, unimplemented_commands};
 
 /// Relative to the root of the tree.
 const LIST: &str = "crates/xtask/tidy-exceptions.txt";
@@ -17,11 +17,11 @@ type Rule = (String, String);
 
 /// Returns the violations that no exception covers. With `shrink`, first lowers the exceptions to
 /// what is needed.
-pub(crate) fn judge(findings: &[Finding], shrink: bool) -> Result<Vec<String>> {
+pub(crate) fn apply_exceptions(findings: &[Finding], shrink: bool) -> Result<Vec<String>> {
     let file = testkit::tree::root().join(LIST);
     let text = fs::read_to_string(&file).with_context(|| LIST.to_string())?;
     if !shrink {
-        return Ok(complaints(&parse(&text)?, findings));
+        return Ok(violations(&parse(&text)?, findings));
     }
     let found = amounts(findings);
     let mut kept = String::new();
@@ -35,10 +35,10 @@ pub(crate) fn judge(findings: &[Finding], shrink: bool) -> Result<Vec<String>> {
         }
     }
     fs::write(&file, &kept)?;
-    Ok(complaints(&parse(&kept)?, findings))
+    Ok(violations(&parse(&kept)?, findings))
 }
 
-fn complaints(exceptions: &BTreeMap<Rule, usize>, findings: &[Finding]) -> Vec<String> {
+fn violations(exceptions: &BTreeMap<Rule, usize>, findings: &[Finding]) -> Vec<String> {
     let found = amounts(findings);
     let mut lines = Vec::new();
     for finding in findings {
@@ -53,7 +53,7 @@ fn complaints(exceptions: &BTreeMap<Rule, usize>, findings: &[Finding]) -> Vec<S
     for (rule, &allowed) in exceptions {
         let amount = found.get(rule).copied().unwrap_or(0);
         // Commands are implemented on many branches at once, so only an increase is an error.
-        if amount < allowed && rule.1 != built::RULE {
+        if amount < allowed && rule.1 != unimplemented_commands::RULE {
             let (path, rule) = rule;
             lines.push(format!("{LIST}: {path} {rule} needs {amount}, not {allowed}"));
         }
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn an_exception_forgives_exactly_what_there_is() {
         let found = [finding("columns", None), finding("columns", None), finding("f", Some(90))];
-        let judge = |list: &str| complaints(&parse(list).unwrap(), &found).len();
+        let judge = |list: &str| violations(&parse(list).unwrap(), &found).len();
         assert_eq!(judge("a.rs columns 2\na.rs f 90"), 0);
         assert_eq!(judge("a.rs columns 1\na.rs f 90"), 2);
         assert_eq!(judge("a.rs columns 3\na.rs f 91\nb.rs f 80"), 3);

@@ -16,18 +16,18 @@ const READY: &str = "\0";
 
 /// Spawns this program as a daemon. Returns whether it became ready.
 pub(super) fn detach(words: &[OsString]) -> io::Result<bool> {
-    let (ours, theirs) = UnixStream::pair()?;
+    let (own_end, peer_end) = UnixStream::pair()?;
     // Scripts look for the command line that they gave.
     let name = std::env::args_os().next().unwrap_or_else(|| "nutcracker".into());
     Command::new(std::env::current_exe()?)
         .arg0(name)
         .args(words)
         .env(DETACHED, "1")
-        .stdin(OwnedFd::from(theirs))
+        .stdin(OwnedFd::from(peer_end))
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
-    for line in BufReader::new(ours).lines() {
+    for line in BufReader::new(own_end).lines() {
         match line?.as_str() {
             READY => return Ok(true),
             line => eprintln!("{line}"),

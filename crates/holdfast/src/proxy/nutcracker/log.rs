@@ -46,13 +46,13 @@ impl Log {
         if level < least {
             return;
         }
-        let is_told = state.starting && level == Level::Warning;
-        if is_told {
+        let to_stderr = state.starting && level == Level::Warning;
+        if to_stderr {
             daemon::report(&format!("nutcracker: {text}"));
         }
         match &mut state.file {
             Some(file) => file.write(level, text),
-            None if is_told => {}
+            None if to_stderr => {}
             // A closed standard error must not stop the proxy.
             None => drop(writeln!(io::stderr(), "{text}")),
         }

@@ -45,34 +45,34 @@ impl Claim {
         }
     }
 
-    pub(super) fn take(&self, folder: &Path) -> LockOutcome {
-        Lock::take(folder.join(format!(".{}.lock", self.key().replace('/', "%"))))
+    pub(super) fn take(&self, dir: &Path) -> LockOutcome {
+        Lock::take(dir.join(format!(".{}.lock", self.key().replace('/', "%"))))
     }
 
-    pub(super) fn has_data(&self, folder: &Path) -> bool {
+    pub(super) fn has_data(&self, dir: &Path) -> bool {
         match &self.within {
-            None => folder.join(&self.name).exists(),
-            Some(file) => folder.join(&self.name).join(format!("{file}.manifest")).exists(),
+            None => dir.join(&self.name).exists(),
+            Some(file) => dir.join(&self.name).join(format!("{file}.manifest")).exists(),
         }
     }
 
-    pub(super) fn has_keys(&self, folder: &Path) -> bool {
-        let path = folder.join(&self.name);
+    pub(super) fn has_keys(&self, dir: &Path) -> bool {
+        let path = dir.join(&self.name);
         match &self.within {
             None => keys::in_dump(&path),
             Some(file) => keys::in_aof(&path, file),
         }
     }
 
-    /// The startup error for a name that `who` is using.
-    pub(super) fn refusal(&self, folder: &Path, who: &str) -> String {
+    /// The startup error for a name that `holder_name` is using.
+    pub(super) fn refusal(&self, folder: &Path, holder_name: &str) -> String {
         let (name, nothing) = match self.within {
             None => ("dbfilename", "save \"\""),
             Some(_) => ("appenddirname", "appendonly no"),
         };
         format!(
-            "{who} keeps its data in {}. Set a different 'dir' or '{name}' for this server, \
-             or disable this persistence with '{nothing}'.",
+            "{holder_name} keeps its data in {}. Set a different 'dir' or '{name}' for this \
+             server, or disable this persistence with '{nothing}'.",
             folder.join(&self.name).display()
         )
     }

@@ -28,13 +28,13 @@ pub(super) fn in_dump(path: &Path) -> bool {
 }
 
 /// Whether an AOF contains keys. `file` is `appendfilename`.
-pub(super) fn in_aof(folder: &Path, file: &str) -> bool {
-    holds_any(&folder.join(format!("{file}.manifest")), |text| {
+pub(super) fn in_aof(dir: &Path, file: &str) -> bool {
+    holds_any(&dir.join(format!("{file}.manifest")), |text| {
         let Ok(manifest) = Manifest::parse(text) else { return true };
-        let base = manifest.base.iter().any(|part| in_dump(&folder.join(&part.name)));
+        let base = manifest.base.iter().any(|part| in_dump(&dir.join(&part.name)));
         // Every command begins with `*`; annotations contain none.
         let commands = |path: &Path| holds_any(path, |bytes| bytes.contains(&b'*'));
-        base || manifest.increments.iter().any(|part| commands(&folder.join(&part.name)))
+        base || manifest.increments.iter().any(|part| commands(&dir.join(&part.name)))
     })
 }
 

@@ -42,8 +42,8 @@ impl Holder {
 
 /// The result of trying to take a lock.
 pub(super) enum LockOutcome {
-    Ours(Lock),
-    Theirs(Holder),
+    Acquired(Lock),
+    HeldBy(Holder),
     /// The lock file cannot be opened for writing.
     Nowhere,
 }
@@ -63,14 +63,15 @@ impl Lock {
         let ports = ports.filter_map(|port| port.parse().ok()).collect();
         let leaves = lines.next() == Some(EXIT_MARKER);
         match held {
-            true => LockOutcome::Theirs(Holder { pid, ports, exiting: leaves }),
-            false => LockOutcome::Ours(Lock { file, path, ports, previous_pid: pid }),
+            true => LockOutcome::HeldBy(Holder { pid, ports, exiting: leaves }),
+            false => LockOutcome::Acquired(Lock { file, path, ports, previous_pid: pid }),
         }
     }
 
-    /// Records this pid and port. `goes_on` keeps earlier ports, because their keys are inherited.
-    pub(super) fn record_holder(&mut self, port: u16, goes_on: bool) {
-        self.ports.retain(|before| goes_on && *before != port);
+    /// Records this pid and port. `continues` keeps earlier ports, because their keys are
+    /// inherited.
+    pub(super) fn record_holder(&mut self, port: u16, continues: bool) {
+        self.ports.retain(|before| continues && *before != port);
         self.ports.insert(0, port);
         self.ports.truncate(MOST_PORTS);
         let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();

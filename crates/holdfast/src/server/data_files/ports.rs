@@ -28,8 +28,8 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    pub(super) fn read(folder: &Path) -> Ports {
-        let path = folder.join(NAME);
+    pub(super) fn read(dir: &Path) -> Ports {
+        let path = dir.join(NAME);
         let text = std::fs::read(&path).unwrap_or_default();
         let owners = parse(&String::from_utf8_lossy(&text));
         Ports { path, owners, changed: false }

@@ -48,9 +48,9 @@ pub(super) struct Search<'f> {
 }
 
 impl<'f> Search<'f> {
-    pub(super) fn new(folder: &'f Path, port: u16, patience: WaitTimes) -> Self {
+    pub(super) fn new(folder: &'f Path, port: u16, wait_times: WaitTimes) -> Self {
         let gate = lock_dir(folder);
-        Search { folder, port, wait: patience, _gate: gate, ports: Ports::read(folder) }
+        Search { folder, port, wait: wait_times, _gate: gate, ports: Ports::read(folder) }
     }
 
     /// Locks the RDB and AOF names. Ownership is recorded only once both are found, so a server
@@ -74,8 +74,8 @@ impl<'f> Search<'f> {
             return self.take_own(own);
         }
         let lock = match claim.take(self.folder) {
-            LockOutcome::Ours(lock) => lock,
-            LockOutcome::Theirs(holder) => return self.find_beside(claim, &holder),
+            LockOutcome::Acquired(lock) => lock,
+            LockOutcome::HeldBy(holder) => return self.find_when_locked(claim, &holder),
             LockOutcome::Nowhere => return Ok((claim, None)),
         };
         let owner = self.ports.owner(&claim.key());
@@ -97,7 +97,7 @@ impl<'f> Search<'f> {
     }
 
     /// Another server holds the name.
-    fn find_beside(&mut self, claim: Claim, holder: &Holder) -> Result<Found, Obstacle> {
+    fn find_when_locked(&mut self, claim: Claim, holder: &Holder) -> Result<Found, Obstacle> {
         let Some(port) = holder.port() else { return self.blocked(claim, holder) };
         if self.port == 0 || holder.is_predecessor_of(self.port) {
             return self.blocked(claim, holder);
@@ -129,7 +129,7 @@ impl<'f> Search<'f> {
             let other = claim.for_port(port);
             self.ports.owner(&other.key()) == Some(port)
                 && (other.has_data(self.folder)
-                    || matches!(other.take(self.folder), LockOutcome::Theirs(_)))
+                    || matches!(other.take(self.folder), LockOutcome::HeldBy(_)))
         })
     }
 
@@ -140,8 +140,8 @@ impl<'f> Search<'f> {
             if !claim.needed {
                 return Ok((claim, None));
             }
-            let who = format!("The server on port {}", owner.unwrap_or_default());
-            return Err(Obstacle::Refused(claim.refusal(self.folder, &who)));
+            let holder_name = format!("The server on port {}", owner.unwrap_or_default());
+            return Err(Obstacle::Refused(claim.refusal(self.folder, &holder_name)));
         }
         let own = claim.for_port(self.port);
         self.ports.set(own.key(), self.port);
@@ -150,8 +150,8 @@ impl<'f> Search<'f> {
 
     fn take_own(&self, own: Claim) -> Result<Found, Obstacle> {
         match own.take(self.folder) {
-            LockOutcome::Ours(lock) => Ok((own, Some(lock))),
-            LockOutcome::Theirs(holder) => self.blocked(own, &holder),
+            LockOutcome::Acquired(lock) => Ok((own, Some(lock))),
+            LockOutcome::HeldBy(holder) => self.blocked(own, &holder),
             LockOutcome::Nowhere => Ok((own, None)),
         }
     }

@@ -8,17 +8,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Removes the temporary files of `pid` from the data and AOF directories and returns their paths.
-pub(super) fn remove(folder: &Path, config: &Config, pid: u32) -> Vec<PathBuf> {
+pub(super) fn remove(dir: &Path, config: &Config, pid: u32) -> Vec<PathBuf> {
     let dump = config.temporary_dump("", pid);
     let empty = format!("{}.{pid}.tmp", config.dbfilename);
-    let dumps = files(folder, |file| is_dump(file, &dump) || file == empty);
+    let dumps = files(dir, |file| is_dump(file, &dump) || file == empty);
     let log = &config.aof;
-    let parts = files(&folder.join(&log.dirname), |file| is_part(file, &log.filename, pid));
+    let parts = files(&dir.join(&log.dirname), |file| is_part(file, &log.filename, pid));
     dumps.into_iter().chain(parts).filter(|path| fs::remove_file(path).is_ok()).collect()
 }
 
-fn files(folder: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn files(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let wanted = entries.filter(|entry| {
         entry.file_name().to_str().is_some_and(&is_wanted)
             && entry.file_type().is_ok_and(|kind| kind.is_file())
@@ -51,8 +51,8 @@ mod tests {
         let mut config = Config::default();
         for (dump, end) in [("dump.rdb", "rdb"), ("other.rdb", "other.rdb")] {
             config.dbfilename = dump.into();
-            let folder = tempfile::tempdir().expect("a folder");
-            fs::create_dir(folder.path().join("appendonlydir")).expect("a folder");
+            let dir = tempfile::tempdir().expect("a folder");
+            fs::create_dir(dir.path().join("appendonlydir")).expect("a folder");
             let gone = [
                 format!("temp-77.{end}"),
                 format!("temp-1700000000.5.77.{end}"),
@@ -72,11 +72,11 @@ mod tests {
                 "appendonlydir/second.aof.manifest.77.tmp".into(),
             ];
             for name in gone.iter().chain(&kept) {
-                fs::write(folder.path().join(name), "x").expect("a file");
+                fs::write(dir.path().join(name), "x").expect("a file");
             }
-            assert_eq!(remove(folder.path(), &config, 77).len(), gone.len());
-            assert!(gone.iter().all(|name| !folder.path().join(name).exists()));
-            assert!(kept.iter().all(|name| folder.path().join(name).exists()));
+            assert_eq!(remove(dir.path(), &config, 77).len(), gone.len());
+            assert!(gone.iter().all(|name| !dir.path().join(name).exists()));
+            assert!(kept.iter().all(|name| dir.path().join(name).exists()));
         }
     }
 }

@@ -41,10 +41,10 @@ impl DirChecks {
         out: &mut Out,
     ) {
         let path = config.path(&format!("temp-{}.incr", config.filename));
-        let folder = FileOp::CreateDir { path: config.dirname.clone() };
+        let create_dir = FileOp::CreateDir { path: config.dirname.clone() };
         let chain = OpSequence::new(
             FileOwner::DirectoryTrial,
-            [folder, create_incr_file(path.clone())],
+            [create_dir, create_incr_file(path.clone())],
             out,
         );
         self.0.push(DirCheck { conn, changes, chain, path: Some(path) });

@@ -213,13 +213,13 @@ fn first_parts(config: &config::Aof) -> [String; 3] {
 /// Describes a manifest error and how to rebuild the manifest from the file names. Starting without
 /// a manifest would reuse those names for new files.
 fn manifest_error(flaw: ManifestError, config: &config::Aof) -> String {
-    let (path, folder, name) = (config.manifest(), &config.dirname, &config.filename);
-    let place = flaw.line.map_or_else(String::new, |(number, line)| {
+    let (path, dir, name) = (config.manifest(), &config.dirname, &config.filename);
+    let location = flaw.line.map_or_else(String::new, |(number, line)| {
         let shown: String = line.chars().take(MAX_QUOTED_CHARS).collect();
         format!(", line {number}, '{}'", shown.escape_debug())
     });
     format!(
-        "{path}{place}: {}. The data is in the other files of {folder}: leave them there. Restore \
+        "{path}{location}: {}. The data is in the other files of {dir}: leave them there. Restore \
          the manifest from a backup, or recreate it with one line for the base file and one for \
          each incremental file, in order, for example: 'file {name}.1.base.rdb seq 1 type b', \
          'file {name}.1.incr.aof seq 1 type i'",

@@ -25,14 +25,14 @@ pub(super) fn line(stream: &ReplicationStream, at: u64, db: u32) -> String {
 /// that an RDB file has in its AUX fields.
 pub(crate) fn base_trailer(stream: &ReplicationStream, replica: bool) -> String {
     let db = if replica { stream.applied_db() } else { stream.db() };
-    let place = match stream.can_partial_resync() && stream.has_backlog() {
+    let repl_position = match stream.can_partial_resync() && stream.has_backlog() {
         true => line(stream, stream.end(), db),
         false if stream.confirmed() == 0 => return String::new(),
         false => format!("#HISTORY:? {} {db}\r\n", stream.confirmed()),
     };
     let mut select = Vec::new();
     encode::<[u8]>(&[b"SELECT", db.to_string().as_bytes()], &mut select);
-    String::from_utf8_lossy(&select).into_owned() + &place
+    String::from_utf8_lossy(&select).into_owned() + &repl_position
 }
 
 /// Parses the words of an annotation. Returns `None` for any other line.

@@ -10,7 +10,7 @@ pub(super) struct OpSequence {
     ops: VecDeque<FileOp>,
     ticket: Ticket,
     /// Describes the current operation, for the error message.
-    doing: String,
+    operation: String,
     /// The length of the last file that was opened.
     opened: u64,
     /// "Not found" errors are ignored.
@@ -38,7 +38,7 @@ impl OpSequence {
             owner,
             ops: ops.into_iter().collect(),
             ticket: Ticket(0),
-            doing: String::new(),
+            operation: String::new(),
             opened: 0,
             lenient: false,
         };
@@ -59,7 +59,7 @@ impl OpSequence {
 
     fn next(&mut self, out: &mut Out) -> bool {
         let Some(op) = self.ops.pop_front() else { return false };
-        self.doing = match &op {
+        self.operation = match &op {
             FileOp::Open { path, .. } => format!("open {path}"),
             FileOp::Replace { path, .. } => format!("write {path}"),
             FileOp::Rename { from, to } => format!("move {from} to {to}"),
@@ -86,7 +86,7 @@ impl OpSequence {
             Ok(FileOutput::Opened { len }) => self.opened = *len,
             Ok(_) => {}
             Err(error) if self.lenient && error.kind == FileErrorKind::NotFound => {}
-            Err(error) => return Step::Failed(format!("cannot {}: {error}", self.doing)),
+            Err(error) => return Step::Failed(format!("cannot {}: {error}", self.operation)),
         }
         if self.next(out) { Step::Pending } else { Step::Done(self.opened) }
     }

@@ -33,35 +33,35 @@ pub(super) const KEYS: [&str; 20] = [
 
 /// Parses a section into a pool. Also returns whether it is a Redis pool.
 pub(super) fn read(section: &Section) -> Result<(Pool, bool), PoolConfigError> {
-    let said = Directives { section };
-    said.check_names()?;
-    let redis = said.flag("redis")?;
-    let redis_auth = said.one("redis_auth")?;
+    let directives = Directives { section };
+    directives.check_names()?;
+    let redis = directives.flag("redis")?;
+    let redis_auth = directives.one("redis_auth")?;
     if let Some(password) = redis_auth.filter(|_| !redis) {
         let what = "directive \"redis_auth\" is only valid for a pool with \"redis: true\"";
         return Err(PoolConfigError::at(password.line, what));
     }
-    let failures = said.number("server_failure_limit")?.unwrap_or(2);
-    let pause = Span::millis(said.number("server_retry_timeout")?.unwrap_or(30_000).into());
-    let timeout = said.number("timeout")?.filter(|millis| *millis > 0);
+    let failures = directives.number("server_failure_limit")?.unwrap_or(2);
+    let pause = Span::millis(directives.number("server_retry_timeout")?.unwrap_or(30_000).into());
+    let timeout = directives.number("timeout")?.filter(|millis| *millis > 0);
     let pool = Pool {
         name: section.name.text.clone(),
-        listen: said.listen()?,
-        hash: said.word("hash", &Hash::NAMES)?.unwrap_or(Hash::Fnv1aOf64),
-        hash_tag: said.hash_tag()?,
-        distribution: said
+        listen: directives.listen()?,
+        hash: directives.word("hash", &Hash::NAMES)?.unwrap_or(Hash::Fnv1aOf64),
+        hash_tag: directives.hash_tag()?,
+        distribution: directives
             .word("distribution", &Distribution::NAMES)?
             .unwrap_or(Distribution::Ketama),
         timeout: timeout.map(|millis| Span::millis(millis.into())),
-        client_connections: said.number("client_connections")?.unwrap_or(0),
-        tcpkeepalive: said.flag("tcpkeepalive")?,
-        preconnect: said.flag("preconnect")?,
+        client_connections: directives.number("client_connections")?.unwrap_or(0),
+        tcpkeepalive: directives.flag("tcpkeepalive")?,
+        preconnect: directives.flag("preconnect")?,
         redis_auth: redis_auth.map(|password| password.text.clone().into_bytes()),
-        redis_db: said.number("redis_db")?.unwrap_or(0),
-        server_connections: said.server_connections()?,
-        eject: said.flag("auto_eject_hosts")?.then_some(EjectPolicy { failures, pause }),
-        servers: said.servers()?,
-        cluster: said.read("cluster", endpoints::nodes)?.unwrap_or_default(),
+        redis_db: directives.number("redis_db")?.unwrap_or(0),
+        server_connections: directives.server_connections()?,
+        eject: directives.flag("auto_eject_hosts")?.then_some(EjectPolicy { failures, pause }),
+        servers: directives.servers()?,
+        cluster: directives.read("cluster", endpoints::nodes)?.unwrap_or_default(),
     };
     Ok((pool, redis))
 }
@@ -96,7 +96,7 @@ impl<'a> Directives<'a> {
     }
 
     fn directive(&self, key: &str) -> Option<&'a (Item, Value)> {
-        self.section.directives.iter().find(|(said, _)| said.text == key)
+        self.section.directives.iter().find(|(directives, _)| directives.text == key)
     }
 
     /// Returns a directive's scalar value.
@@ -104,9 +104,9 @@ impl<'a> Directives<'a> {
         match self.directive(key) {
             None => Ok(None),
             Some((_, Value::One(item))) => Ok(Some(item)),
-            Some((said, Value::List(_))) => {
+            Some((directives, Value::List(_))) => {
                 let what = "has a list, and takes one value: quote it if it begins with [";
-                Err(refused(key, said, what))
+                Err(refused(key, directives, what))
             }
         }
     }
@@ -163,12 +163,12 @@ impl<'a> Directives<'a> {
     }
 
     fn listen(&self) -> Result<Listen, PoolConfigError> {
-        let Some((place, mode)) = self.read("listen", endpoints::listen)? else {
+        let Some((address, mode)) = self.read("listen", endpoints::listen)? else {
             return Err(self.lacks("directive \"listen\" is missing"));
         };
         let backlog = self.number("backlog")?.unwrap_or(512);
         let (reuseport, filter_commands) = (self.flag("reuseport")?, self.flag("filter_commands")?);
-        Ok(Listen { endpoint: place, mode, backlog, reuseport, filter_commands })
+        Ok(Listen { endpoint: address, mode, backlog, reuseport, filter_commands })
     }
 
     fn servers(&self) -> Result<Vec<Server>, PoolConfigError> {

@@ -119,8 +119,8 @@ impl Encoder<'_, '_> {
     /// Returns the array length of the top table, or 0 if it is an object: empty, or with keys
     /// other than positive integers.
     fn array_len(&mut self) -> Result<i32> {
-        let (mut len, mut count, mut place) = (0, 0i32, 0);
-        while let Some(next) = self.stack.next(place) {
+        let (mut len, mut count, mut cursor) = (0, 0i32, 0);
+        while let Some(next) = self.stack.next(cursor) {
             let index = match self.stack.key() {
                 Item::Number(key) if key >= 1.0 && key.trunc() == key => Some(key),
                 _ => None,
@@ -131,7 +131,7 @@ impl Encoder<'_, '_> {
                 // C's cast: an index beyond 31 bits makes an object.
                 len = if index <= f64::from(i32::MAX) { index as i32 } else { i32::MIN };
             }
-            (count, place) = (count + 1, next);
+            (count, cursor) = (count + 1, next);
         }
         let ratio = self.settings.sparse_ratio.get();
         let dense = ratio == 0

@@ -43,21 +43,21 @@ fn table(stack: &mut Stack, out: &mut Vec<u8>, depth: usize) -> Result<()> {
         return Ok(());
     }
     head(count, [0x80, 0xDE, 0xDF], out);
-    let mut place = 0;
-    while let Some(next) = stack.next(place) {
+    let mut cursor = 0;
+    while let Some(next) = stack.next(cursor) {
         stack.copy_key();
         value(stack, out, depth + 1)?;
         value(stack, out, depth + 1)?;
         stack.pop(1);
-        place = next;
+        cursor = next;
     }
     Ok(())
 }
 
 /// Returns the top table's entry count, and whether it is a sequence without gaps.
 fn measure(stack: &mut Stack) -> (u32, bool) {
-    let (mut count, mut max, mut place, mut array) = (0, 0.0, 0, true);
-    while let Some(next) = stack.next(place) {
+    let (mut count, mut max, mut cursor, mut array) = (0, 0.0, 0, true);
+    while let Some(next) = stack.next(cursor) {
         match stack.key() {
             Item::Number(key) if 1.0 <= key && key <= i32::MAX.into() && key.trunc() == key => {
                 max = f64::max(max, key);
@@ -65,7 +65,7 @@ fn measure(stack: &mut Stack) -> (u32, bool) {
             _ => array = false,
         }
         stack.pop(2);
-        (count, place) = (count + 1, next);
+        (count, cursor) = (count + 1, next);
     }
     (count, array && max == f64::from(count))
 }

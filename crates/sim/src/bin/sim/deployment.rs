@@ -1,14 +1,14 @@
 //! A simulated deployment: servers, clients, fault injection and continuous invariant checks.
 
-use crate::audience::Record;
-use crate::mover::Mover;
-use crate::promises::Promises;
-use crate::raiser::{Habits, Journal, Raiser};
-use crate::server::{PORT, Settings, View, ip, new_ip};
-use crate::streams::Account;
+use crate::counter_client::{CounterClient, Journal, Workload};
+use crate::invariants::Invariants;
+use crate::pubsub::PubSubRecord;
+use crate::resharder::Resharder;
+use crate::server::{NodeView, PORT, Settings, ip, new_ip};
+use crate::streams::StreamRecord;
 use cluster::topology::Topology;
 use machine::{Address, Instant, Signal, Span};
-use sim::desk::{Clerk, Desk, request, show};
+use sim::local_client::{ClientQueue, LocalClient, request, show};
 use sim::{HostId, World};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -31,18 +31,18 @@ pub(crate) struct Server {
     pub(crate) host: HostId,
     pub(crate) node: Address,
     pub(crate) bus: Address,
-    pub(crate) view: Rc<RefCell<View>>,
+    pub(crate) view: Rc<RefCell<NodeView>>,
     pub(crate) health: Health,
-    desk: Rc<RefCell<Desk>>,
+    client: Rc<RefCell<ClientQueue>>,
     /// A second client, which asks for INFO all the time.
-    pub(crate) watch: Rc<RefCell<Desk>>,
+    pub(crate) info_client: Rc<RefCell<ClientQueue>>,
     /// The machines behind `desk` and `watch`.
-    clerks: [Address; 2],
+    client_machines: [Address; 2],
 }
 
 /// The size, latencies and settings of a deployment.
 #[derive(Clone, Debug)]
-pub(crate) struct Shape {
+pub(crate) struct DeploymentSpec {
     pub(crate) primaries: usize,
     /// Of each primary.
     pub(crate) replicas: usize,
@@ -54,9 +54,9 @@ pub(crate) struct Shape {
     /// The longest latency of a link between hosts.
     pub(crate) latency: Span,
     /// Maximum delay of a message within a process.
-    pub(crate) mail: Span,
+    pub(crate) message_delay: Span,
     /// Maximum pause of a client between two writes.
-    pub(crate) rest: Span,
+    pub(crate) think_time: Span,
     /// Clients also read each other's counters and send WAITAOF.
     pub(crate) reads: bool,
     pub(crate) settings: Settings,
@@ -65,19 +65,19 @@ pub(crate) struct Shape {
 /// Servers and clients in a [`World`], with their invariant checkers.
 pub(crate) struct Deployment {
     pub(crate) world: World,
-    pub(crate) shape: Shape,
+    pub(crate) shape: DeploymentSpec,
     pub(crate) servers: Vec<Server>,
     pub(crate) clients: Vec<HostId>,
     /// How many clients have counters: one a host, and those behind proxies.
     pub(crate) counters: usize,
     pub(crate) journal: Rc<RefCell<Journal>>,
-    pub(crate) promises: Promises,
+    pub(crate) invariants: Invariants,
     /// The resharding tool, if enabled.
-    pub(crate) mover: Option<Mover>,
+    pub(crate) resharder: Option<Resharder>,
     /// The record of the pub/sub and caching clients, if enabled.
-    pub(crate) record: Option<Rc<RefCell<Record>>>,
+    pub(crate) record: Option<Rc<RefCell<PubSubRecord>>>,
     /// One record per stream, if stream clients are enabled.
-    pub(crate) streams: Vec<Rc<RefCell<Account>>>,
+    pub(crate) streams: Vec<Rc<RefCell<StreamRecord>>>,
     checks: Checks,
     /// When it was formed: the zero of scenarios.
     pub(crate) formed: u64,
@@ -90,7 +90,7 @@ struct Checks {
     /// Counts control plane messages that may change what a node serves.
     told: Rc<Cell<u64>>,
     looked: u64,
-    /// The server whose reply [`Deployment::ask`] waits for.
+    /// The server whose reply [`Deployment::request`] waits for.
     asking: Option<usize>,
     next_watch: u64,
     verdict: Outcome<()>,
@@ -100,13 +100,13 @@ struct Checks {
 pub(crate) type Outcome<T> = Result<T, String>;
 
 /// How often the servers are asked for INFO.
-const WATCH: Span = Span::millis(200);
+const INFO_INTERVAL: Span = Span::millis(200);
 
 impl Deployment {
     /// Empty servers that do not know one another.
-    pub(crate) fn new(seed: u64, shape: Shape) -> Self {
+    pub(crate) fn new(seed: u64, shape: DeploymentSpec) -> Self {
         let mut world = World::new(seed);
-        world.mail_takes(1_000, shape.mail.0);
+        world.set_message_delay(1_000, shape.message_delay.0);
         let told = Rc::new(Cell::new(0));
         let count = shape.primaries * (1 + shape.replicas) + shape.spare;
         let servers =
@@ -116,8 +116,8 @@ impl Deployment {
             clients: Vec::new(),
             counters: shape.clients,
             journal: Rc::default(),
-            promises: Promises::default(),
-            mover: None,
+            invariants: Invariants::default(),
+            resharder: None,
             record: None,
             streams: Vec::new(),
             checks: Checks { told, looked: 0, asking: None, next_watch: 0, verdict: Ok(()) },
@@ -141,7 +141,7 @@ impl Deployment {
         for &from in &hosts {
             for &to in hosts.iter().filter(|to| **to != from) {
                 let longest = self.shape.latency.0.max(60_000);
-                let latency = self.world.chance().between(50_000, longest);
+                let latency = self.world.rng().between(50_000, longest);
                 self.world.link(from, to).latency = latency;
             }
         }
@@ -149,22 +149,28 @@ impl Deployment {
 
     /// Makes a cluster of the servers as `holdfast cluster create` does, and lets clients write.
     pub(crate) fn form(&mut self) -> Outcome<()> {
-        if self.shape.settings.apart {
-            self.wait("all serve", Span::secs(5), Self::is_whole)?;
+        if self.shape.settings.standalone {
+            self.wait("all serve", Span::secs(5), Self::is_healthy)?;
         } else {
             self.join()?;
         }
         self.formed = self.world.time();
         let views: Vec<_> = self.servers.iter().map(|s| Rc::clone(&s.view)).collect();
-        let habits = Habits {
-            rest: self.shape.rest,
+        let habits = Workload {
+            rest: self.shape.think_time,
             reads: if self.shape.reads { self.clients.len() } else { 0 },
             disks: self.shape.reads.then_some(self.shape.replicas),
         };
         for (number, host) in self.clients.clone().into_iter().enumerate() {
             let (journal, views) = (Rc::clone(&self.journal), views.clone());
             self.world.start(host, move |seed| {
-                Box::new(Raiser::new(number, seed, habits, Rc::clone(&journal), views.clone()))
+                Box::new(CounterClient::new(
+                    number,
+                    seed,
+                    habits,
+                    Rc::clone(&journal),
+                    views.clone(),
+                ))
             });
         }
         Ok(())
@@ -178,27 +184,27 @@ impl Deployment {
         })?;
         for n in 0..primaries {
             let (first, last) = (share(n), share(n + 1) - 1);
-            self.order(n, &format!("CLUSTER ADDSLOTSRANGE {first} {last}"))?;
-            self.order(n, &format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1))?;
+            self.expect_ok(n, &format!("CLUSTER ADDSLOTSRANGE {first} {last}"))?;
+            self.expect_ok(n, &format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1))?;
         }
         self.meet(1..count)?;
         (primaries..count).try_for_each(|n| self.replicate(n, n % primaries))?;
-        self.wait("the cluster is formed", Span::secs(30), Self::is_whole).map(|_| ())
+        self.wait("the cluster is formed", Span::secs(30), Self::is_healthy).map(|_| ())
     }
 
     /// Adds the servers that have not joined yet, as `holdfast cluster add-node` does.
-    pub(crate) fn grow(&mut self) -> Outcome<()> {
+    pub(crate) fn add_shard(&mut self) -> Outcome<()> {
         let (first, count) = (self.members, self.servers.len());
         self.members = count;
         self.meet(first..count)?;
         (first + 1..count).try_for_each(|n| self.replicate(n, first))?;
-        self.wait("the new shard has joined", Span::secs(30), Self::is_whole).map(|_| ())
+        self.wait("the new shard has joined", Span::secs(30), Self::is_healthy).map(|_| ())
     }
 
     fn meet(&mut self, servers: Range<usize>) -> Outcome<()> {
         let count = servers.end;
         for n in servers {
-            self.order(0, &format!("CLUSTER MEET {} {PORT}", ip(n)))?;
+            self.expect_ok(0, &format!("CLUSTER MEET {} {PORT}", ip(n)))?;
         }
         let knows_all = |server: &Server| {
             server.view.borrow().topology.as_ref().is_some_and(|t| {
@@ -212,12 +218,12 @@ impl Deployment {
     fn replicate(&mut self, replica: usize, primary: usize) -> Outcome<()> {
         let id = self.servers[primary].view.borrow().id();
         let id = id.map(|id| id.to_string()).unwrap_or_default();
-        self.order(replica, &format!("CLUSTER REPLICATE {id}"))
+        self.expect_ok(replica, &format!("CLUSTER REPLICATE {id}"))
     }
 
     /// Sends a command and fails unless the reply is OK.
-    pub(crate) fn order(&mut self, server: usize, words: &str) -> Outcome<()> {
-        match self.ask(server, words) {
+    pub(crate) fn expect_ok(&mut self, server: usize, words: &str) -> Outcome<()> {
+        match self.request(server, words) {
             Some(reply) if show(&reply) == "OK" => Ok(()),
             Some(reply) => Err(format!("{words} at {server}: {}", show(&reply))),
             None => Err(format!("{words} at {server}: no answer")),
@@ -225,29 +231,29 @@ impl Deployment {
     }
 
     /// Sends a command and fails on an error reply or a timeout.
-    pub(crate) fn answer(&mut self, server: usize, words: &str) -> Outcome<Value> {
-        match self.ask(server, words) {
+    pub(crate) fn expect_reply(&mut self, server: usize, words: &str) -> Outcome<Value> {
+        match self.request(server, words) {
             Some(error @ Value::Error(_)) => Err(format!("{words} at {server}: {}", show(&error))),
             reply => reply.ok_or_else(|| format!("{words} at {server}: no answer")),
         }
     }
 
     /// Sends a command without waiting for the reply.
-    pub(crate) fn tell(&mut self, server: usize, words: &str) {
-        self.servers[server].desk.borrow_mut().outgoing.push_back(request(words));
-        self.world.wake(self.servers[server].clerks[0]);
+    pub(crate) fn send(&mut self, server: usize, words: &str) {
+        self.servers[server].client.borrow_mut().outgoing.push_back(request(words));
+        self.world.wake(self.servers[server].client_machines[0]);
     }
 
     /// Sends a command over loopback. Returns `None` if no reply arrives within five seconds.
-    pub(crate) fn ask(&mut self, server: usize, words: &str) -> Option<Value> {
-        let desk = Rc::clone(&self.servers[server].desk);
+    pub(crate) fn request(&mut self, server: usize, words: &str) -> Option<Value> {
+        let desk = Rc::clone(&self.servers[server].client);
         let connected = |_: &Deployment| desk.borrow().connected;
         if !self.until(Span::secs(5), connected).ok()? {
             return None;
         }
         let connection = desk.borrow().connections;
         desk.borrow_mut().replies.clear();
-        self.tell(server, words);
+        self.send(server, words);
         let answered = |_: &Deployment| {
             let desk = desk.borrow();
             !desk.replies.is_empty() || !desk.connected || desk.connections != connection
@@ -260,33 +266,42 @@ impl Deployment {
         if reply.is_none() {
             let mut desk = desk.borrow_mut();
             desk.outgoing.clear();
-            desk.leave = desk.connected;
-            self.world.wake(self.servers[server].clerks[0]);
+            desk.disconnect = desk.connected;
+            self.world.wake(self.servers[server].client_machines[0]);
         }
         reply
     }
 }
 
 impl Server {
-    fn new(world: &mut World, shape: &Shape, number: usize, told: &Rc<Cell<u64>>) -> Self {
+    fn new(world: &mut World, shape: &DeploymentSpec, number: usize, told: &Rc<Cell<u64>>) -> Self {
         let host = world.host(&format!("s{number}"), ip(number));
-        let share = shape.settings.apart.then_some((number, shape.primaries));
-        let view = Rc::new(RefCell::new(View::new(share)));
+        let share = shape.settings.standalone.then_some((number, shape.primaries));
+        let view = Rc::new(RefCell::new(NodeView::new(share)));
         let first = 4 * number as u32;
         let (node, bus) = (Address(first), Address(first + 1));
         let (settings, eye, told) = (shape.settings.clone(), Rc::clone(&view), Rc::clone(told));
         world.start(host, move |seed| settings.node(seed, bus, &eye, &told));
         let settings = shape.settings.clone();
         world.start(host, move |seed| settings.bus(seed, node));
-        world.unite(&[node, bus]);
+        world.group_as_process(&[node, bus]);
         let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT);
-        let desks: [Rc<RefCell<Desk>>; 2] = [Rc::default(), Rc::default()];
+        let desks: [Rc<RefCell<ClientQueue>>; 2] = [Rc::default(), Rc::default()];
         let clerks = desks.clone().map(|desk| {
-            world.start(host, move |_| Box::new(Clerk::on_demand(target, Rc::clone(&desk))))
+            world.start(host, move |_| Box::new(LocalClient::on_demand(target, Rc::clone(&desk))))
         });
         let [desk, watch] = desks;
         let health = Health::Running;
-        Server { host, node, bus, view, health, desk, watch, clerks }
+        Server {
+            host,
+            node,
+            bus,
+            view,
+            health,
+            client: desk,
+            info_client: watch,
+            client_machines: clerks,
+        }
     }
 
     /// Whether a write to `slot` would run here at this time.
@@ -345,19 +360,19 @@ impl Deployment {
 
     fn checked_step(&mut self, end: u64) -> Outcome<()> {
         if self.world.time() >= self.checks.next_watch {
-            self.checks.next_watch = self.world.time() + WATCH.0;
-            self.watch()?;
+            self.checks.next_watch = self.world.time() + INFO_INTERVAL.0;
+            self.poll_info()?;
         }
         let limit = end.min(self.checks.next_watch);
         let left = Span(limit.saturating_sub(self.world.time()));
         let seen = Cell::new(0);
-        let (mover, asked) = (self.mover.as_ref(), &self.servers);
+        let (mover, asked) = (self.resharder.as_ref(), &self.servers);
         let answered = || {
-            mover.is_some_and(Mover::is_answered)
+            mover.is_some_and(Resharder::is_answered)
                 || self
                     .checks
                     .asking
-                    .is_some_and(|server| !asked[server].desk.borrow().replies.is_empty())
+                    .is_some_and(|server| !asked[server].client.borrow().replies.is_empty())
         };
         // Batch steps until a node's view changes, a write is acknowledged or a line is logged:
         // there is nothing to check in between.
@@ -376,37 +391,37 @@ impl Deployment {
         }
         if self.checks.looked != self.checks.told.get() {
             self.checks.looked = self.checks.told.get();
-            self.promises.look(self.world.time(), &self.servers)?;
+            self.invariants.check_views(self.world.time(), &self.servers)?;
         }
-        self.promises.read(&self.journal.borrow())?;
+        self.invariants.check_journal(&self.journal.borrow())?;
         if let Some(record) = &self.record {
             let record = &mut record.borrow_mut();
-            self.promises.listen(self.world.time(), &self.servers, record)?;
+            self.invariants.check_pushes(self.world.time(), &self.servers, record)?;
         }
-        if let Some(mut mover) = self.mover.take() {
-            mover.look(self);
-            self.mover = Some(mover);
+        if let Some(mut mover) = self.resharder.take() {
+            mover.poll(self);
+            self.resharder = Some(mover);
         }
         Ok(())
     }
 
     /// Stops polling the servers with INFO.
-    pub(crate) fn rest(&mut self) {
+    pub(crate) fn stop_polling(&mut self) {
         self.checks.next_watch = u64::MAX;
     }
 
     /// Checks the last INFO replies and polls all servers again.
-    fn watch(&mut self) -> Outcome<()> {
+    fn poll_info(&mut self) -> Outcome<()> {
         for number in 0..self.servers.len() {
             let server = &self.servers[number];
-            let mut replies = std::mem::take(&mut server.watch.borrow_mut().replies);
+            let mut replies = std::mem::take(&mut server.info_client.borrow_mut().replies);
             for reply in replies.drain(..) {
-                self.promises.heard(number, &show(&reply))?;
+                self.invariants.on_info(number, &show(&reply))?;
             }
-            let mut desk = server.watch.borrow_mut();
+            let mut desk = server.info_client.borrow_mut();
             if desk.connected && desk.outgoing.is_empty() {
                 desk.outgoing.push_back(request("INFO server replication"));
-                self.world.wake(server.clerks[1]);
+                self.world.wake(server.client_machines[1]);
             }
             let ended = |machine| self.world.exit_status(machine).is_some();
             if server.health == Health::Running && (ended(server.node) || ended(server.bus)) {
@@ -433,13 +448,13 @@ impl Deployment {
 
     /// Whether all nodes report `cluster_state:ok`, each shard has a writable primary, and every
     /// other node replicates from one over a live link. Replicas may have migrated.
-    pub(crate) fn is_whole(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         let ok = |(number, server): (usize, &Server)| {
             let view = server.view.borrow();
             let well = |t: &Arc<Topology>| t.ok && t.nodes.iter().all(|n| !n.fail);
             server.health == Health::Running
                 && match view.share {
-                    Some(_) => self.promises.offsets.offset(number).is_some(),
+                    Some(_) => self.invariants.offsets.offset(number).is_some(),
                     None => view.topology.as_ref().is_some_and(well),
                 }
         };
@@ -452,7 +467,7 @@ impl Deployment {
         let placed = |(number, server): (usize, &Server)| {
             let primary = server.view.borrow().primary();
             let follows = primary.is_some() && ids.contains(&primary);
-            writers.contains(&number) || follows && self.promises.offsets.is_linked(number)
+            writers.contains(&number) || follows && self.invariants.offsets.is_linked(number)
         };
         let members = || self.servers[..self.members].iter().enumerate();
         members().all(ok) && members().all(placed)
@@ -487,7 +502,7 @@ impl Deployment {
     pub(crate) fn kill(&mut self, number: usize) {
         let server = &mut self.servers[number];
         server.health = Health::Dead;
-        self.promises.offsets.gone(number);
+        self.invariants.offsets.on_exit(number);
         self.world.kill(server.node);
         self.world.kill(server.bus);
     }
@@ -500,8 +515,8 @@ impl Deployment {
         }
         server.health = Health::Running;
         // Unread replies belong to the previous process.
-        server.watch.borrow_mut().replies.clear();
-        self.promises.offsets.gone(number);
+        server.info_client.borrow_mut().replies.clear();
+        self.invariants.offsets.on_exit(number);
         self.world.restart(server.node);
         self.world.restart(server.bus);
     }
@@ -516,7 +531,7 @@ impl Deployment {
     pub(crate) fn crash(&mut self, number: usize) {
         let server = &mut self.servers[number];
         server.health = Health::Dead;
-        self.promises.offsets.gone(number);
+        self.invariants.offsets.on_exit(number);
         if self.world.is_up(server.host) {
             self.world.crash(server.host);
         }
@@ -526,7 +541,7 @@ impl Deployment {
     pub(crate) fn terminate(&mut self, number: usize) -> Outcome<()> {
         let server = &mut self.servers[number];
         server.health = Health::Dead;
-        self.promises.offsets.gone(number);
+        self.invariants.offsets.on_exit(number);
         let node = server.node;
         self.world.signal(node, Signal::Terminate);
         self.wait("it ends when asked to", Span::secs(30), |d| !d.world.is_alive(node)).map(|_| ())
@@ -535,14 +550,14 @@ impl Deployment {
     /// Gives the host power again, and starts what ran on it.
     pub(crate) fn power_on(&mut self, number: usize) {
         self.world.power_on(self.servers[number].host);
-        for desk in [&self.servers[number].desk, &self.servers[number].watch] {
-            *desk.borrow_mut() = Desk::default();
+        for desk in [&self.servers[number].client, &self.servers[number].info_client] {
+            *desk.borrow_mut() = ClientQueue::default();
         }
-        for clerk in self.servers[number].clerks {
+        for clerk in self.servers[number].client_machines {
             self.world.restart(clerk);
         }
-        if let Some((clerk, desk)) = self.mover.as_ref().map(|mover| mover.clerk(number)) {
-            *desk.borrow_mut() = Desk::default();
+        if let Some((clerk, desk)) = self.resharder.as_ref().map(|mover| mover.clerk(number)) {
+            *desk.borrow_mut() = ClientQueue::default();
             self.world.restart(clerk);
         }
         self.restart(number);
@@ -569,7 +584,7 @@ impl Deployment {
     }
 
     /// Partitions `side` from all other hosts.
-    pub(crate) fn cut(&mut self, side: &[HostId]) {
+    pub(crate) fn partition(&mut self, side: &[HostId]) {
         let others: Vec<HostId> = self.hosts().filter(|host| !side.contains(host)).collect();
         for &a in side {
             for &b in &others {

@@ -4,25 +4,25 @@
 //! seed determines a deployment and its faults, and checkers verify invariants throughout. A
 //! failing seed replays byte for byte.
 
-mod audience;
-mod crowd;
+mod counter_client;
 mod deployment;
+mod gossip_cost;
+mod invariants;
 #[cfg(test)]
 mod migration_tests;
-mod mover;
 mod operator;
 mod options;
 mod outage;
-mod plain;
 mod plan;
-mod promises;
-mod raiser;
+mod proxy_clients;
+mod pubsub;
+mod resharder;
+mod run;
+mod runner;
 mod scenario;
 mod sentinels;
 mod server;
-mod story;
 mod streams;
-mod swarm;
 
 use options::Options;
 use std::process::ExitCode;
@@ -32,8 +32,8 @@ fn main() -> ExitCode {
     match Options::parse(&arguments) {
         Ok(Some(options)) => match &options.scenario {
             Some(file) => play(file),
-            None if options.crowd > 0 => crowd::run(options.crowd, options.virtual_secs),
-            None => swarm::run(&options),
+            None if options.crowd > 0 => gossip_cost::run(options.crowd, options.virtual_secs),
+            None => runner::run(&options),
         },
         Ok(None) => {
             print!("{}", options::USAGE);

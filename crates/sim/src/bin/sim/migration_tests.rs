@@ -5,7 +5,7 @@ use crate::scenario::deployment;
 use crate::server::{PORT, ip};
 use cluster::NodeId;
 use machine::Span;
-use sim::desk::{Clerk, Desk, request, show};
+use sim::local_client::{ClientQueue, LocalClient, request, show};
 use std::cell::RefCell;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -29,25 +29,29 @@ fn id(d: &Deployment, server: usize) -> NodeId {
 fn opened() -> Deployment {
     let mut d = formed();
     let (source, target) = (id(&d, 0), id(&d, 1));
-    d.order(0, "SET bar 1").expect("it is served");
-    d.order(1, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
-    d.order(0, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}")).expect("it opens");
+    d.expect_ok(0, "SET bar 1").expect("it is served");
+    d.expect_ok(1, &format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}")).expect("it opens");
+    d.expect_ok(0, &format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}")).expect("it opens");
     d
 }
 
 /// Partitions a server from all hosts but one.
 fn isolate(d: &mut Deployment, server: usize, but: usize) {
     let (host, other) = (d.servers[server].host, d.servers[but].host);
-    d.cut(&[host]);
+    d.partition(&[host]);
     d.world.heal(host, other);
 }
 
 /// Sends a request from the server's own host, without waiting for the reply.
-fn client(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<Desk>> {
-    let desk = Rc::new(RefCell::new(Desk { outgoing: [request(words)].into(), ..Desk::default() }));
+fn client(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
+    let desk = Rc::new(RefCell::new(ClientQueue {
+        outgoing: [request(words)].into(),
+        ..ClientQueue::default()
+    }));
     let (shared, target) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
-    d.world
-        .start(d.servers[server].host, move |_| Box::new(Clerk::new(target, Rc::clone(&shared))));
+    d.world.start(d.servers[server].host, move |_| {
+        Box::new(LocalClient::new(target, Rc::clone(&shared)))
+    });
     desk
 }
 
@@ -56,7 +60,7 @@ fn migrate() -> String {
 }
 
 fn reply(d: &mut Deployment, server: usize, words: &str) -> Option<String> {
-    d.ask(server, words).map(|reply| show(&reply))
+    d.request(server, words).map(|reply| show(&reply))
 }
 
 /// Starts MIGRATE, crashes the target after `delay`, and reads the key at the source.
@@ -101,7 +105,7 @@ fn a_dead_replica_does_not_stop_a_migration() {
 
 /// Ends the replication link of the target's replica for good. Its bus links stay up.
 fn disconnect_replica(d: &mut Deployment) {
-    d.order(4, "CONFIG SET masterauth wrong").expect("it is accepted");
+    d.expect_ok(4, "CONFIG SET masterauth wrong").expect("it is accepted");
     assert_eq!(reply(d, 4, "CLIENT KILL TYPE master").as_deref(), Some("1"));
     d.run(Span::millis(100)).expect("the invariants hold");
 }
@@ -123,7 +127,7 @@ fn a_replica_that_cannot_reconnect_does_not_stop_a_migration() {
 #[test]
 fn the_source_keeps_a_key_until_the_replica_of_the_target_is_marked_as_failed() {
     let mut d = opened();
-    d.cut(&[d.servers[4].host]);
+    d.partition(&[d.servers[4].host]);
     let _tool = client(&mut d, 0, &migrate());
     d.run(Span::millis(1400)).expect("the invariants hold");
     d.crash(1);
@@ -137,7 +141,8 @@ fn migrate_slot(d: &mut Deployment, slot: u16) {
     let (source, target) = (id(d, 0), id(d, 1));
     let steps = [(1, "IMPORTING", source), (0, "MIGRATING", target), (1, "NODE", target)];
     for (server, step, node) in steps {
-        d.order(server, &format!("CLUSTER SETSLOT {slot} {step} {node}")).expect("it is accepted");
+        d.expect_ok(server, &format!("CLUSTER SETSLOT {slot} {step} {node}"))
+            .expect("it is accepted");
     }
 }
 
@@ -148,7 +153,7 @@ fn a_replica_that_has_missed_a_migration_takes_over_the_migrated_slot() {
         let mut d = formed();
         (0..earlier_slots).for_each(|slot| migrate_slot(&mut d, slot));
         d.run(Span::millis(500)).expect("the invariants hold");
-        d.cut(&[d.servers[4].host]);
+        d.partition(&[d.servers[4].host]);
         d.run(Span::secs(4)).expect("the invariants hold");
         migrate_slot(&mut d, SLOT);
         d.run(Span::millis(500)).expect("the invariants hold");

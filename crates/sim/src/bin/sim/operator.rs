@@ -5,7 +5,7 @@
 
 use crate::deployment::{Deployment, Outcome};
 use machine::Span;
-use sim::desk::show;
+use sim::local_client::show;
 use std::collections::BTreeMap;
 use wire::slot::slot;
 
@@ -33,15 +33,15 @@ impl Operator {
         replica_away: bool,
     ) -> Outcome<()> {
         self.perform(d, slot, ABSENT, |d, primary| {
-            d.order(primary, &format!("SET {} flushed", marker(slot)))?;
+            d.expect_ok(primary, &format!("SET {} flushed", marker(slot)))?;
             let away = d.replicas(primary).first().copied().filter(|_| replica_away);
-            let Some(replica) = away else { return d.order(primary, "FLUSHALL") };
+            let Some(replica) = away else { return d.expect_ok(primary, "FLUSHALL") };
             d.run(Span::millis(100))?;
             d.pause(replica);
             d.world.reset(d.servers[primary].host, d.servers[replica].host);
             let filler = "x".repeat(2 * d.shape.settings.backlog as usize + (128 << 10));
-            let filled = d.order(primary, &format!("SET {} {filler}", marker(slot)));
-            let flushed = filled.and_then(|()| d.order(primary, "FLUSHALL"));
+            let filled = d.expect_ok(primary, &format!("SET {} {filler}", marker(slot)));
+            let flushed = filled.and_then(|()| d.expect_ok(primary, "FLUSHALL"));
             d.run(Span::millis(200))?;
             d.resume(replica);
             flushed
@@ -52,10 +52,10 @@ impl Operator {
     pub(crate) fn restore(&mut self, d: &mut Deployment, slot: u16, downtime: Span) -> Outcome<()> {
         self.perform(d, slot, "backup", |d, primary| {
             let host = d.servers[primary].host;
-            d.order(primary, &format!("SET {} backup", marker(slot)))?;
-            d.order(primary, "SAVE")?;
+            d.expect_ok(primary, &format!("SET {} backup", marker(slot)))?;
+            d.expect_ok(primary, "SAVE")?;
             let backup = d.world.file(host, DUMP).ok_or("SAVE left no file")?.to_vec();
-            d.order(primary, &format!("SET {} newer", marker(slot)))?;
+            d.expect_ok(primary, &format!("SET {} newer", marker(slot)))?;
             let replicas = d.replicas(primary);
             let restored = set_no_failover(d, &replicas, true).and_then(|()| {
                 let stopped = d.terminate(primary);
@@ -65,7 +65,7 @@ impl Operator {
                 d.restart(primary);
                 stopped?;
                 d.wait("the restored primary serves", RESYNC, |d| d.writer(slot) == Some(primary))?;
-                d.wait("its replicas have resynchronized", RESYNC, Deployment::is_whole)
+                d.wait("its replicas have resynchronized", RESYNC, Deployment::is_healthy)
             });
             let resumed =
                 set_no_failover(d, &replicas, d.shape.settings.tuning.replica_no_failover);
@@ -81,21 +81,21 @@ impl Operator {
         expected: &'static str,
         procedure: impl FnOnce(&mut Deployment, usize) -> Outcome<()>,
     ) -> Outcome<()> {
-        d.journal.borrow_mut().hush = true;
+        d.journal.borrow_mut().writes_paused = true;
         d.run(DRAIN)?;
         let primary = d.writer(slot).ok_or_else(|| format!("slot {slot} has no writer"));
         let done = primary.and_then(|primary| procedure(d, primary));
-        d.promises.acknowledged.forget();
-        if d.promises.acknowledged.strict {
+        d.invariants.acknowledged.forget();
+        if d.invariants.acknowledged.strict {
             done?;
             d.run(DRAIN)?;
-            d.wait("it is whole after the procedure", RESYNC, Deployment::is_whole)?;
+            d.wait("it is whole after the procedure", RESYNC, Deployment::is_healthy)?;
             self.markers.insert(slot, expected);
         } else if let Err(why) = done {
             // Other faults are under way. An invariant that broke meanwhile is reported again.
             d.world.note(&format!("the operator gives up: {why}"));
         }
-        d.journal.borrow_mut().hush = false;
+        d.journal.borrow_mut().writes_paused = false;
         Ok(())
     }
 
@@ -104,7 +104,7 @@ impl Operator {
         for (slot, expected) in &self.markers {
             let primary = d.writer(*slot).ok_or_else(|| format!("slot {slot} has no writer"))?;
             for server in d.replicas(primary).into_iter().chain([primary]) {
-                let found = show(&d.answer(server, &format!("GET {}", marker(*slot)))?);
+                let found = show(&d.expect_reply(server, &format!("GET {}", marker(*slot)))?);
                 if found != *expected {
                     return Err(format!("the marker at {server} is {found:.20}, not {expected}"));
                 }
@@ -123,6 +123,6 @@ fn marker(wanted: u16) -> String {
 /// Tells every one of these servers, also after an error.
 fn set_no_failover(d: &mut Deployment, servers: &[usize], on: bool) -> Outcome<()> {
     let words = format!("CONFIG SET cluster-replica-no-failover {}", if on { "yes" } else { "no" });
-    let outcomes: Vec<_> = servers.iter().map(|server| d.order(*server, &words)).collect();
+    let outcomes: Vec<_> = servers.iter().map(|server| d.expect_ok(*server, &words)).collect();
     outcomes.into_iter().collect()
 }

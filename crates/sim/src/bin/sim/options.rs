@@ -6,21 +6,21 @@ use std::time::Duration;
 pub(crate) const USAGE: &str = "\
 Usage: sim [--for 120s | --count N] [--seed-from HEX | --seed N] [--transcript]
 
-  --for 120s       play seeds for this long (s, m)
-  --count N        play N seeds
-  --seed N         begin with this seed; alone: play it and no other
-  --seed-from HEX  begin with a seed drawn from this number, such as a commit's
-  --outages        servers with append-only files lose power, processes and disks
-  --listeners      clusters also have clients that listen, speak and cache
-  --proxies        clusters also have clients that know only a proxy
-  --streams        clusters also have clients that add to streams and wait for entries
-  --sentinels      a primary and its replicas, watched by Sentinels, under faults
+  --for 120s       run seeds for this long (s, m)
+  --count N        run N seeds
+  --seed N         the first seed; without --for or --count, the only one
+  --seed-from HEX  derive the first seed from this number, such as a commit hash
+  --outages        power failures, crashes and disk faults on servers with an AOF
+  --listeners      clusters with subscribers, publishers and client-side caching
+  --proxies        clusters with clients behind proxies
+  --streams        clusters with stream producers and blocking readers
+  --sentinels      a primary and its replicas, monitored by Sentinels, under faults
   --transcript     print what happened, with virtual times
   --keep-going     do not stop at a seed that fails
   --threads N      1 or 2 (the default)
-  --scenario FILE  play a scenario (crates/sim/scenarios) and print its transcript
-  --crowd N        let a cluster of N nodes rest (2 to 250), and say what its gossip costs
-  --virtual SECS   for so long (3600)
+  --scenario FILE  run a scenario (crates/sim/scenarios) and print its transcript
+  --crowd N        measure the gossip of an idle cluster of N nodes (2 to 250)
+  --virtual SECS   virtual duration of --crowd (default 3600)
 ";
 
 /// The kind of simulation that each seed generates.

@@ -1,7 +1,7 @@
 //! `--outages`: checks AOF durability under power failures, kills and disk faults.
 
 mod plan;
-mod story;
+mod run;
 
 pub(crate) use plan::Plan;
-pub(crate) use story::Story;
+pub(crate) use run::Run;

@@ -1,23 +1,23 @@
 //! Generates a cluster run from a seed: the deployment and its faults.
 
-use crate::deployment::Shape;
+use crate::deployment::DeploymentSpec;
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
-use sim::Chance;
+use sim::SimRng;
 use std::fmt;
 
 /// The deployment, workloads and faults for one seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
-    pub(crate) shape: Shape,
+    pub(crate) shape: DeploymentSpec,
     /// Faults hit a healthy cluster one at a time, and none of them may lose a write.
     pub(crate) single: bool,
     /// An operator moves slots meanwhile.
-    pub(crate) moves: bool,
+    pub(crate) resharding: bool,
     /// Pub/sub and caching clients run.
-    pub(crate) audience: bool,
+    pub(crate) pubsub: bool,
     /// There are clients behind proxies.
     pub(crate) proxies: bool,
     /// Clients add to streams and read them.
@@ -29,7 +29,7 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub(crate) pause: Span,
-    pub(crate) kind: Kind,
+    pub(crate) kind: FaultKind,
     pub(crate) target: Target,
     pub(crate) lasts: Span,
 }
@@ -45,7 +45,7 @@ pub(crate) struct Target {
 
 /// The kind of a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum FaultKind {
     /// The process is killed, optionally after `writes` more socket writes, and restarts with or
     /// without its RDB file.
     Kill { dump: bool, writes: u64 },
@@ -54,7 +54,7 @@ pub(crate) enum Kind {
     /// Only the data plane is paused.
     Stall,
     /// The host is partitioned, optionally together with its shard or a client.
-    Cut { shard: bool, client: bool },
+    Partition { shard: bool, client: bool },
     /// Packets get lost in one direction.
     HalfOpen { inward: bool },
     /// Packets to and from it take far longer.
@@ -70,7 +70,7 @@ pub(crate) enum Kind {
     /// The wall clock steps.
     Clock { forward: bool },
     /// An operator runs CLUSTER FAILOVER on a replica of the shard.
-    Handover { force: bool },
+    ManualFailover { force: bool },
     /// The same by CLUSTER FAILOVER TAKEOVER.
     Takeover,
     /// The process is shut down cleanly, and started again.
@@ -84,21 +84,30 @@ pub(crate) enum Kind {
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut chance = Chance::new(seed ^ 0x686f_6c64_6661_7374);
+        let mut chance = SimRng::new(seed ^ 0x686f_6c64_6661_7374);
         let shape = shape(&mut chance);
         let single = shape.replicas > 0 && chance.one_in(3);
         let count = chance.between(2, if single { 5 } else { 12 });
         let faults = (0..count).map(|_| fault(&mut chance, &shape, single)).collect();
         // A separate RNG, so that existing seeds keep their faults.
-        let moves = Chance::new(seed ^ 0x736c_6f74).one_in(3);
+        let moves = SimRng::new(seed ^ 0x736c_6f74).one_in(3);
         let (audience, proxies, streams) = (false, false, false);
-        let mut plan = Plan { seed, shape, single, moves, audience, proxies, streams, faults };
-        plan.add_operations(&mut Chance::new(seed ^ 0x6f70_7321));
+        let mut plan = Plan {
+            seed,
+            shape,
+            single,
+            resharding: moves,
+            pubsub: audience,
+            proxies,
+            streams,
+            faults,
+        };
+        plan.add_operations(&mut SimRng::new(seed ^ 0x6f70_7321));
         plan
     }
 
     /// Adds what operators do: other settings, a new shard, restarts, FLUSHALL and restores.
-    fn add_operations(&mut self, chance: &mut Chance) {
+    fn add_operations(&mut self, chance: &mut SimRng) {
         if chance.one_in(4) {
             self.shape.settings.validity = pick(chance, &[0, 10]);
             self.shape.settings.tuning = Tuning {
@@ -109,7 +118,7 @@ impl Plan {
                 allow_reads_when_down: chance.one_in(2),
             };
         }
-        if self.moves && chance.one_in(3) {
+        if self.resharding && chance.one_in(3) {
             self.shape.joiners = 1 + self.shape.replicas.min(1);
             let mut fault = fault(chance, &self.shape, self.single);
             fault.target.shard = self.shape.primaries;
@@ -122,11 +131,11 @@ impl Plan {
     }
 }
 
-fn pick<T: Copy>(chance: &mut Chance, of: &[T]) -> T {
+fn pick<T: Copy>(chance: &mut SimRng, of: &[T]) -> T {
     of[chance.between(0, of.len() as u64) as usize]
 }
 
-fn shape(chance: &mut Chance) -> Shape {
+fn shape(chance: &mut SimRng) -> DeploymentSpec {
     let settings = Settings {
         node_timeout: pick(chance, &[500, 1000, 2000, 5000]),
         save: pick(chance, &["", "2 1", "3600 1"]).into(),
@@ -135,7 +144,7 @@ fn shape(chance: &mut Chance) -> Shape {
         validity: 10,
         tuning: Tuning::default(),
         aof: Aof::default(),
-        apart: false,
+        standalone: false,
     };
     // Most are small: a larger one costs by the square of its size.
     let primaries = if chance.one_in(6) { chance.between(4, 10) as usize } else { 3 };
@@ -145,44 +154,44 @@ fn shape(chance: &mut Chance) -> Shape {
         11..=14 => 2,
         _ => 3,
     };
-    Shape {
+    DeploymentSpec {
         primaries,
         replicas,
         spare: if chance.one_in(4) { chance.between(1, primaries as u64) as usize } else { 0 },
         joiners: 0,
         clients: 2,
         latency: pick(chance, &[Span::micros(200), Span::millis(2), Span::millis(20)]),
-        mail: pick(chance, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
-        rest: pick(chance, &[Span::millis(10), Span::millis(50)]),
+        message_delay: pick(chance, &[Span::micros(50), Span::millis(2), Span::millis(20)]),
+        think_time: pick(chance, &[Span::millis(10), Span::millis(50)]),
         reads: false,
         settings,
     }
 }
 
-fn fault(chance: &mut Chance, shape: &Shape, single: bool) -> Fault {
-    let flip = |chance: &mut Chance| chance.one_in(2);
+fn fault(chance: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
+    let flip = |chance: &mut SimRng| chance.one_in(2);
     let timeout = shape.settings.node_timeout;
     let kind = match chance.between(0, if single { 5 } else { 19 }) {
-        4 if single => Kind::Handover { force: false },
-        15 | 16 => Kind::Handover { force: flip(chance) },
-        0 | 1 => Kind::Kill { dump: flip(chance), writes: chance.between(0, 12) },
-        2 => Kind::Pause,
-        3 => Kind::Stall,
-        4..=7 => Kind::Cut { shard: chance.one_in(3), client: flip(chance) },
-        8 | 9 => Kind::HalfOpen { inward: flip(chance) },
-        10 => Kind::Reset,
-        11 | 12 => Kind::Crash,
-        13 => Kind::FullDisk,
-        17 => Kind::Slow,
-        18 => Kind::SlowDisk,
-        _ => Kind::Clock { forward: flip(chance) },
+        4 if single => FaultKind::ManualFailover { force: false },
+        15 | 16 => FaultKind::ManualFailover { force: flip(chance) },
+        0 | 1 => FaultKind::Kill { dump: flip(chance), writes: chance.between(0, 12) },
+        2 => FaultKind::Pause,
+        3 => FaultKind::Stall,
+        4..=7 => FaultKind::Partition { shard: chance.one_in(3), client: flip(chance) },
+        8 | 9 => FaultKind::HalfOpen { inward: flip(chance) },
+        10 => FaultKind::Reset,
+        11 | 12 => FaultKind::Crash,
+        13 => FaultKind::FullDisk,
+        17 => FaultKind::Slow,
+        18 => FaultKind::SlowDisk,
+        _ => FaultKind::Clock { forward: flip(chance) },
     };
     let replica = (!single || chance.one_in(4)) && chance.one_in(3);
     let most = shape.replicas as u64 + u64::from(shape.spare > 0);
     let replica = replica.then(|| chance.between(0, most.max(1)) as usize);
     // A supervisor starts a killed process again after a while.
     let lasts = match kind {
-        Kind::Kill { .. } => pick(chance, &[50, 100, 300, 1000, 5000]),
+        FaultKind::Kill { .. } => pick(chance, &[50, 100, 300, 1000, 5000]),
         _ => chance.between(timeout / 10, timeout * 4),
     };
     let pause = if single { 500 } else { 3 * timeout };
@@ -194,13 +203,13 @@ fn fault(chance: &mut Chance, shape: &Shape, single: bool) -> Fault {
     }
 }
 
-fn operation(chance: &mut Chance, shape: &Shape, single: bool) -> Fault {
+fn operation(chance: &mut SimRng, shape: &DeploymentSpec, single: bool) -> Fault {
     let kind = match chance.between(0, if single { 6 } else { 7 }) {
-        0 | 1 => Kind::Kill { dump: chance.one_in(2), writes: 0 },
-        2 | 3 => Kind::Restart,
-        4 => Kind::Flush { replica_away: chance.one_in(2) },
-        5 => Kind::Restore,
-        _ => Kind::Takeover,
+        0 | 1 => FaultKind::Kill { dump: chance.one_in(2), writes: 0 },
+        2 | 3 => FaultKind::Restart,
+        4 => FaultKind::Flush { replica_away: chance.one_in(2) },
+        5 => FaultKind::Restore,
+        _ => FaultKind::Takeover,
     };
     let pause = Span::millis(chance.between(50, if single { 500 } else { 2000 }));
     let target =
@@ -224,9 +233,9 @@ impl fmt::Display for Plan {
             settings.full_coverage,
             settings.backlog >> 10,
             shape.latency.as_micros(),
-            shape.mail.as_micros(),
+            shape.message_delay.as_micros(),
             shape.clients,
-            shape.rest.as_millis()
+            shape.think_time.as_millis()
         )?;
         if settings.tuning != Tuning::default() || settings.validity == 0 {
             writeln!(f, "validity factor {}, {:?}", settings.validity, settings.tuning)?;
@@ -234,10 +243,10 @@ impl fmt::Display for Plan {
         if shape.joiners > 0 {
             writeln!(f, "an empty shard of {} is added", shape.joiners)?;
         }
-        if self.moves {
+        if self.resharding {
             writeln!(f, "slots are moved all the time")?;
         }
-        if self.audience {
+        if self.pubsub {
             writeln!(f, "clients listen, speak and cache")?;
         }
         if self.proxies {
@@ -256,30 +265,32 @@ impl fmt::Display for Plan {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.kind {
-            Kind::Kill { dump: true, .. } => "kill -9, restart with the dump",
-            Kind::Kill { dump: false, .. } => "kill -9, restart without a dump",
-            Kind::Pause => "stop",
-            Kind::Stall => "stall the data plane of",
-            Kind::Cut { shard: true, client: true } => "cut off with its shard and a client",
-            Kind::Cut { shard: true, client: false } => "cut off with its shard",
-            Kind::Cut { shard: false, client: true } => "cut off with a client",
-            Kind::Cut { shard: false, client: false } => "cut off alone",
-            Kind::HalfOpen { inward: true } => "lose all packets to",
-            Kind::HalfOpen { inward: false } => "lose all packets from",
-            Kind::Slow => "slow the links of",
-            Kind::Reset => "reset the streams of",
-            Kind::Crash => "crash the machine of",
-            Kind::FullDisk => "fill the disk of",
-            Kind::SlowDisk => "slow the disk of",
-            Kind::Handover { force: true } => "have a replica take over, without asking",
-            Kind::Handover { force: false } => "have a replica take over from",
-            Kind::Takeover => "have a replica take over, without votes, from",
-            Kind::Restart => "shut down and start",
-            Kind::Flush { replica_away: true } => "disconnect a replica and flush",
-            Kind::Flush { replica_away: false } => "flush",
-            Kind::Restore => "restore a backup of",
-            Kind::Clock { forward: true } => "step the clock forward at",
-            Kind::Clock { forward: false } => "step the clock back at",
+            FaultKind::Kill { dump: true, .. } => "kill -9, restart with the dump",
+            FaultKind::Kill { dump: false, .. } => "kill -9, restart without a dump",
+            FaultKind::Pause => "stop",
+            FaultKind::Stall => "stall the data plane of",
+            FaultKind::Partition { shard: true, client: true } => {
+                "cut off with its shard and a client"
+            }
+            FaultKind::Partition { shard: true, client: false } => "cut off with its shard",
+            FaultKind::Partition { shard: false, client: true } => "cut off with a client",
+            FaultKind::Partition { shard: false, client: false } => "cut off alone",
+            FaultKind::HalfOpen { inward: true } => "lose all packets to",
+            FaultKind::HalfOpen { inward: false } => "lose all packets from",
+            FaultKind::Slow => "slow the links of",
+            FaultKind::Reset => "reset the streams of",
+            FaultKind::Crash => "crash the machine of",
+            FaultKind::FullDisk => "fill the disk of",
+            FaultKind::SlowDisk => "slow the disk of",
+            FaultKind::ManualFailover { force: true } => "have a replica take over, without asking",
+            FaultKind::ManualFailover { force: false } => "have a replica take over from",
+            FaultKind::Takeover => "have a replica take over, without votes, from",
+            FaultKind::Restart => "shut down and start",
+            FaultKind::Flush { replica_away: true } => "disconnect a replica and flush",
+            FaultKind::Flush { replica_away: false } => "flush",
+            FaultKind::Restore => "restore a backup of",
+            FaultKind::Clock { forward: true } => "step the clock forward at",
+            FaultKind::Clock { forward: false } => "step the clock back at",
         };
         let whom = match self.target.replica {
             None => String::from("the primary"),
@@ -288,7 +299,9 @@ impl fmt::Display for Fault {
         let (pause, lasts) = (self.pause.as_millis(), self.lasts.as_millis());
         write!(f, "after {pause} ms: {what} {whom} of shard {}, {lasts} ms", self.target.shard)?;
         match self.kind {
-            Kind::Kill { writes, .. } if writes > 0 => write!(f, ", in its turn's write {writes}"),
+            FaultKind::Kill { writes, .. } if writes > 0 => {
+                write!(f, ", in its turn's write {writes}")
+            }
             _ => Ok(()),
         }
     }

@@ -11,17 +11,17 @@
 //! expect epoch 7
 //! ```
 
-use crate::deployment::{Deployment, Health, Outcome, Shape};
+use crate::deployment::{Deployment, DeploymentSpec, Health, Outcome};
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
-use sim::desk::show;
-use sim::{Door, Entry};
+use sim::local_client::show;
+use sim::{Entry, InboundPolicy};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// How long a `when` waits.
-const PATIENCE: Span = Span::secs(60);
+const WHEN_TIMEOUT: Span = Span::secs(60);
 
 /// Runs a scenario. Returns its transcript, even if it fails, and the outcome.
 pub(crate) fn play(text: &str) -> (String, Outcome<()>) {
@@ -43,18 +43,18 @@ struct Scenario {
 }
 
 /// `deployment name=value ...`
-pub(crate) fn deployment(line: &str) -> Outcome<(u64, Shape)> {
+pub(crate) fn deployment(line: &str) -> Outcome<(u64, DeploymentSpec)> {
     let words = line.strip_prefix("deployment").ok_or("the first line must be a deployment")?;
     let mut seed = 1;
-    let mut shape = Shape {
+    let mut shape = DeploymentSpec {
         primaries: 3,
         replicas: 1,
         spare: 0,
         joiners: 0,
         clients: 2,
         latency: Span::micros(500),
-        mail: Span::micros(50),
-        rest: Span::millis(50),
+        message_delay: Span::micros(50),
+        think_time: Span::millis(50),
         reads: false,
         settings: Settings {
             node_timeout: 2000,
@@ -64,7 +64,7 @@ pub(crate) fn deployment(line: &str) -> Outcome<(u64, Shape)> {
             validity: 10,
             tuning: Tuning::default(),
             aof: Aof::default(),
-            apart: false,
+            standalone: false,
         },
     };
     for word in words.split_whitespace() {
@@ -124,7 +124,7 @@ impl Scenario {
                 let (server, text) = (self.server(server)?, text.to_owned());
                 let from = self.deployment.world.transcript().len();
                 let host = format!("s{server}");
-                self.deployment.wait("the line", PATIENCE, |d| {
+                self.deployment.wait("the line", WHEN_TIMEOUT, |d| {
                     let news = &d.world.transcript()[from..];
                     news.iter().any(|entry| entry.host == host && entry.text.contains(&text))
                 })?;
@@ -168,7 +168,7 @@ impl Scenario {
         let count = d.servers.len();
         match &words[..] {
             ["heal"] => d.world.heal_all(),
-            ["quiet"] => d.journal.borrow_mut().hush = true,
+            ["quiet"] => d.journal.borrow_mut().writes_paused = true,
             ["kill", servers @ ..] => {
                 for word in servers {
                     d.kill(number(word, count)?);
@@ -181,7 +181,7 @@ impl Scenario {
             }
             ["failover", server, option @ ..] => {
                 let server = number(server, count)?;
-                d.order(server, &format!("CLUSTER FAILOVER {}", option.join(" ")))?;
+                d.expect_ok(server, &format!("CLUSTER FAILOVER {}", option.join(" ")))?;
             }
             ["lose", server, file] => {
                 let host = d.servers[number(server, count)?].host;
@@ -219,23 +219,23 @@ impl Scenario {
         match words {
             ["terminate", server] => d.terminate(number(server, count)?)?,
             ["send", server, command @ ..] => {
-                d.answer(number(server, count)?, &command.join(" "))?;
+                d.expect_reply(number(server, count)?, &command.join(" "))?;
             }
             ["verify", server, command @ .., "=", expected] => {
-                let reply = show(&d.answer(number(server, count)?, &command.join(" "))?);
+                let reply = show(&d.expect_reply(number(server, count)?, &command.join(" "))?);
                 if reply != *expected {
                     return Err(format!("the reply is {reply}"));
                 }
             }
             ["verify", server, command @ .., "has", expected] => {
-                let reply = show(&d.answer(number(server, count)?, &command.join(" "))?);
+                let reply = show(&d.expect_reply(number(server, count)?, &command.join(" "))?);
                 if !reply.lines().any(|line| line == *expected) {
                     return Err(format!("the reply is {reply}"));
                 }
             }
             ["backup", server] => {
                 let server = number(server, count)?;
-                d.order(server, "SAVE")?;
+                d.expect_ok(server, "SAVE")?;
                 let dump = d.world.file(d.servers[server].host, "dump.rdb");
                 self.backup = dump.ok_or("there is no dump")?.to_vec();
             }
@@ -271,18 +271,18 @@ impl Scenario {
                         None => d.servers[number(word, count)?].host,
                     });
                 }
-                d.cut(&hosts);
+                d.partition(&hosts);
             }
             ["move", server] => d.relocate(number(server, count)?),
             ["door", server, how] => {
                 let door = match *how {
-                    "open" => Door::Open,
-                    "shut" => Door::Shut,
-                    "answered" => Door::Answered,
+                    "open" => InboundPolicy::Open,
+                    "shut" => InboundPolicy::Shut,
+                    "answered" => InboundPolicy::Answered,
                     _ => return Err(format!("what is '{how}'?")),
                 };
                 let host = d.servers[number(server, count)?].host;
-                d.world.set_door(host, door);
+                d.world.set_inbound_policy(host, door);
             }
             _ => return Err(String::from("an unknown action")),
         }
@@ -297,7 +297,7 @@ impl Scenario {
         }
         let d = &self.deployment;
         let journal = d.journal.borrow();
-        let lost = d.promises.acknowledged.lost;
+        let lost = d.invariants.acknowledged.lost;
         lines.push(format!("| clients: {} writes acknowledged, {lost} lost", journal.acks.len()));
         drop(journal);
         lines.iter().for_each(|line| self.deployment.world.note(line));
@@ -328,7 +328,7 @@ impl Scenario {
         if server.health == Health::Paused {
             row.push_str(", stopped");
         }
-        if me.primary.is_some() && !d.promises.offsets.is_linked(number) {
+        if me.primary.is_some() && !d.invariants.offsets.is_linked(number) {
             row.push_str(", link down");
         }
         for node in topology.nodes.iter().filter(|node| node.fail || node.pfail) {
@@ -351,7 +351,7 @@ fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
     let running = |n: usize| d.servers[n].health == Health::Running;
     let primary = |n: usize| d.servers[n].view.borrow().primary();
     match &words[..] {
-        ["whole"] => Ok(d.is_whole()),
+        ["whole"] => Ok(d.is_healthy()),
         [server, "primary"] => {
             let server = number(server, count)?;
             Ok(running(server) && primary(server).is_none())
@@ -359,7 +359,7 @@ fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
         [server, "replica", "of", of] => {
             let (server, of) = (number(server, count)?, number(of, count)?);
             let followed = primary(server).is_some() && primary(server) == id(d, of);
-            Ok(running(server) && followed && d.promises.offsets.is_linked(server))
+            Ok(running(server) && followed && d.invariants.offsets.is_linked(server))
         }
         [server, "writes"] => {
             let server = number(server, count)?;
@@ -379,11 +379,11 @@ fn holds(d: &Deployment, words: &[String]) -> Outcome<bool> {
         ["epoch", epoch] => {
             let epoch: u64 = epoch.parse().map_err(|_| "epoch NUMBER")?;
             let current =
-                |view: &crate::server::View| view.topology.as_ref().map(|t| t.current_epoch);
+                |view: &crate::server::NodeView| view.topology.as_ref().map(|t| t.current_epoch);
             Ok((0..count)
                 .all(|n| !running(n) || current(&d.servers[n].view.borrow()) == Some(epoch)))
         }
-        ["lost", lost] => Ok(d.promises.acknowledged.lost.to_string() == **lost),
+        ["lost", lost] => Ok(d.invariants.acknowledged.lost.to_string() == **lost),
         _ => Err(String::from("an unknown condition")),
     }
 }

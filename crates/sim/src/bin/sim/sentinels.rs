@@ -1,15 +1,15 @@
 //! `--sentinels`: a primary and two replicas, monitored by Sentinels, under faults.
 
 mod bounds;
+mod counter_client;
+mod deployment;
 mod faults;
+mod invariants;
 mod operations;
+mod partitions;
 mod plan;
 mod programs;
-mod promises;
-mod reach;
-mod site;
-mod story;
-mod writer;
+mod run;
 
 pub(crate) use plan::Plan;
-pub(crate) use story::Story;
+pub(crate) use run::Run;

@@ -17,7 +17,7 @@ pub(crate) const PORT: u16 = 7000;
 
 /// The cluster view and lease that a node last received from its control plane.
 #[derive(Default)]
-pub(crate) struct View {
+pub(crate) struct NodeView {
     pub(crate) topology: Option<Arc<Topology>>,
     pub(crate) lease: Lease,
     /// The epoch of its claim when it last had one, in this life or an earlier one.
@@ -26,10 +26,10 @@ pub(crate) struct View {
     pub(crate) share: Option<(usize, usize)>,
 }
 
-impl View {
+impl NodeView {
     /// Creates the view of a server that has not started. `share` is set for standalone servers.
     pub(crate) fn new(share: Option<(usize, usize)>) -> Self {
-        View { share, ..View::default() }
+        NodeView { share, ..NodeView::default() }
     }
 
     /// Whether a write to `slot` would run at this time.
@@ -49,12 +49,12 @@ impl View {
     }
 
     /// Whether `slot` is migrating to another node.
-    pub(crate) fn gives(&self, slot: u16) -> bool {
-        self.receiver(slot).is_some()
+    pub(crate) fn is_migrating(&self, slot: u16) -> bool {
+        self.migration_target(slot).is_some()
     }
 
     /// The node to which `slot` is migrating.
-    pub(crate) fn receiver(&self, slot: u16) -> Option<NodeId> {
+    pub(crate) fn migration_target(&self, slot: u16) -> Option<NodeId> {
         self.topology.as_ref()?.moving.as_ref()?.to.get(&slot).copied()
     }
 
@@ -103,7 +103,7 @@ pub(crate) struct Settings {
     pub(crate) tuning: Tuning,
     pub(crate) aof: Aof,
     /// Cluster mode is off, and clients shard the keys themselves.
-    pub(crate) apart: bool,
+    pub(crate) standalone: bool,
 }
 
 /// The `cluster-*` directives that most deployments leave alone.
@@ -138,7 +138,7 @@ impl Settings {
             save: self.save.clone(),
             aof: self.aof.clone(),
             cluster: node::config::cluster::Cluster {
-                enabled: !self.apart,
+                enabled: !self.standalone,
                 node_timeout: self.node_timeout,
                 require_full_coverage: self.full_coverage,
                 replica_validity_factor: self.validity,
@@ -163,7 +163,7 @@ impl Settings {
         &self,
         seed: u64,
         control: Address,
-        view: &Rc<RefCell<View>>,
+        view: &Rc<RefCell<NodeView>>,
         told: &Rc<Cell<u64>>,
     ) -> Box<dyn Machine> {
         let node = Node::new(node::Setup {
@@ -175,14 +175,14 @@ impl Settings {
             stages: Stages::ALL,
         });
         let (epoch, share) = (view.borrow().epoch, view.borrow().share);
-        *view.borrow_mut() = View { epoch, share, ..View::default() };
-        Box::new(Watched { node, view: Rc::clone(view), told: Rc::clone(told) })
+        *view.borrow_mut() = NodeView { epoch, share, ..NodeView::default() };
+        Box::new(ObservedNode { node, view: Rc::clone(view), told: Rc::clone(told) })
     }
 
     /// The control plane of a server.
     pub(crate) fn bus(&self, seed: u64, node: Address) -> Box<dyn Machine> {
-        if self.apart {
-            return Box::new(Nobody);
+        if self.standalone {
+            return Box::new(NoControlPlane);
         }
         let config = node::config::cluster::control(&self.config());
         Box::new(Cluster::new(cluster::Setup { config, seed, node }))
@@ -206,9 +206,9 @@ pub(crate) fn server_at(ip: &str) -> Option<usize> {
 }
 
 /// A no-op in place of a standalone server's control plane.
-struct Nobody;
+struct NoControlPlane;
 
-impl Machine for Nobody {
+impl Machine for NoControlPlane {
     fn handle(&mut self, _: Now, _: Event<'_>, _: &mut Out) {}
 
     fn deadline(&self) -> Option<Instant> {
@@ -216,14 +216,14 @@ impl Machine for Nobody {
     }
 }
 
-/// A node whose incoming messages are mirrored into a [`View`].
-struct Watched {
+/// A node whose incoming messages are mirrored into a [`NodeView`].
+struct ObservedNode {
     node: Node,
-    view: Rc<RefCell<View>>,
+    view: Rc<RefCell<NodeView>>,
     told: Rc<Cell<u64>>,
 }
 
-impl Machine for Watched {
+impl Machine for ObservedNode {
     fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
         if let Event::Message { letter, .. } = &event
             && let Some(letter) = letter.downcast_ref::<ToNode>()

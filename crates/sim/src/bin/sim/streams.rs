@@ -9,10 +9,10 @@ mod role;
 pub(crate) use replies::{Id, id, ids, items};
 
 use crate::deployment::Deployment;
-use crate::promises::Deliveries;
+use crate::invariants::Deliveries;
 use client::Client;
 use role::{Kind, Role};
-use sim::Chance;
+use sim::SimRng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,7 +32,7 @@ pub(crate) fn key(stream: usize) -> String {
 
 /// The state of one stream's clients, for the invariant checkers.
 #[derive(Default)]
-pub(crate) struct Account {
+pub(crate) struct StreamRecord {
     pub(crate) deliveries: Deliveries,
     /// At which server each of its readers is blocked, if it is.
     pub(crate) blocked: BTreeMap<usize, Option<usize>>,
@@ -40,15 +40,15 @@ pub(crate) struct Account {
 
 impl Deployment {
     /// Starts the producers and readers.
-    pub(crate) fn open_streams(&mut self, seed: u64) {
-        let mut chance = Chance::new(seed ^ 0x7374_7265_616d);
+    pub(crate) fn start_stream_clients(&mut self, seed: u64) {
+        let mut chance = SimRng::new(seed ^ 0x7374_7265_616d);
         for stream in 0..STREAMS {
-            let account: Rc<RefCell<Account>> = Rc::default();
-            account.borrow_mut().deliveries.strict = self.promises.acknowledged.strict;
+            let account: Rc<RefCell<StreamRecord>> = Rc::default();
+            account.borrow_mut().deliveries.strict = self.invariants.acknowledged.strict;
             for (number, kind) in READERS.into_iter().chain([Kind::Producer]).enumerate() {
                 let role = Role::new(kind, key(stream), number, &account);
                 let client = Client::new(role, self.servers.len(), &mut chance, &self.journal);
-                self.seat(stream + number, client);
+                self.start_client(stream + number, client);
             }
             self.streams.push(account);
         }

@@ -142,12 +142,12 @@ fn members(
         let set = as_set(cx.data.read(hash, key))?;
         found.push((hash, set.is_some()));
     }
-    let (keyspace, place) = (&*cx.data.keyspace, cx.data.db_slot);
+    let (keyspace, db_slot) = (&*cx.data.keyspace, cx.data.db_slot);
     let sets: Vec<Option<SetRef<'_>>> = keys
         .iter()
         .zip(found)
         // On a replica an expired key still exists but is hidden.
-        .map(|(key, (hash, shown))| keyspace.get(place, hash, key).filter(|_| shown))
+        .map(|(key, (hash, shown))| keyspace.get(db_slot, hash, key).filter(|_| shown))
         .map(|entry| entry.and_then(|entry| SetRef::of(entry.view())))
         .collect();
     let hasher = keyspace.hasher();

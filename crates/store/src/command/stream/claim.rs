@@ -86,14 +86,14 @@ impl ClaimOptions {
 pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
     pending::group(data, request)?;
-    let mut terms =
+    let mut options =
         ClaimOptions::new(request.arg(4), "ERR Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<Id> = request.args[5..].iter().map_while(|word| Id::parse(word, 0)).collect();
-    terms.read(&request.args[5 + ids.len()..], data.now)?;
+    options.read(&request.args[5 + ids.len()..], data.now)?;
     delivery::visit(data, key_at(request, 1), [request.arg(2), request.arg(3)], |delivery| {
-        delivery.group.last_id = delivery.group.last_id.max(terms.last_id);
+        delivery.group.last_id = delivery.group.last_id.max(options.last_id);
         let start = reply.position();
-        let taken = ids.iter().filter(|id| terms.claim(**id, delivery, reply) == Claim::Taken);
+        let taken = ids.iter().filter(|id| options.claim(**id, delivery, reply) == Claim::Taken);
         let taken = taken.count();
         reply.insert(start, |reply| reply.array(taken));
     });
@@ -102,12 +102,12 @@ pub(super) fn xclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
 
 pub(super) fn xautoclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
-    let mut terms =
+    let mut options =
         ClaimOptions::new(request.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
     let (from, mut count, mut rest) = (arguments::start(request.arg(5))?, 100, &request.args[6..]);
     while let Some(word) = rest.split_off_first() {
         if is(word, "justid") {
-            terms.just_id = true;
+            options.just_id = true;
             continue;
         }
         let value = rest.split_off_first().filter(|_| is(word, "count")).ok_or(text::SYNTAX)?;
@@ -122,7 +122,7 @@ pub(super) fn xautoclaim(cx: &mut Context<'_>, request: &Request<'_>) -> Outcome
         let (mut taken, mut deleted) = (0, Vec::new());
         for _ in 0..count * EFFORT {
             let Some(id) = next.filter(|_| taken + deleted.len() < count as usize) else { break };
-            match terms.claim(id, delivery, reply) {
+            match options.claim(id, delivery, reply) {
                 Claim::Taken => taken += 1,
                 Claim::Deleted => deleted.push(id),
                 Claim::Left => {}

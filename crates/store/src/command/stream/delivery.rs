@@ -29,7 +29,7 @@ pub(super) fn visit(
 ) {
     let (now, names) = (data.now, [key.1, name]);
     let new = change_group(data, (key, name), |group, log, effects| {
-        let ((consumer, new), told) =
+        let ((consumer, new), previous) =
             (group.touch_consumer(consumer, now), (group.last_id, group.read));
         let mut delivery = Delivery {
             group,
@@ -39,7 +39,7 @@ pub(super) fn visit(
             consumer,
             effects,
             consumer_propagated: !new,
-            propagated: told,
+            propagated: previous,
         };
         work(&mut delivery);
         delivery.propagate_group_state();
@@ -78,8 +78,8 @@ impl Delivery<'_> {
         if !self.effects.is_recording() {
             return self.effects.verbatim(1);
         }
-        let say = |words: &[&[u8]]| self.effects.command(1, words);
-        pending.as_claim(self.names, id, self.group.last_id, say);
+        let emit = |words: &[&[u8]]| self.effects.command(1, words);
+        pending.as_claim(self.names, id, self.group.last_id, emit);
     }
 
     fn propagate_group_state(self) {

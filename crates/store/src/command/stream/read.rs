@@ -62,7 +62,7 @@ impl<'a> XreadOptions<'a> {
             let why = b" option is only supported by XREADGROUP. You called XREAD instead.";
             if grouped { Ok(()) } else { Err(ErrorReply::of(&[b"ERR The ", option, why])) }
         };
-        let mut wish = XreadOptions {
+        let mut options = XreadOptions {
             count: usize::MAX,
             block: None,
             member: None,
@@ -74,21 +74,21 @@ impl<'a> XreadOptions<'a> {
             rest = match rest {
                 [name, _, ..] if is(name, "streams") => break,
                 [name, word, rest @ ..] if is(name, "count") => {
-                    wish.count = arguments::or_all(arguments::count(word)?);
+                    options.count = arguments::or_all(arguments::count(word)?);
                     rest
                 }
                 [name, word, rest @ ..] if is(name, "block") => {
-                    wish.block = Some(timeout::parse_millis(word, now)?);
+                    options.block = Some(timeout::parse_millis(word, now)?);
                     rest
                 }
                 [name, group, consumer, rest @ ..] if is(name, "group") => {
                     only_grouped(b"GROUP")?;
-                    wish.member = Some([group, consumer]);
+                    options.member = Some([group, consumer]);
                     rest
                 }
                 [name, rest @ ..] if is(name, "noack") => {
                     only_grouped(b"NOACK")?;
-                    wish.acknowledges = false;
+                    options.acknowledges = false;
                     rest
                 }
                 _ => return Err(text::SYNTAX.into()),
@@ -102,11 +102,11 @@ impl<'a> XreadOptions<'a> {
             );
             return Err(ErrorReply(text.into_bytes().into()));
         }
-        if grouped && wish.member.is_none() {
+        if grouped && options.member.is_none() {
             return Err("ERR Missing GROUP option for XREADGROUP".into());
         }
-        wish.keys = args.len() + 1 - rest.len()..args.len() - rest.len() / 2;
-        Ok(wish)
+        options.keys = args.len() + 1 - rest.len()..args.len() - rest.len() / 2;
+        Ok(options)
     }
 
     /// After which ID a stream is to be read.
@@ -139,11 +139,13 @@ const NOT_GROUPED: &str = "ERR The $ ID is meaningless in the context of XREADGR
 
 pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) -> Outcome {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
-    let wish = XreadOptions::read(request.args, grouped, data.now)?;
+    let options = XreadOptions::read(request.args, grouped, data.now)?;
     let mut streams = SmallVec::<[(Key<'_>, Id); 2]>::new();
-    for (name, word) in request.args[wish.keys.clone()].iter().zip(&request.args[wish.keys.end..]) {
+    for (name, word) in
+        request.args[options.keys.clone()].iter().zip(&request.args[options.keys.end..])
+    {
         let key = (data.keyspace.hash(name), *name);
-        streams.push((key, wish.after(data, key, word)?));
+        streams.push((key, options.after(data, key, word)?));
     }
     let (start, mut answered) = (reply.position(), 0);
     let mut begin = |reply: &mut Reply<'_>, key: Key<'_>| {
@@ -154,21 +156,21 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
         reply.bulk(key.1);
     };
     for &(key, after) in &streams {
-        if let Some(member) = wish.member {
+        if let Some(member) = options.member {
             delivery::visit(data, key, member, |delivery| {
                 if let Some(from) = after.next() {
                     begin(reply, key);
-                    deliver_again(delivery, (member[1], from), wish.count, reply);
+                    deliver_again(delivery, (member[1], from), options.count, reply);
                 } else if let Some(from) = next(delivery.log, delivery.group.last_id) {
                     begin(reply, key);
-                    deliver(delivery, from, &wish, reply);
+                    deliver(delivery, from, &options, reply);
                 }
             });
         } else if let Some(stream) = read(data, key)?
             && let Some(from) = next(&stream.log, after)
         {
             begin(reply, key);
-            reply_each(reply, stream.log.from(from).take(wish.count), reply_entry);
+            reply_each(reply, stream.log.from(from).take(options.count), reply_entry);
         }
     }
     match (answered, reply.protocol()) {
@@ -176,11 +178,11 @@ pub(super) fn xread(cx: &mut Context<'_>, request: &Request<'_>, grouped: bool) 
         (_, Protocol::Resp2) => reply.insert(start, |reply| reply.array(answered)),
         (_, Protocol::Resp3) => reply.insert(start, |reply| reply.map(answered)),
     }
-    if let Some(millis) = wish.block.filter(|_| answered == 0) {
-        let new = wish.member.map(|[group, _]| WakeCondition::NewTo(group.into()));
+    if let Some(millis) = options.block.filter(|_| answered == 0) {
+        let new = options.member.map(|[group, _]| WakeCondition::NewTo(group.into()));
         let wants =
             streams.iter().map(|(_, after)| new.clone().unwrap_or(WakeCondition::After(*after)));
-        *cx.block = Some(Block { keys: wish.keys, wants: wants.collect(), millis });
+        *cx.block = Some(Block { keys: options.keys, wants: wants.collect(), millis });
     }
     Ok(())
 }
@@ -191,11 +193,16 @@ fn next(log: &Log, after: Id) -> Option<Id> {
 }
 
 /// Delivers entries that are new to the group.
-fn deliver(delivery: &mut Delivery<'_>, from: Id, wish: &XreadOptions<'_>, reply: &mut Reply<'_>) {
+fn deliver(
+    delivery: &mut Delivery<'_>,
+    from: Id,
+    options: &XreadOptions<'_>,
+    reply: &mut Reply<'_>,
+) {
     let log = delivery.log;
-    reply_each(reply, log.from(from).take(wish.count), |reply, entry| {
+    reply_each(reply, log.from(from).take(options.count), |reply, entry| {
         delivery.group.advance(entry.id, log);
-        if wish.acknowledges {
+        if options.acknowledges {
             delivery.assign(entry.id, delivery.now, 1);
         }
         reply_entry(reply, entry);

@@ -137,7 +137,7 @@ fn parse(
     operation: Operation,
     to: To,
 ) -> Result<CombineOptions, ErrorText> {
-    let mut wish = CombineOptions {
+    let mut options = CombineOptions {
         weights: vec![1.0; keys],
         aggregate: Aggregate::Sum,
         scores: false,
@@ -148,7 +148,7 @@ fn parse(
     while let [word, others @ ..] = rest {
         rest = others;
         if weighted && is(word, "weights") && rest.len() >= keys {
-            for weight in &mut wish.weights {
+            for weight in &mut options.weights {
                 let [word, others @ ..] = rest else { return Err(text::SYNTAX) };
                 *weight = parse_f64(word).ok_or("ERR weight value is not a float")?;
                 rest = others;
@@ -157,7 +157,7 @@ fn parse(
             && is(word, "aggregate")
             && let [word, others @ ..] = rest
         {
-            wish.aggregate = match word {
+            options.aggregate = match word {
                 word if is(word, "sum") => Aggregate::Sum,
                 word if is(word, "min") => Aggregate::Min,
                 word if is(word, "max") => Aggregate::Max,
@@ -165,30 +165,30 @@ fn parse(
             };
             rest = others;
         } else if to == To::Client && is(word, "withscores") {
-            wish.scores = true;
+            options.scores = true;
         } else if to == To::Count
             && is(word, "limit")
             && let [word, others @ ..] = rest
         {
             let limit = parse_i64(word).and_then(|limit| usize::try_from(limit).ok());
-            wish.limit = limit.ok_or("ERR LIMIT can't be negative")?;
+            options.limit = limit.ok_or("ERR LIMIT can't be negative")?;
             rest = others;
         } else {
             return Err(text::SYNTAX);
         }
     }
-    Ok(wish)
+    Ok(options)
 }
 
 fn give(
     cx: &mut Context<'_>,
     request: &Request<'_>,
     keys: &[&[u8]],
-    wish: &CombineOptions,
+    options: &CombineOptions,
     operation: Operation,
     to: To,
 ) {
-    let mut elements = combine(&cx.data, keys, wish, operation);
+    let mut elements = combine(&cx.data, keys, options, operation);
     match to {
         To::Key => store(cx, request.arg(1), elements, operation.event()),
         To::Count => cx.reply.integer(elements.len() as i64),
@@ -197,7 +197,7 @@ fn give(
                 let order = a.1.partial_cmp(&b.1).unwrap_or(std::cmp::Ordering::Equal);
                 order.then_with(|| a.0.cmp(&b.0))
             });
-            let pairs = Pairs { scores: wish.scores };
+            let pairs = Pairs { scores: options.scores };
             pairs.begin(&mut cx.reply, elements.len());
             for (member, score) in &elements {
                 pairs.add(&mut cx.reply, Element::Bytes(member), *score);
@@ -210,19 +210,19 @@ fn give(
 fn combine(
     data: &Data<'_>,
     keys: &[&[u8]],
-    wish: &CombineOptions,
+    options: &CombineOptions,
     operation: Operation,
 ) -> Elements {
     let sources = sources(data, keys);
     let mut inputs: Vec<(Source<'_>, f64)> =
-        sources.into_iter().zip(wish.weights.iter().copied()).collect();
+        sources.into_iter().zip(options.weights.iter().copied()).collect();
     if operation != Operation::Diff {
         // The smallest first: an intersection has no more members.
         inputs.sort_by_key(|(source, _)| source.len());
     }
     match operation {
-        Operation::Union => unite(data, &inputs, wish.aggregate),
-        Operation::Inter => intersect(data, &inputs, wish),
+        Operation::Union => unite(data, &inputs, options.aggregate),
+        Operation::Inter => intersect(data, &inputs, options),
         Operation::Diff => subtract(data, &inputs),
     }
 }
@@ -249,7 +249,7 @@ fn unite(data: &Data<'_>, inputs: &[(Source<'_>, f64)], aggregate: Aggregate) ->
     elements
 }
 
-fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], wish: &CombineOptions) -> Elements {
+fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], options: &CombineOptions) -> Elements {
     let mut elements = Vec::new();
     let Some(((first, weight), others)) = inputs.split_first() else { return elements };
     first.each(|member, score| {
@@ -257,11 +257,11 @@ fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], wish: &CombineOption
         let found = member.with(|text| {
             others.iter().try_fold(score, |score, (source, weight)| {
                 let other = source.score(data, text)?;
-                Some(wish.aggregate.of(score, number(other * weight)))
+                Some(options.aggregate.of(score, number(other * weight)))
             })
         });
         elements.extend(found.map(|score| (member.to_vec(), score)));
-        wish.limit == 0 || elements.len() < wish.limit
+        options.limit == 0 || elements.len() < options.limit
     });
     elements
 }

@@ -129,8 +129,8 @@ impl<'a> ZmpopOptions<'a> {
 }
 
 pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) {
-    let wish = ZmpopOptions::parse(&request.args[1..]);
-    let result = wish.and_then(|wish| pop_many(cx, &wish).map(|_| ()));
+    let options = ZmpopOptions::parse(&request.args[1..]);
+    let result = options.and_then(|options| pop_many(cx, &options).map(|_| ()));
     finish(cx, result);
 }
 
@@ -141,9 +141,9 @@ pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
     let millis = timeout::parse(request.arg(1), cx.data.now)?;
-    let wish = ZmpopOptions::parse(&request.args[2..])?;
-    if !pop_many(cx, &wish)? {
-        *cx.block = Some(Block::new(3..3 + wish.keys.len(), Kind::Zset, millis));
+    let options = ZmpopOptions::parse(&request.args[2..])?;
+    if !pop_many(cx, &options)? {
+        *cx.block = Some(Block::new(3..3 + options.keys.len(), Kind::Zset, millis));
     }
     Ok(())
 }
@@ -180,25 +180,25 @@ fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<
 }
 
 /// Pops from the first key that has any members; whether there was one.
-fn pop_many(cx: &mut Context<'_>, wish: &ZmpopOptions<'_>) -> Result<bool, ErrorText> {
+fn pop_many(cx: &mut Context<'_>, options: &ZmpopOptions<'_>) -> Result<bool, ErrorText> {
     let (data, reply) = (&mut cx.data, &mut cx.reply);
-    let Some((index, mut zset)) = data.change_first(wish.keys)? else {
+    let Some((index, mut zset)) = data.change_first(options.keys)? else {
         reply.null_array();
         return Ok(false);
     };
-    let (key, count) = (wish.keys[index], wish.count.min(zset.len()));
+    let (key, count) = (options.keys[index], options.count.min(zset.len()));
     // The reply has the same shape in RESP2 and RESP3.
     reply.array(2);
     reply.bulk(key);
     reply.array(count);
-    zset.pop(wish.end == End::Max, count, |member, score| {
+    zset.pop(options.end == End::Max, count, |member, score| {
         reply.array(2);
         member.reply(reply);
         reply.double(score);
     });
     let mut digits = itoa::Buffer::new();
-    let effect = [wish.end.command(), key, digits.format(count).as_bytes()];
+    let effect = [options.end.command(), key, digits.format(count).as_bytes()];
     data.effects.command(count as u64, &effect);
-    data.notify_removal(wish.end.event(), data.keyspace.hash(key), key);
+    data.notify_removal(options.end.event(), data.keyspace.hash(key), key);
     Ok(true)
 }

@@ -76,8 +76,8 @@ fn sample(len: usize, count: usize, random: &mut Random) -> BTreeSet<usize> {
     let mut chosen = BTreeSet::new();
     // Floyd's sampling algorithm.
     for end in len - count..len {
-        let drawn = random.below(end as u64 + 1) as usize;
-        if !chosen.insert(drawn) {
+        let picked = random.below(end as u64 + 1) as usize;
+        if !chosen.insert(picked) {
             chosen.insert(end);
         }
     }
@@ -85,15 +85,15 @@ fn sample(len: usize, count: usize, random: &mut Random) -> BTreeSet<usize> {
 }
 
 pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
-    scan_collection(cx, request, |view, wish, cursor| {
+    scan_collection(cx, request, |view, options, cursor| {
         let add = |found: &mut Found, member: Element<'_>, score: f64| {
-            if member.with(|member| wish.matches_pattern(member)) {
+            if member.with(|member| options.matches_pattern(member)) {
                 found.add_element(member);
                 found.add(DoubleBuffer::new().format(score));
             }
         };
         Some(match ZsetRef::of(view)? {
-            ZsetRef::Large(zset) => wish.from(cursor, |position, found| {
+            ZsetRef::Large(zset) => options.from(cursor, |position, found| {
                 let mut visited = 0;
                 let next = zset.scan(position, |member, score| {
                     visited += 1;

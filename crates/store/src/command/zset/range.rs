@@ -111,44 +111,44 @@ pub(super) fn zrevrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
 }
 
 fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
-    let wish = RangeOptions::parse(&request.args[2..], named, false);
-    let result = wish.and_then(|wish| reply(cx, request, &wish));
+    let options = RangeOptions::parse(&request.args[2..], named, false);
+    let result = options.and_then(|options| reply(cx, request, &options));
     finish(cx, result);
 }
 
 fn reply(
     cx: &mut Context<'_>,
     request: &Request<'_>,
-    wish: &RangeOptions<'_>,
+    options: &RangeOptions<'_>,
 ) -> Result<(), ErrorText> {
     let Some(sorted) = cx.data.sorted(request)? else {
         cx.reply.array(0);
         return Ok(());
     };
-    let ranks = wish.ranks(sorted);
-    let pairs = Pairs { scores: wish.scores };
+    let ranks = options.ranks(sorted);
+    let pairs = Pairs { scores: options.scores };
     pairs.begin(&mut cx.reply, ranks.len());
-    sorted.range(ranks, wish.reverse, |member, score| pairs.add(&mut cx.reply, member, score));
+    sorted.range(ranks, options.reverse, |member, score| pairs.add(&mut cx.reply, member, score));
     Ok(())
 }
 
 pub(super) fn zrangestore(cx: &mut Context<'_>, request: &Request<'_>) {
-    let wish = RangeOptions::parse(&request.args[3..], None, true);
-    let result = wish.and_then(|wish| keep(cx, request, &wish));
+    let options = RangeOptions::parse(&request.args[3..], None, true);
+    let result = options.and_then(|options| keep(cx, request, &options));
     finish(cx, result);
 }
 
 fn keep(
     cx: &mut Context<'_>,
     request: &Request<'_>,
-    wish: &RangeOptions<'_>,
+    options: &RangeOptions<'_>,
 ) -> Result<(), ErrorText> {
     let (to, from) = (request.arg(1), request.arg(2));
     let hash = cx.data.keyspace.hash(from);
     let mut elements = Vec::new();
     if let Some(entry) = cx.data.read(hash, from) {
         let sorted = ZsetRef::of(entry.view()).ok_or(text::WRONG_TYPE)?;
-        let ranks = wish.ranks(sorted);
+        let ranks = options.ranks(sorted);
         elements.reserve(ranks.len());
         sorted.range(ranks, false, |member, score| elements.push((member.to_vec(), score)));
     }

@@ -178,8 +178,8 @@ fn members(input: &mut &[u8], settings: &Settings, bytes: &mut Vec<u8>) -> Optio
         bytes.extend_from_slice(Entry::of(text).bytes());
     }
     let pack = Pack::new(&bytes[from..]);
-    let sound = pack.bytes().len() <= PACKED_MAX && are_different(pack.iter(), settings.hasher);
-    sound.then_some(SmallValue::Packed(Packing::Set, from, bytes.len()))
+    let is_valid = pack.bytes().len() <= PACKED_MAX && are_different(pack.iter(), settings.hasher);
+    is_valid.then_some(SmallValue::Packed(Packing::Set, from, bytes.len()))
 }
 
 fn integers(input: &mut &[u8], settings: &Settings, bytes: &mut Vec<u8>) -> Option<SmallValue> {
@@ -218,14 +218,15 @@ fn packed(
     }
     let (limits, hasher) = (&settings.thresholds, settings.hasher);
     let pairs = |most: u64| count.is_multiple_of(2) && count as u64 / 2 <= most;
-    let (packing, sound) = match code {
+    let (packing, is_valid) = match code {
         code::HASH_LISTPACK => {
-            let sound = pairs(limits.hash_entries) && are_different(pack.iter().step_by(2), hasher);
-            (Packing::Hash, sound)
+            let is_valid =
+                pairs(limits.hash_entries) && are_different(pack.iter().step_by(2), hasher);
+            (Packing::Hash, is_valid)
         }
         code::ZSET_LISTPACK => {
-            let sound = pairs(limits.zset_entries) && is_ranking(pack);
-            (Packing::Zset, sound && are_different(pack.iter().step_by(2), hasher))
+            let is_valid = pairs(limits.zset_entries) && is_ranking(pack);
+            (Packing::Zset, is_valid && are_different(pack.iter().step_by(2), hasher))
         }
         code::SET_LISTPACK => {
             let few = count as u64 <= limits.set_entries;
@@ -233,7 +234,7 @@ fn packed(
         }
         _ => (Packing::List, ChunkLimit::new(limits.list_size).stays_packed(pack, &[])),
     };
-    sound.then_some(SmallValue::Packed(packing, from, to))
+    is_valid.then_some(SmallValue::Packed(packing, from, to))
 }
 
 /// Whether the scores are valid and the members are in sorted-set order.

@@ -1,17 +1,17 @@
 //! Generates an outage run from a seed: standalone servers or a cluster, AOF settings and faults.
 
-use crate::deployment::Shape;
+use crate::deployment::DeploymentSpec;
 use crate::server::{Settings, Tuning};
 use machine::Span;
 use node::config::Aof;
-use sim::Chance;
+use sim::SimRng;
 use std::fmt;
 
 /// The deployment and the sequence of outages for one seed.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
-    pub(crate) shape: Shape,
+    pub(crate) shape: DeploymentSpec,
     pub(crate) outages: Vec<Outage>,
 }
 
@@ -53,7 +53,7 @@ pub(crate) enum Kind {
 impl Plan {
     /// Generates the plan for a seed.
     pub(crate) fn new(seed: u64) -> Self {
-        let mut chance = Chance::new(seed ^ 0x6f75_7461_6765);
+        let mut chance = SimRng::new(seed ^ 0x6f75_7461_6765);
         let shape = deployment(&mut chance);
         let count = chance.between(3, 9);
         let outages = (0..count).map(|_| outage(&mut chance, &shape)).collect();
@@ -67,11 +67,11 @@ impl Plan {
     }
 }
 
-fn pick<T: Copy>(chance: &mut Chance, of: &[T]) -> T {
+fn pick<T: Copy>(chance: &mut SimRng, of: &[T]) -> T {
     of[chance.between(0, of.len() as u64) as usize]
 }
 
-fn deployment(chance: &mut Chance) -> Shape {
+fn deployment(chance: &mut SimRng) -> DeploymentSpec {
     let apart = !chance.one_in(3);
     let aof = Aof {
         on: true,
@@ -92,23 +92,23 @@ fn deployment(chance: &mut Chance) -> Shape {
         validity: 10,
         tuning: Tuning::default(),
         aof,
-        apart,
+        standalone: apart,
     };
-    Shape {
+    DeploymentSpec {
         primaries: if apart { chance.between(1, 3) as usize } else { 3 },
         replicas: if apart { 0 } else { chance.between(0, 2) as usize },
         spare: 0,
         joiners: 0,
         clients: chance.between(2, 7) as usize,
         latency: pick(chance, &[Span::micros(200), Span::millis(2)]),
-        mail: pick(chance, &[Span::micros(50), Span::millis(2)]),
-        rest: pick(chance, &[Span::millis(1), Span::millis(10)]),
+        message_delay: pick(chance, &[Span::micros(50), Span::millis(2)]),
+        think_time: pick(chance, &[Span::millis(1), Span::millis(10)]),
         reads: true,
         settings,
     }
 }
 
-fn outage(chance: &mut Chance, shape: &Shape) -> Outage {
+fn outage(chance: &mut SimRng, shape: &DeploymentSpec) -> Outage {
     let killed = chance.one_in(2);
     let kind = match chance.between(0, 13) {
         0..=4 => Kind::Power { operations: chance.between(1, 60) },
@@ -135,7 +135,8 @@ fn outage(chance: &mut Chance, shape: &Shape) -> Outage {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (shape, aof) = (&self.shape, &self.shape.settings.aof);
-        let kind = if shape.settings.apart { "servers apart" } else { "primaries of a cluster" };
+        let kind =
+            if shape.settings.standalone { "servers apart" } else { "primaries of a cluster" };
         writeln!(
             f,
             "{} {kind} with {} replicas each, appendfsync {}{}, rewritten by {} % from {} bytes \

@@ -1,7 +1,7 @@
 //! Time limits, derived from the periods in SENTINEL DEBUG, `down-after-milliseconds` and
 //! `failover-timeout`.
 
-use super::plan::Shape;
+use super::plan::DeploymentSpec;
 use machine::Span;
 
 /// `info-period`: the maximum age of a Sentinel's data about a server.
@@ -18,7 +18,7 @@ const TRIES: u64 = 4;
 /// Time limit for a writable primary, once nothing changes and a majority of Sentinels can reach a
 /// good replica. It covers TILT, `down-after`, and failed attempts, each retried after two
 /// `failover-timeout` plus up to a second.
-pub(super) fn serves(shape: &Shape) -> Span {
+pub(super) fn availability(shape: &DeploymentSpec) -> Span {
     let round = 2 * shape.failover_timeout.as_millis() + 1000;
     Span::millis(TILT + shape.down_after.as_millis() + NOTICE + TRIES * round)
 }
@@ -26,9 +26,9 @@ pub(super) fn serves(shape: &Shape) -> Span {
 /// Time limit for agreement after the faults end. Once there is a primary, the failover lasts at
 /// most one `failover-timeout`. A misconfigured replica is corrected after another, and a stale
 /// primary after eight seconds. Each correction needs two INFOs: the primary's and that server's.
-pub(super) fn settles(shape: &Shape) -> Span {
+pub(super) fn convergence(shape: &DeploymentSpec) -> Span {
     let corrected = 2 * shape.failover_timeout.as_millis() + 4 * PUBLISH + 2 * INFO;
-    Span::millis(serves(shape).as_millis() + corrected)
+    Span::millis(availability(shape).as_millis() + corrected)
 }
 
 /// How soon clients write again after the primary's process is killed in an otherwise healthy

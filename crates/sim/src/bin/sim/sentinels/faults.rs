@@ -1,10 +1,10 @@
 //! Starts and ends the faults of a Sentinel run, which may overlap.
 
-use super::plan::{Fault, Kind, SERVERS, Whom};
+use super::deployment::Deployment;
+use super::invariants::{DISKS_ARE_LOST, KEPT, all_agree};
+use super::partitions::{Cut, Partitions, between};
+use super::plan::{Fault, FaultKind, SERVERS, Target};
 use super::programs::GROUP;
-use super::promises::{DISKS_ARE_LOST, KEPT, all_agree};
-use super::reach::{Cut, Reach, between};
-use super::site::Site;
 use crate::deployment::Health;
 use sim::HostId;
 
@@ -14,16 +14,16 @@ const SLOWER: u64 = 50;
 /// The active faults and the partitions that they cause.
 #[derive(Default)]
 pub(super) struct Faults {
-    pub(super) reach: Reach,
+    pub(super) reach: Partitions,
     /// A server has died while others may not have had its data.
     pub(super) orphaned: bool,
-    all: Vec<Trouble>,
+    all: Vec<ActiveFault>,
 }
 
 /// An active fault and its end time.
-struct Trouble {
+struct ActiveFault {
     until: u64,
-    kind: Kind,
+    kind: FaultKind,
     program: usize,
     host: HostId,
     cuts: Vec<Cut>,
@@ -42,7 +42,7 @@ impl Faults {
 
     /// Whether no one-way partition or slow link is active.
     pub(super) fn are_plain(&self) -> bool {
-        let is_half = |kind| matches!(kind, Kind::HalfOpen { .. } | Kind::Slow);
+        let is_half = |kind| matches!(kind, FaultKind::HalfOpen { .. } | FaultKind::Slow);
         !self.all.iter().any(|trouble| is_half(trouble.kind))
     }
 
@@ -52,28 +52,31 @@ impl Faults {
     }
 
     /// Starts a fault, unless its target already has one.
-    pub(super) fn begin(&mut self, fault: &Fault, site: &mut Site) {
-        let program = match fault.whom {
-            Whom::Primary => site.written().unwrap_or(0),
-            Whom::Server(number) => number,
-            Whom::Sentinel(number) => SERVERS + number,
+    pub(super) fn begin(&mut self, fault: &Fault, site: &mut Deployment) {
+        let program = match fault.target {
+            Target::Primary => site.last_written_server().unwrap_or(0),
+            Target::Server(number) => number,
+            Target::Sentinel(number) => SERVERS + number,
         };
         let host = site.programs[program].host;
         // Between two slow hosts packets would take a minute, and arrive after the end.
-        let is_slow = |trouble: &Trouble| (trouble.kind, fault.kind) == (Kind::Slow, Kind::Slow);
+        let is_slow = |trouble: &ActiveFault| {
+            (trouble.kind, fault.kind) == (FaultKind::Slow, FaultKind::Slow)
+        };
         let ill = self.all.iter().any(|trouble| trouble.host == host || is_slow(trouble));
         if ill || site.programs[program].health != Health::Running {
             return site.world.note(&format!("nobody for: {fault}"));
         }
         site.world.note(&format!("program {program}: {fault}"));
-        let dies = matches!(fault.kind, Kind::Kill { .. } | Kind::Restart | Kind::Power);
+        let dies =
+            matches!(fault.kind, FaultKind::Kill { .. } | FaultKind::Restart | FaultKind::Power);
         // Nobody may have noticed a cut yet.
         let is_whole = self.is_idle() && all_agree(site).is_ok();
         self.orphaned |= dies && !is_whole && site.on(host).iter().any(|n| *n < SERVERS);
         let hosts = site.hosts();
         let mut cuts = Vec::new();
         match fault.kind {
-            Kind::Kill { wiped } => {
+            FaultKind::Kill { wiped } => {
                 // Only one server may lose its data at a time, or no copy would remain.
                 let wiped = wiped && DISKS_ARE_LOST && is_whole;
                 site.kill(program);
@@ -81,10 +84,10 @@ impl Faults {
                     site.lose_data(program);
                 }
             }
-            Kind::Restart => site.kill(program),
-            Kind::Pause => site.pause(program),
-            Kind::Power => site.crash(host),
-            Kind::Cut { with } => {
+            FaultKind::Restart => site.kill(program),
+            FaultKind::Pause => site.pause(program),
+            FaultKind::Power => site.crash(host),
+            FaultKind::Partition { with } => {
                 // The first client stays where most are.
                 let first = site.clients[0];
                 let joins = |(bit, other): &(usize, &HostId)| {
@@ -93,34 +96,36 @@ impl Faults {
                 let side = hosts.iter().enumerate().filter(joins).map(|(_, other)| *other);
                 cuts = between(&side.collect::<Vec<HostId>>(), &hosts);
             }
-            Kind::HalfOpen { inward } => {
+            FaultKind::HalfOpen { inward } => {
                 cuts = between(&[host], &hosts);
                 cuts.retain(|(from, _)| (*from == host) != inward);
             }
-            Kind::Slow => self.slow(host, &hosts, site, true),
-            Kind::Reset => {
+            FaultKind::Slow => self.slow(host, &hosts, site, true),
+            FaultKind::Reset => {
                 let others = hosts.iter().filter(|other| **other != host);
                 others.for_each(|other| site.world.reset(host, *other));
             }
-            Kind::Failover => site.tell(program, &format!("SENTINEL FAILOVER {GROUP}")),
+            FaultKind::Failover => site.send(program, &format!("SENTINEL FAILOVER {GROUP}")),
             // Amid other faults, a failover may lose FLUSHALL like any other write.
-            Kind::Flush { .. } => {
+            FaultKind::Flush { .. } => {
                 let set = format!("SET {KEPT} 1");
                 ["MULTI", "FLUSHALL", &set, "EXEC"]
                     .iter()
-                    .for_each(|line| site.tell(program, line));
+                    .for_each(|line| site.send(program, line));
             }
-            Kind::Restore => site.world.note("no restore: another fault is active"),
+            FaultKind::Restore => site.world.note("no restore: another fault is active"),
         }
         let until = site.world.time() + fault.lasts.0;
-        if !matches!(fault.kind, Kind::Reset | Kind::Failover | Kind::Flush { .. } | Kind::Restore)
-        {
-            self.all.push(Trouble { until, kind: fault.kind, program, host, cuts });
+        if !matches!(
+            fault.kind,
+            FaultKind::Reset | FaultKind::Failover | FaultKind::Flush { .. } | FaultKind::Restore
+        ) {
+            self.all.push(ActiveFault { until, kind: fault.kind, program, host, cuts });
         }
         self.cut(site);
     }
 
-    fn slow(&self, host: HostId, hosts: &[HostId], site: &mut Site, begins: bool) {
+    fn slow(&self, host: HostId, hosts: &[HostId], site: &mut Deployment, begins: bool) {
         for (from, to) in between(&[host], hosts) {
             let link = site.world.link(from, to);
             link.latency = if begins { link.latency * SLOWER } else { link.latency / SLOWER };
@@ -128,39 +133,43 @@ impl Faults {
     }
 
     /// Cuts what is to be cut now, and nothing else.
-    fn cut(&mut self, site: &mut Site) {
+    fn cut(&mut self, site: &mut Deployment) {
         let wanted = self.all.iter().flat_map(|trouble| trouble.cuts.iter().copied()).collect();
         self.reach.set(wanted, &mut site.world);
     }
 
     /// Ends the faults that are due, and returns whether there were any.
-    pub(super) fn end_due(&mut self, site: &mut Site) -> bool {
+    pub(super) fn end_due(&mut self, site: &mut Deployment) -> bool {
         let now = site.world.time();
-        let due: Vec<Trouble> = self.all.extract_if(.., |trouble| trouble.until <= now).collect();
+        let due: Vec<ActiveFault> =
+            self.all.extract_if(.., |trouble| trouble.until <= now).collect();
         due.iter().for_each(|trouble| self.end(trouble, site));
         self.cut(site);
         !due.is_empty()
     }
 
     /// Ends all.
-    pub(super) fn end_all(&mut self, site: &mut Site) {
+    pub(super) fn end_all(&mut self, site: &mut Deployment) {
         for trouble in std::mem::take(&mut self.all) {
             self.end(&trouble, site);
         }
         self.cut(site);
     }
 
-    fn end(&self, trouble: &Trouble, site: &mut Site) {
+    fn end(&self, trouble: &ActiveFault, site: &mut Deployment) {
         match trouble.kind {
-            Kind::Kill { .. } | Kind::Restart => site.restart(trouble.program),
-            Kind::Pause => site.resume(trouble.program),
-            Kind::Power => site.power_on(trouble.host),
-            Kind::Slow => {
+            FaultKind::Kill { .. } | FaultKind::Restart => site.restart(trouble.program),
+            FaultKind::Pause => site.resume(trouble.program),
+            FaultKind::Power => site.power_on(trouble.host),
+            FaultKind::Slow => {
                 let hosts = site.hosts();
                 self.slow(trouble.host, &hosts, site, false);
             }
-            Kind::Cut { .. } | Kind::HalfOpen { .. } | Kind::Reset | Kind::Failover => {}
-            Kind::Flush { .. } | Kind::Restore => {}
+            FaultKind::Partition { .. }
+            | FaultKind::HalfOpen { .. }
+            | FaultKind::Reset
+            | FaultKind::Failover => {}
+            FaultKind::Flush { .. } | FaultKind::Restore => {}
         }
     }
 }

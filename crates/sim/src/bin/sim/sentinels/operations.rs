@@ -1,13 +1,13 @@
 //! What an operator does on purpose to the data of a healthy group: FLUSHALL, and a restore from a
 //! backup by the documented procedure. Sentinels and replicas must not undo either.
 
+use super::deployment::Deployment;
+use super::invariants::{KEPT, write_marker};
 use super::plan::SERVERS;
-use super::promises::{KEPT, keep};
-use super::site::Site;
 use crate::deployment::Outcome;
 use crate::server::{PORT, ip};
 use machine::Span;
-use sim::desk::show;
+use sim::local_client::show;
 
 /// Written just before the operation, which must remove it for good.
 const DOOMED: &str = "doomed";
@@ -17,44 +17,44 @@ const DRAINING: Span = Span::secs(1);
 const RESYNC: Span = Span::secs(20);
 
 /// Has the primary save its data, and returns the file.
-pub(super) fn back_up(site: &mut Site) -> Outcome<Vec<u8>> {
-    let primary = site.written().ok_or("no client has written")?;
-    site.ask(primary, "SAVE")?;
+pub(super) fn back_up(site: &mut Deployment) -> Outcome<Vec<u8>> {
+    let primary = site.last_written_server().ok_or("no client has written")?;
+    site.request(primary, "SAVE")?;
     let file = site.world.file(site.programs[primary].host, "dump.rdb");
     Ok(file.ok_or("SAVE has left no file")?.into())
 }
 
 /// Stops the clients and writes the key that the operation is to remove; returns the primary.
-pub(super) fn prepare(site: &mut Site) -> Outcome<usize> {
-    site.journal.borrow_mut().hush = true;
-    let primary = site.written().ok_or("no client has written")?;
-    site.ask(primary, &format!("SET {DOOMED} 1"))?;
+pub(super) fn prepare(site: &mut Deployment) -> Outcome<usize> {
+    site.journal.borrow_mut().writes_paused = true;
+    let primary = site.last_written_server().ok_or("no client has written")?;
+    site.request(primary, &format!("SET {DOOMED} 1"))?;
     site.run(DRAINING)?;
     Ok(primary)
 }
 
 /// Runs FLUSHALL. With `away`, that replica is disconnected meanwhile for longer than the backlog
 /// lasts, so it has to accept an empty snapshot.
-pub(super) fn flush(site: &mut Site, primary: usize, away: Option<usize>) -> Outcome<()> {
+pub(super) fn flush(site: &mut Deployment, primary: usize, away: Option<usize>) -> Outcome<()> {
     let hosts = away.map(|replica| (site.programs[primary].host, site.programs[replica].host));
     if let Some((a, b)) = hosts {
         site.world.reset(a, b);
         site.world.cut(a, b);
         let filler = format!("SET {DOOMED} {}", "x".repeat(100_000));
-        (0..3).for_each(|_| site.tell(primary, &filler));
+        (0..3).for_each(|_| site.send(primary, &filler));
     }
-    site.ask(primary, "FLUSHALL")?;
+    site.request(primary, "FLUSHALL")?;
     if let Some((a, b)) = hosts {
         site.world.heal(a, b);
         site.run(DRAINING)?;
         wait_for_replicas(site, primary)?;
     }
-    keep(site)
+    write_marker(site)
 }
 
 /// Stops the Sentinels, replaces the primary's files, and starts the Sentinels when the replicas
 /// have resynced.
-pub(super) fn restore(site: &mut Site, primary: usize, backup: &[u8]) -> Outcome<()> {
+pub(super) fn restore(site: &mut Deployment, primary: usize, backup: &[u8]) -> Outcome<()> {
     site.sentinels().for_each(|sentinel| site.kill(sentinel));
     site.shut_down(primary, "NOSAVE")?;
     site.lose_data(primary);
@@ -66,8 +66,8 @@ pub(super) fn restore(site: &mut Site, primary: usize, backup: &[u8]) -> Outcome
     Ok(())
 }
 
-fn wait_for_replicas(site: &mut Site, primary: usize) -> Outcome<()> {
-    let are_linked = |site: &Site| {
+fn wait_for_replicas(site: &mut Deployment, primary: usize) -> Outcome<()> {
+    let are_linked = |site: &Deployment| {
         let mut replicas = (0..SERVERS).filter(|number| *number != primary);
         replicas.all(|number| site.programs[number].field("master_link_status") == Some("up"))
     };
@@ -78,12 +78,12 @@ fn wait_for_replicas(site: &mut Site, primary: usize) -> Outcome<()> {
 }
 
 /// Checks, once the group has settled, that the operation holds and caused no failover.
-pub(super) fn verify(site: &mut Site, primary: usize) -> Outcome<()> {
-    if site.written() != Some(primary) {
+pub(super) fn verify(site: &mut Deployment, primary: usize) -> Outcome<()> {
+    if site.last_written_server() != Some(primary) {
         return Err(format!("server {primary} was replaced after an operation on its data"));
     }
     for server in 0..SERVERS {
-        let found = [DOOMED, KEPT].map(|key| site.ask(server, &format!("EXISTS {key}")));
+        let found = [DOOMED, KEPT].map(|key| site.request(server, &format!("EXISTS {key}")));
         let found = found.into_iter().map(|reply| Ok(show(&reply?)));
         let found = found.collect::<Outcome<Vec<String>>>()?;
         if found != ["0", "1"] {
@@ -95,7 +95,7 @@ pub(super) fn verify(site: &mut Site, primary: usize) -> Outcome<()> {
 
 /// A replica that missed the recovery of its primary and refuses it, and that primary, if both
 /// report it. This is the one state that waits for an operator.
-pub(super) fn reported_refusal(site: &Site) -> Option<(usize, usize)> {
+pub(super) fn reported_refusal(site: &Deployment) -> Option<(usize, usize)> {
     let field = |server: usize, name| site.programs[server].field(name);
     let primary = (0..SERVERS).find(|server| {
         let is_refused = field(*server, "refusing_replicas_hint").is_some();
@@ -110,8 +110,11 @@ pub(super) fn reported_refusal(site: &Site) -> Option<(usize, usize)> {
 }
 
 /// Follows the hint: the replica discards its data and resyncs.
-pub(super) fn end_refusal(site: &mut Site, (replica, primary): (usize, usize)) -> Outcome<()> {
+pub(super) fn end_refusal(
+    site: &mut Deployment,
+    (replica, primary): (usize, usize),
+) -> Outcome<()> {
     site.world.note(&format!("an operator ends the refusal of server {replica}"));
-    site.ask(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
+    site.request(replica, &format!("REPLICAOF {} {PORT}", ip(primary)))?;
     site.run(DRAINING)
 }

@@ -1,6 +1,6 @@
 //! Builds the server and Sentinel state machines from their configuration files.
 
-use super::plan::{SERVERS, Shape};
+use super::plan::{DeploymentSpec, SERVERS};
 use crate::server::{PORT, ip};
 use machine::{Address, ListenOn, Machine};
 use node::config::{self, Config};
@@ -17,7 +17,7 @@ pub(super) const SERVER_FILE: &str = "redis.conf";
 pub(super) const SENTINEL_FILE: &str = "sentinel.conf";
 
 /// Returns a server's configuration, with `replicaof` if `primary` is given.
-pub(super) fn server_text(shape: &Shape, primary: Option<usize>) -> String {
+pub(super) fn server_text(shape: &DeploymentSpec, primary: Option<usize>) -> String {
     let mut text = format!(
         "port {PORT}\nbind 0.0.0.0\nprotected-mode no\nsave \"{}\"\nrepl-diskless-sync-delay 0\n\
          repl-backlog-size 16kb\n",
@@ -30,7 +30,7 @@ pub(super) fn server_text(shape: &Shape, primary: Option<usize>) -> String {
 }
 
 /// Returns a Sentinel's configuration.
-pub(super) fn sentinel_text(shape: &Shape) -> String {
+pub(super) fn sentinel_text(shape: &DeploymentSpec) -> String {
     let (down, timeout) = (shape.down_after.as_millis(), shape.failover_timeout.as_millis());
     format!(
         "port {SENTINEL_PORT}\nsentinel monitor {GROUP} {} {PORT} {}\n\

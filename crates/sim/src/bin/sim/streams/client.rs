@@ -1,10 +1,10 @@
 //! A cluster client that sends a [`Role`]'s requests to the owner of its stream.
 
 use super::role::Role;
-use crate::audience::{Line, News};
-use crate::raiser::{Journal, sent_to};
+use crate::counter_client::{Journal, parse_redirect};
+use crate::pubsub::{Connection, ConnectionEvent};
 use machine::{Event, Instant, Machine, Now, Out, Span};
-use sim::Chance;
+use sim::SimRng;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -13,21 +13,21 @@ use wire::value::Value;
 const REST: Span = Span::millis(30);
 const PRODUCERS_REST: Span = Span::millis(150);
 /// Errors that are expected during faults.
-const PASSING: [&str; 5] = ["CLUSTERDOWN", "LOADING", "MISCONF", "TRYAGAIN", "UNBLOCKED"];
+const TRANSIENT_ERRORS: [&str; 5] = ["CLUSTERDOWN", "LOADING", "MISCONF", "TRYAGAIN", "UNBLOCKED"];
 
 /// The connection and redirect state of one stream client.
 pub(super) struct Client {
     role: Role,
     servers: usize,
     /// Where it was sent, and whether by ASK.
-    sent: Option<(usize, bool)>,
+    redirect: Option<(usize, bool)>,
     /// Its next request follows an ASK.
     asking: bool,
     /// It has asked for something that blocks.
     blocked: bool,
-    chance: Chance,
+    rng: SimRng,
     journal: Rc<RefCell<Journal>>,
-    line: Line,
+    connection: Connection,
     next: Instant,
 }
 
@@ -35,62 +35,65 @@ impl Client {
     pub(super) fn new(
         role: Role,
         servers: usize,
-        chance: &mut Chance,
+        chance: &mut SimRng,
         journal: &Rc<RefCell<Journal>>,
     ) -> Self {
         Client {
             role,
             servers,
-            sent: None,
+            redirect: None,
             asking: false,
             blocked: false,
-            chance: Chance::new(chance.draw()),
+            rng: SimRng::new(chance.next_u64()),
             journal: Rc::clone(journal),
-            line: Line::new(),
+            connection: Connection::new(),
             next: Instant(0),
         }
     }
 
     fn wake(&mut self, now: Now, out: &mut Out) {
         let rest = if self.role.produces() { PRODUCERS_REST } else { REST };
-        self.next = now.mono + Span(self.chance.between(1, rest.0));
-        if self.blocked || self.role.produces() && self.journal.borrow().hush {
+        self.next = now.mono + Span(self.rng.between(1, rest.0));
+        if self.blocked || self.role.produces() && self.journal.borrow().writes_paused {
             return;
         }
-        if self.line.is_down() || self.line.is_late(now) {
-            let drawn = self.chance.between(0, self.servers as u64) as usize;
-            let (server, asking) = self.sent.take().unwrap_or((drawn, false));
+        if self.connection.is_down() || self.connection.is_timed_out(now) {
+            let drawn = self.rng.between(0, self.servers as u64) as usize;
+            let (server, asking) = self.redirect.take().unwrap_or((drawn, false));
             self.asking = asking;
-            self.line.call(now, server, out);
-        } else if !self.line.is_busy() {
+            self.connection.connect(now, server, out);
+        } else if !self.connection.is_busy() {
             self.ask(now, out);
         }
     }
 
     fn ask(&mut self, now: Now, out: &mut Out) {
         if std::mem::take(&mut self.asking) {
-            self.line.ask(now, "ASKING", out);
+            self.connection.send(now, "ASKING", out);
         }
-        self.line.ask(now, &self.role.request(), out);
+        self.connection.send(now, &self.role.request(), out);
         self.blocked = self.role.blocks();
     }
 
-    fn came(&mut self, reply: &Value, out: &mut Out) {
-        self.line.answered();
-        if self.line.is_busy() {
+    fn on_reply(&mut self, reply: &Value, out: &mut Out) {
+        self.connection.answered();
+        if self.connection.is_busy() {
             // The answer to ASKING.
             return;
         }
         self.blocked = false;
         if let Value::Error(text) = reply {
-            self.sent = sent_to(text);
-            if self.sent.is_some() || PASSING.iter().any(|code| text.starts_with(code.as_bytes())) {
-                return self.line.hang_up(out);
+            self.redirect = parse_redirect(text);
+            if self.redirect.is_some()
+                || TRANSIENT_ERRORS.iter().any(|code| text.starts_with(code.as_bytes()))
+            {
+                return self.connection.close(out);
             }
         }
-        if let Err(why) = self.role.answered(reply, &mut self.chance) {
-            let complaint = format!("{} at {}: {why}", self.role.request(), self.line.server());
-            self.journal.borrow_mut().complaint.get_or_insert(complaint);
+        if let Err(why) = self.role.answered(reply, &mut self.rng) {
+            let complaint =
+                format!("{} at {}: {why}", self.role.request(), self.connection.server());
+            self.journal.borrow_mut().violation.get_or_insert(complaint);
         }
     }
 }
@@ -100,13 +103,15 @@ impl Machine for Client {
         if matches!(event, Event::Wake) && now.mono >= self.next {
             self.wake(now, out);
         }
-        match self.line.take(&event, out) {
-            Some(News::Up) => self.ask(now, out),
-            Some(News::Down) => self.blocked = false,
-            Some(News::Came(replies)) => replies.iter().for_each(|reply| self.came(reply, out)),
+        match self.connection.handle_event(&event, out) {
+            Some(ConnectionEvent::Up) => self.ask(now, out),
+            Some(ConnectionEvent::Down) => self.blocked = false,
+            Some(ConnectionEvent::Received(replies)) => {
+                replies.iter().for_each(|reply| self.on_reply(reply, out))
+            }
             None => {}
         }
-        self.role.blocked_at(self.blocked.then_some(self.line.server()));
+        self.role.blocked_at(self.blocked.then_some(self.connection.server()));
     }
 
     fn deadline(&self) -> Option<Instant> {

@@ -1,6 +1,6 @@
 //! Parses the replies of stream commands.
 
-use sim::desk::show;
+use sim::local_client::show;
 use std::fmt;
 use wire::value::Value;
 

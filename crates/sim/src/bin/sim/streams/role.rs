@@ -1,9 +1,9 @@
 //! The request sequence of a stream producer, reader or consumer, and the checks on its replies.
 
-use super::{Account, Id, id, ids, items};
+use super::{Id, StreamRecord, id, ids, items};
 use crate::deployment::Outcome;
-use sim::Chance;
-use sim::desk::show;
+use sim::SimRng;
+use sim::local_client::show;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
@@ -40,7 +40,7 @@ pub(super) struct Role {
     step: Step,
     /// What a consumer got last.
     held: Vec<Id>,
-    account: Rc<RefCell<Account>>,
+    account: Rc<RefCell<StreamRecord>>,
 }
 
 impl Role {
@@ -48,7 +48,7 @@ impl Role {
         kind: Kind,
         key: String,
         number: usize,
-        account: &Rc<RefCell<Account>>,
+        account: &Rc<RefCell<StreamRecord>>,
     ) -> Self {
         let step = match kind {
             Kind::Producer => Step::Add,
@@ -94,7 +94,7 @@ impl Role {
         }
     }
 
-    pub(super) fn answered(&mut self, reply: &Value, chance: &mut Chance) -> Outcome<()> {
+    pub(super) fn answered(&mut self, reply: &Value, chance: &mut SimRng) -> Outcome<()> {
         if matches!(reply, Value::Error(_)) {
             return self.refused(&show(reply));
         }

@@ -1,0 +1,427 @@
+//! A cluster client that increments counters, one request at a time, and records the replies.
+//!
+//! It follows redirects, reloads the slot map after a failure, and times out after 500 ms. A
+//! request without a reply may or may not have run. In outage runs it also sends WAITAOF
+//! occasionally.
+
+use crate::server::{NodeView, PORT, ip, new_ip, server_at};
+use machine::{Action, ConnId, Event, Instant, Machine, Now, Out, Span, Token};
+use sim::SimRng;
+use sim::local_client::{request, take};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::LazyLock;
+use wire::slot::{SLOTS, slot};
+use wire::value::Value;
+
+/// Counters of a client lie in so many slots, which all clients have in common.
+pub(crate) const TAGS: usize = 12;
+/// How long a reply may take.
+const REPLY_TIMEOUT: Span = Span::millis(500);
+/// The timeout of WAITAOF, which must allow for `everysec`, and the timeout for its reply.
+const WAITAOF_TIMEOUTS: (Span, Span) = (Span::millis(1500), Span::secs(2));
+/// The client backs off after this many redirects.
+const MAX_REDIRECTS: u32 = 5;
+/// How long to rest after something failed.
+const PAUSE: Span = Span::millis(40);
+
+/// The name of a client's counter in the slot of `tag`.
+pub(crate) fn key(client: usize, tag: usize) -> String {
+    format!("c{client}:{{t{tag}}}")
+}
+
+/// The slot of a tag.
+pub(crate) fn slot_of(tag: usize) -> u16 {
+    static SLOTS_OF: LazyLock<Vec<u16>> =
+        LazyLock::new(|| (0..TAGS).map(|tag| slot(key(0, tag).as_bytes())).collect());
+    SLOTS_OF[tag]
+}
+
+/// A write that was acknowledged.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ack {
+    pub(crate) client: usize,
+    pub(crate) tag: usize,
+    /// What INCR answered.
+    pub(crate) value: i64,
+    /// Who answered, and the epoch of its claim then.
+    pub(crate) server: usize,
+    pub(crate) epoch: u64,
+    /// Asked after an ASK: whoever answered does not own the slot yet.
+    pub(crate) asking: bool,
+    pub(crate) sent: u64,
+    pub(crate) at: u64,
+}
+
+/// A value that a client read from any client's counter.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CounterRead {
+    pub(crate) client: usize,
+    pub(crate) tag: usize,
+    pub(crate) value: i64,
+    pub(crate) sent: u64,
+    pub(crate) at: u64,
+}
+
+/// A write that WAITAOF confirmed on the primary and all replicas.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FsyncedWrite {
+    pub(crate) client: usize,
+    pub(crate) tag: usize,
+    pub(crate) value: i64,
+}
+
+/// The clients' requests and replies, for the invariant checkers.
+#[derive(Default)]
+pub(crate) struct Journal {
+    pub(crate) acks: Vec<Ack>,
+    pub(crate) reads: Vec<CounterRead>,
+    /// Acknowledgements received through proxies; the server is unknown.
+    pub(crate) proxy_acks: Vec<Ack>,
+    /// The first violation reported by a proxy or stream client.
+    pub(crate) violation: Option<String>,
+    pub(crate) fsynced: Vec<FsyncedWrite>,
+    /// Number of INCRs sent per counter: an upper bound on its value.
+    pub(crate) attempts: BTreeMap<(usize, usize), i64>,
+    /// The latest reply that was an error, by client and tag.
+    pub(crate) last_errors: BTreeMap<(usize, usize), String>,
+    /// Clients pause their writes.
+    pub(crate) writes_paused: bool,
+    /// Servers that have a new address.
+    pub(crate) moved: BTreeSet<usize>,
+}
+
+enum State {
+    Rest,
+    /// Waits for a connection, then sends.
+    Calling(Request),
+    Waiting(Request),
+}
+
+#[derive(Clone, Copy)]
+enum Request {
+    Slots,
+    Incr {
+        tag: usize,
+        sent: u64,
+        asking: bool,
+    },
+    Get {
+        client: usize,
+        tag: usize,
+        sent: u64,
+    },
+    /// WAITAOF.
+    WaitAof(FsyncedWrite),
+}
+
+/// The workload of the counter clients.
+#[derive(Clone, Copy)]
+pub(crate) struct Workload {
+    /// The longest rest between two requests.
+    pub(crate) rest: Span,
+    /// Of how many clients each reads the counters.
+    pub(crate) reads: usize,
+    /// If set, clients send WAITAOF for the primary and this many replicas.
+    pub(crate) disks: Option<usize>,
+}
+
+/// A cluster-aware client that increments its own counters.
+pub(crate) struct CounterClient {
+    number: usize,
+    journal: Rc<RefCell<Journal>>,
+    views: Vec<Rc<RefCell<NodeView>>>,
+    rng: SimRng,
+    habits: Workload,
+    conns: BTreeMap<usize, ConnId>,
+    owners: Vec<Option<usize>>,
+    state: State,
+    /// Whom the request at hand is for.
+    target: usize,
+    /// How often it was sent elsewhere.
+    hops: u32,
+    /// Counts connection attempts, to recognize stale results.
+    calls: u64,
+    next: Instant,
+}
+
+impl CounterClient {
+    pub(crate) fn new(
+        number: usize,
+        seed: u64,
+        habits: Workload,
+        journal: Rc<RefCell<Journal>>,
+        views: Vec<Rc<RefCell<NodeView>>>,
+    ) -> Self {
+        CounterClient {
+            number,
+            journal,
+            views,
+            rng: SimRng::new(seed),
+            habits,
+            conns: BTreeMap::new(),
+            owners: Vec::new(),
+            state: State::Rest,
+            target: 0,
+            hops: 0,
+            calls: 0,
+            next: Instant(0),
+        }
+    }
+
+    fn begin(&mut self, now: Now, out: &mut Out) {
+        if self.journal.borrow().writes_paused {
+            return self.rest(now, PAUSE);
+        }
+        self.hops = 0;
+        let tag = self.rng.between(0, TAGS as u64) as usize;
+        if self.owners.is_empty() {
+            self.owners = apart(&self.views);
+        }
+        let reads = self.habits.reads;
+        let look = reads > 0 && self.rng.one_in(3);
+        match self.owners.get(usize::from(slot_of(tag))).copied().flatten() {
+            Some(server) if look => {
+                let client = self.rng.between(0, reads as u64) as usize;
+                self.ask(now, server, Request::Get { client, tag, sent: 0 }, out);
+            }
+            Some(server) => {
+                self.ask(now, server, Request::Incr { tag, sent: 0, asking: false }, out)
+            }
+            None => {
+                let server = self.rng.between(0, self.views.len() as u64) as usize;
+                self.ask(now, server, Request::Slots, out);
+            }
+        }
+    }
+
+    fn ask(&mut self, now: Now, server: usize, what: Request, out: &mut Out) {
+        self.target = server;
+        self.next = now.mono
+            + if let Request::WaitAof(_) = what { WAITAOF_TIMEOUTS.1 } else { REPLY_TIMEOUT };
+        match self.conns.get(&server).copied() {
+            Some(conn) => self.send(now, conn, what, out),
+            None => {
+                self.calls += 1;
+                self.state = State::Calling(what);
+                let moved = self.journal.borrow().moved.contains(&server);
+                let ip = if moved { new_ip(server) } else { ip(server) };
+                let to = SocketAddr::new(ip, PORT);
+                out.act(Action::Connect { token: Token(self.calls), to, from: None });
+            }
+        }
+    }
+
+    fn send(&mut self, now: Now, conn: ConnId, what: Request, out: &mut Out) {
+        let (words, what) = match what {
+            Request::Slots => (String::from("CLUSTER SLOTS"), what),
+            Request::Get { client, tag, .. } => {
+                let sent = now.mono.0;
+                (format!("GET {}", key(client, tag)), Request::Get { client, tag, sent })
+            }
+            Request::WaitAof(_) => {
+                let (replicas, most) =
+                    (self.habits.disks.unwrap_or(0), WAITAOF_TIMEOUTS.0.as_millis());
+                (format!("WAITAOF 1 {replicas} {most}"), what)
+            }
+            Request::Incr { tag, asking, .. } => {
+                if asking {
+                    out.queue(conn, &request("ASKING"));
+                }
+                *self.journal.borrow_mut().attempts.entry((self.number, tag)).or_default() += 1;
+                let words = format!("INCR {}", key(self.number, tag));
+                (words, Request::Incr { tag, sent: now.mono.0, asking })
+            }
+        };
+        out.queue(conn, &request(&words));
+        self.state = State::Waiting(what);
+    }
+
+    fn rest(&mut self, now: Now, span: Span) {
+        self.state = State::Rest;
+        self.next = now.mono + span;
+    }
+
+    /// Schedules the next request after a success.
+    fn go_on(&mut self, now: Now) {
+        let rest = self.rng.between(1, self.habits.rest.0);
+        self.rest(now, Span(rest));
+    }
+
+    /// Discards the slot map and backs off after an error or timeout.
+    fn fail(&mut self, now: Now) {
+        self.owners.clear();
+        self.rest(now, PAUSE);
+    }
+
+    fn reply(&mut self, now: Now, value: &Value, out: &mut Out) {
+        let State::Waiting(asked) = std::mem::replace(&mut self.state, State::Rest) else { return };
+        match (asked, value) {
+            (Request::Slots, Value::Array(ranges)) => {
+                self.owners = owners(ranges);
+                self.go_on(now);
+            }
+            (Request::Get { client, tag, sent }, value) if number(value).is_some() => {
+                let (value, at) = (number(value).unwrap_or_default(), now.mono.0);
+                self.journal.borrow_mut().reads.push(CounterRead { client, tag, value, sent, at });
+                self.go_on(now);
+            }
+            (Request::WaitAof(kept), Value::Array(disks)) => {
+                let all = [1, self.habits.disks.unwrap_or(0) as i64].map(Value::Integer);
+                if *disks == all {
+                    self.journal.borrow_mut().fsynced.push(kept);
+                }
+                self.go_on(now);
+            }
+            (Request::Incr { asking: true, .. }, Value::Simple(_)) => {
+                // The answer to ASKING.
+                self.state = State::Waiting(asked);
+            }
+            (Request::Incr { tag, sent, asking }, Value::Integer(value)) => {
+                let epoch = self.views[self.target].borrow().epoch();
+                let (client, server) = (self.number, self.target);
+                let at = now.mono.0;
+                let ack = Ack { client, tag, value: *value, server, epoch, asking, sent, at };
+                self.journal.borrow_mut().acks.push(ack);
+                if self.habits.disks.is_some() && self.rng.one_in(30) {
+                    // WAITAOF must use the connection that wrote.
+                    let kept = FsyncedWrite { client, tag, value: *value };
+                    return self.ask(now, server, Request::WaitAof(kept), out);
+                }
+                self.go_on(now);
+            }
+            (Request::Incr { tag, .. }, Value::Error(text)) => match parse_redirect(text) {
+                Some((server, asking))
+                    if server < self.views.len()
+                        && server != self.target
+                        && self.hops < MAX_REDIRECTS =>
+                {
+                    self.hops += 1;
+                    if let Some(owner) = self.owners.get_mut(usize::from(slot_of(tag)))
+                        && !asking
+                    {
+                        *owner = Some(server);
+                    }
+                    self.ask(now, server, Request::Incr { tag, sent: 0, asking }, out);
+                }
+                _ => {
+                    let text = String::from_utf8_lossy(text).into_owned();
+                    self.journal.borrow_mut().last_errors.insert((self.number, tag), text);
+                    self.fail(now);
+                }
+            },
+            _ => self.fail(now),
+        }
+    }
+
+    fn closed(&mut self, now: Now, conn: ConnId) {
+        let Some(server) = self.conns.iter().find(|(_, c)| **c == conn).map(|(s, _)| *s) else {
+            return;
+        };
+        self.conns.remove(&server);
+        if server == self.target && matches!(self.state, State::Waiting(_)) {
+            self.fail(now);
+        }
+    }
+
+    fn wake(&mut self, now: Now, out: &mut Out) {
+        match self.state {
+            State::Rest => self.begin(now, out),
+            State::Calling(_) => self.fail(now),
+            State::Waiting(_) => {
+                // A late answer must not be taken for that of the next request.
+                if let Some(conn) = self.conns.remove(&self.target) {
+                    out.close(conn);
+                }
+                self.fail(now);
+            }
+        }
+    }
+}
+
+impl Machine for CounterClient {
+    fn handle(&mut self, now: Now, event: Event<'_>, out: &mut Out) {
+        match event {
+            Event::Wake if now.mono >= self.next => self.wake(now, out),
+            Event::Connected { conn, token, .. } => {
+                let wanted = token.0 == self.calls;
+                match self.state {
+                    State::Calling(what) if wanted => {
+                        self.conns.insert(self.target, conn);
+                        self.next = now.mono + REPLY_TIMEOUT;
+                        self.send(now, conn, what, out);
+                    }
+                    _ => out.close(conn),
+                }
+            }
+            Event::ConnectFailed { token, .. }
+                if token.0 == self.calls && matches!(self.state, State::Calling(_)) =>
+            {
+                self.fail(now);
+            }
+            Event::Closed { conn, .. } => self.closed(now, conn),
+            Event::Received { conn, bytes } => match take(bytes) {
+                Some((values, taken)) => {
+                    out.consumed(taken);
+                    if self.conns.get(&self.target) == Some(&conn) {
+                        values.iter().for_each(|value| self.reply(now, value, out));
+                    }
+                }
+                None => out.close(conn),
+            },
+            _ => {}
+        }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        Some(self.next)
+    }
+}
+
+/// What a counter holds that was read, if this is no error.
+fn number(value: &Value) -> Option<i64> {
+    match value {
+        Value::Null => Some(0),
+        value => std::str::from_utf8(value.as_bytes()?).ok()?.parse().ok(),
+    }
+}
+
+/// Returns the fixed slot map of standalone servers; empty for a cluster.
+fn apart(views: &[Rc<RefCell<NodeView>>]) -> Vec<Option<usize>> {
+    if views.iter().all(|view| view.borrow().share.is_none()) {
+        return Vec::new();
+    }
+    let owner = |slot| views.iter().position(|view| view.borrow().owns(slot));
+    (0..SLOTS as u16).map(owner).collect()
+}
+
+/// The server that a MOVED or an ASK names, and whether it is an ASK.
+pub(crate) fn parse_redirect(text: &[u8]) -> Option<(usize, bool)> {
+    let mut words = std::str::from_utf8(text).ok()?.split(' ');
+    let asks = match words.next()? {
+        "MOVED" => false,
+        "ASK" => true,
+        _ => return None,
+    };
+    let place = words.nth(1)?;
+    Some((server_at(place.rsplit_once(':')?.0)?, asks))
+}
+
+/// The owners of all slots, as CLUSTER SLOTS tells them.
+fn owners(ranges: &[Value]) -> Vec<Option<usize>> {
+    let mut owners = vec![None; SLOTS];
+    for range in ranges {
+        let Value::Array(items) = range else { continue };
+        let [Value::Integer(from), Value::Integer(to), Value::Array(node), ..] = &items[..] else {
+            continue;
+        };
+        let host = node.first().and_then(Value::as_bytes).unwrap_or_default();
+        let server = std::str::from_utf8(host).ok().and_then(server_at);
+        for owner in owners.iter_mut().take(*to as usize + 1).skip(*from as usize) {
+            *owner = server;
+        }
+    }
+    owners
+}

@@ -1,0 +1,63 @@
+//! Invariant: a client receives only messages published to a channel that it subscribes to.
+
+use crate::deployment::Outcome;
+use crate::pubsub::{Channel, PubSubRecord, PushKind, ReceivedPush};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each subscriber's confirmed subscriptions.
+#[derive(Default)]
+pub(crate) struct Channels {
+    /// By listener: its connection, and the channels.
+    held: BTreeMap<usize, (u64, BTreeSet<Channel>)>,
+}
+
+impl Channels {
+    /// Checks one push message.
+    pub(crate) fn on_push(&mut self, sound: &ReceivedPush, record: &PubSubRecord) -> Outcome<()> {
+        let (ear, channel) = (sound.ear, sound.channel);
+        let (connection, held) = self.held.entry(ear.listener).or_default();
+        if std::mem::replace(connection, ear.connection) != ear.connection {
+            held.clear();
+        }
+        match &sound.what {
+            PushKind::Subscribed => _ = held.insert(channel),
+            PushKind::Unsubscribed => _ = held.remove(&channel),
+            PushKind::Message(text) if !held.contains(&channel) => {
+                return Err(format!("{ear:?} heard {text} on {channel:?} without listening"));
+            }
+            PushKind::Message(text) => {
+                if record.find(text).is_none_or(|(_, _, said)| said.channel != channel) {
+                    return Err(format!("{ear:?} heard '{text}', never said on {channel:?}"));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pubsub::SubscriberConn;
+
+    #[test]
+    fn who_listens_hears_what_was_said_there() {
+        let [plain, shard] = [false, true].map(|sharded| Channel { sharded, tag: 0 });
+        let (mut record, mut channels) = (PubSubRecord::default(), Channels::default());
+        let voice = record.add_publisher();
+        let text = record.record_publish(voice, plain, 0);
+        let ear = SubscriberConn { listener: 0, connection: 1, server: 0 };
+        let mut hear =
+            |channel, what| channels.on_push(&ReceivedPush { ear, at: 0, channel, what }, &record);
+        let message = PushKind::Message(text);
+        assert!(hear(plain, message.clone()).is_err(), "before");
+        assert_eq!(
+            [hear(plain, PushKind::Subscribed), hear(shard, PushKind::Subscribed)],
+            [Ok(()), Ok(())]
+        );
+        assert_eq!(hear(plain, message.clone()), Ok(()));
+        assert!(hear(shard, message.clone()).is_err(), "elsewhere");
+        assert_eq!(hear(plain, PushKind::Unsubscribed), Ok(()));
+        assert!(hear(plain, message).is_err(), "after");
+    }
+}

@@ -1,0 +1,345 @@
+//! A resharding tool that migrates one slot at a time with SETSLOT and MIGRATE, as `redis-cli`
+//! does. It sometimes dies during a migration, which is resumed later.
+
+use crate::counter_client::{TAGS, slot_of};
+use crate::deployment::{Deployment, Health, Outcome};
+use machine::{Address, Span};
+use sim::SimRng;
+use sim::local_client::{ClientQueue, LocalClient, request, show};
+use std::cell::RefCell;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+/// How long a tool waits for an answer.
+const REPLY_TIMEOUT: Span = Span::secs(6);
+/// The longest rest between two slots.
+const REST: Span = Span::millis(400);
+/// Before something that failed is tried again.
+const PAUSE: Span = Span::millis(200);
+/// Time limit for finishing all interrupted migrations at the end of a run.
+const BOUND: Span = Span::secs(60);
+
+/// The state of the resharding tool.
+pub(crate) struct Resharder {
+    rng: SimRng,
+    desks: Vec<(Address, Rc<RefCell<ClientQueue>>)>,
+    current: Option<Migration>,
+    /// Interrupted migrations.
+    abandoned: Vec<Migration>,
+    question: Option<PendingRequest>,
+    next: u64,
+    /// No new migration starts, and the tool no longer dies.
+    closing: bool,
+    /// Slots that have reached their target.
+    pub(crate) moved: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Migration {
+    tag: usize,
+    /// Some server of the shard it goes to.
+    to: usize,
+    /// The original source. Real tools do not follow a failover of it.
+    from: Option<usize>,
+    /// Send SETSLOT NODE to the source first, as old tools do.
+    source_first: bool,
+    step: Step,
+    /// The tool dies after so many steps.
+    lives: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Step {
+    Importing,
+    Migrating,
+    Keys,
+    Migrate,
+    First,
+    Second,
+}
+
+struct PendingRequest {
+    server: usize,
+    connection: u64,
+    until: u64,
+}
+
+impl Resharder {
+    /// Creates the tool, with a local client on each server's host.
+    pub(crate) fn new(deployment: &mut Deployment, seed: u64) -> Self {
+        let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), crate::server::PORT);
+        let hosts: Vec<_> = deployment.servers.iter().map(|server| server.host).collect();
+        let desks = hosts.into_iter().map(|host| {
+            let desk: Rc<RefCell<ClientQueue>> = Rc::default();
+            let shared = Rc::clone(&desk);
+            let clerk = move |_| -> Box<dyn machine::Machine> {
+                Box::new(LocalClient::on_demand(target, Rc::clone(&shared)))
+            };
+            (deployment.world.start(host, clerk), desk)
+        });
+        Resharder {
+            rng: SimRng::new(seed),
+            desks: desks.collect(),
+            current: None,
+            abandoned: Vec::new(),
+            question: None,
+            next: deployment.world.time(),
+            closing: false,
+            moved: 0,
+        }
+    }
+
+    /// Returns the local client of a server, which dies with its host.
+    pub(crate) fn clerk(&self, server: usize) -> (Address, Rc<RefCell<ClientQueue>>) {
+        let (address, desk) = &self.desks[server];
+        (*address, Rc::clone(desk))
+    }
+
+    fn is_done(&self) -> bool {
+        self.current.is_none() && self.abandoned.is_empty()
+    }
+
+    /// Whether an unread reply is waiting.
+    pub(crate) fn is_answered(&self) -> bool {
+        let asked = self.question.as_ref().map(|question| &self.desks[question.server].1);
+        asked.is_some_and(|desk| !desk.borrow().replies.is_empty())
+    }
+
+    /// Handles a reply or timeout and sends the next command when due.
+    pub(crate) fn poll(&mut self, d: &mut Deployment) {
+        if let Some(question) = &self.question {
+            let mut desk = self.desks[question.server].1.borrow_mut();
+            let reply = desk.replies.pop_front();
+            let lost = !desk.connected || desk.connections != question.connection;
+            if reply.is_none() && !lost && d.world.time() < question.until {
+                return;
+            }
+            if reply.is_none() {
+                desk.disconnect = desk.connected;
+                d.world.wake(self.desks[question.server].0);
+            }
+            drop(desk);
+            self.question = None;
+            let reply = reply.map_or(String::from("-no answer"), |reply| match reply {
+                wire::value::Value::Array(items) => {
+                    items.iter().map(show).collect::<Vec<_>>().join(" ")
+                }
+                other => show(&other),
+            });
+            self.answered(d, &reply);
+        }
+        if self.question.is_none() && self.next <= d.world.time() {
+            self.next_step(d);
+        }
+    }
+
+    fn next_step(&mut self, d: &mut Deployment) {
+        let Some(at_hand) = self.current else { return self.begin(d) };
+        let Some((source, target)) = ends(d, &at_hand) else {
+            return self.abandon(d, "an end is down");
+        };
+        let (slot, name) = (slot_of(at_hand.tag), |server: usize| {
+            d.servers[server].view.borrow().id().map(|id| id.to_string()).unwrap_or_default()
+        });
+        let Some(source) = source else {
+            // The source was told, and the target not yet.
+            let node = format!("CLUSTER SETSLOT {slot} NODE {}", name(target));
+            self.current = Some(Migration { step: Step::Second, source_first: true, ..at_hand });
+            return self.ask(d, target, &node);
+        };
+        if at_hand.step != Step::Importing && at_hand.from != Some(source) && source != target {
+            return self.abandon(d, "the source is no owner any more");
+        }
+        self.current = Some(Migration { from: Some(source), ..at_hand });
+        if source == target && matches!(at_hand.step, Step::Importing | Step::Migrating) {
+            // It had arrived before.
+            return self.end(d);
+        }
+        let node = format!("CLUSTER SETSLOT {slot} NODE {}", name(target));
+        let first = if at_hand.source_first { source } else { target };
+        let (server, words) = match at_hand.step {
+            Step::Importing => {
+                (target, format!("CLUSTER SETSLOT {slot} IMPORTING {}", name(source)))
+            }
+            Step::Migrating => {
+                (source, format!("CLUSTER SETSLOT {slot} MIGRATING {}", name(target)))
+            }
+            Step::Keys | Step::Migrate => (source, format!("CLUSTER GETKEYSINSLOT {slot} 10")),
+            Step::First => (first, node),
+            // The source may have become the target's by now: it is told all the same.
+            Step::Second if at_hand.source_first => (target, node),
+            Step::Second => return self.end(d),
+        };
+        self.ask(d, server, &words);
+    }
+
+    fn begin(&mut self, d: &mut Deployment) {
+        let again = !self.abandoned.is_empty() && (self.closing || self.rng.one_in(2));
+        if again {
+            // An unassigned slot takes the whole cluster down, so fix it first.
+            let lost = |left: &Migration| owner(d, slot_of(left.tag)).is_none();
+            let at = self.abandoned.iter().position(lost).unwrap_or(0);
+            let resumed = self.abandoned.remove(at);
+            self.current =
+                Some(Migration { step: Step::Importing, lives: self.lives(), ..resumed });
+            return;
+        }
+        if self.closing {
+            self.current = left_open(d);
+            return;
+        }
+        let tag = self.rng.between(0, TAGS as u64) as usize;
+        let to = self.rng.between(0, d.servers.len() as u64) as usize;
+        let source_first = self.rng.one_in(2);
+        let lives = self.lives();
+        let known = self.abandoned.iter().any(|left| slot_of(left.tag) == slot_of(tag));
+        let fixed = d.shards().contains(&slot_of(tag));
+        self.next = d.world.time() + self.rng.between(1, REST.0);
+        if !known && !fixed {
+            let step = Step::Importing;
+            self.current = Some(Migration { tag, to, from: None, source_first, step, lives });
+        }
+    }
+
+    fn lives(&mut self) -> u64 {
+        let dies = !self.closing && self.rng.one_in(4);
+        if dies { self.rng.between(1, 7) } else { u64::MAX }
+    }
+
+    fn ask(&mut self, d: &mut Deployment, server: usize, words: &str) {
+        let mut desk = self.desks[server].1.borrow_mut();
+        if !desk.connected {
+            drop(desk);
+            return self.abandon(d, "no connection");
+        }
+        desk.replies.clear();
+        desk.outgoing.clear();
+        desk.outgoing.push_back(request(words));
+        d.world.wake(self.desks[server].0);
+        let until = d.world.time() + REPLY_TIMEOUT.0;
+        self.question = Some(PendingRequest { server, connection: desk.connections, until });
+        d.world.note(&format!("tool at {server}: {words}"));
+    }
+
+    fn answered(&mut self, d: &mut Deployment, reply: &str) {
+        let Some(at_hand) = &mut self.current else { return };
+        if reply.starts_with('-') {
+            return self.abandon(d, reply);
+        }
+        at_hand.lives = at_hand.lives.saturating_sub(1);
+        at_hand.step = match at_hand.step {
+            Step::Importing => Step::Migrating,
+            Step::Migrating => Step::Keys,
+            Step::Keys if reply.is_empty() => Step::First,
+            Step::Keys => {
+                at_hand.step = Step::Migrate;
+                let at_hand = *at_hand;
+                return self.migrate_keys(d, &at_hand, reply);
+            }
+            Step::Migrate => Step::Keys,
+            Step::First => Step::Second,
+            Step::Second => return self.end(d),
+        };
+        if at_hand.lives == 0 {
+            self.abandon(d, "it dies");
+        }
+    }
+
+    fn migrate_keys(&mut self, d: &mut Deployment, at_hand: &Migration, keys: &str) {
+        let Some((Some(source), target)) = ends(d, at_hand) else {
+            return self.abandon(d, "an end is down");
+        };
+        let ip = crate::server::ip(target);
+        let port = crate::server::PORT;
+        // A resumed migration needs REPLACE: the source's copy is authoritative.
+        let words = format!("MIGRATE {ip} {port}  0 2000 REPLACE KEYS {keys}");
+        self.ask(d, source, &words);
+    }
+
+    fn abandon(&mut self, d: &mut Deployment, why: &str) {
+        d.world.note(&format!("tool: gives up, {why}"));
+        self.next = d.world.time() + PAUSE.0;
+        self.abandoned.extend(self.current.take());
+    }
+
+    fn end(&mut self, d: &mut Deployment) {
+        self.current = None;
+        self.moved += 1;
+        self.next = d.world.time() + self.rng.between(1, REST.0);
+    }
+}
+
+fn is_running(d: &Deployment, server: usize) -> bool {
+    d.servers[server].health == Health::Running
+}
+
+/// Returns a slot's owner. A dead node counts until it is replaced.
+fn owner(d: &Deployment, slot: u16) -> Option<usize> {
+    (0..d.servers.len())
+        .filter(|n| d.servers[*n].view.borrow().owns(slot))
+        .max_by_key(|n| d.servers[*n].view.borrow().epoch())
+}
+
+/// Finds an open slot as `cluster fix` does. One remains if the target accepted the slot and failed
+/// over before other nodes learned of it.
+fn left_open(d: &Deployment) -> Option<Migration> {
+    (0..TAGS).find_map(|tag| {
+        let from = owner(d, slot_of(tag))?;
+        let end = d.servers[from].view.borrow().migration_target(slot_of(tag))?;
+        let to = (0..d.servers.len()).find(|n| d.servers[*n].view.borrow().id() == Some(end))?;
+        let (step, lives) = (Step::Importing, u64::MAX);
+        Some(Migration { tag, to, from: None, source_first: false, step, lives })
+    })
+}
+
+/// Returns the slot's current owner, if any, and its target.
+fn ends(d: &Deployment, at_hand: &Migration) -> Option<(Option<usize>, usize)> {
+    let primary = d.servers[at_hand.to].view.borrow().primary();
+    let is = |n: &usize| primary.is_some() && d.servers[*n].view.borrow().id() == primary;
+    let target = (0..d.servers.len()).find(is).unwrap_or(at_hand.to);
+    let slot = slot_of(at_hand.tag);
+    let source = owner(d, slot);
+    // A server that has only just started does not show its slots yet.
+    if source.is_none() && d.servers.iter().any(|server| server.view.borrow().id().is_none()) {
+        return None;
+    }
+    // An unassigned slot goes to the node that has its keys.
+    let keeper = (0..d.servers.len()).find(|n| {
+        let view = d.servers[*n].view.borrow();
+        source.is_none() && view.imports(slot) && view.primary().is_none()
+    });
+    let target = keeper.or_else(|| importer(d, slot, source?)).unwrap_or(target);
+    let both = is_running(d, target) && source.is_none_or(|source| is_running(d, source));
+    both.then_some((source, target))
+}
+
+/// The primary at the other end of a slot that is open at both. It may have keys already, so the
+/// move ends there, as with `cluster fix`, even if the server that stood for its shard has left.
+fn importer(d: &Deployment, slot: u16, source: usize) -> Option<usize> {
+    let end = d.servers[source].view.borrow().migration_target(slot)?;
+    (0..d.servers.len()).find(|n| {
+        let view = d.servers[*n].view.borrow();
+        is_running(d, *n)
+            && view.id() == Some(end)
+            && view.primary().is_none()
+            && view.imports(slot)
+    })
+}
+
+impl Deployment {
+    /// Starts continuous resharding.
+    pub(crate) fn start_resharding(&mut self, seed: u64) {
+        let mover = Resharder::new(self, seed);
+        self.resharder = Some(mover);
+    }
+
+    /// Finishes all open migrations.
+    pub(crate) fn finish_resharding(&mut self) -> Outcome<()> {
+        let Some(mover) = &mut self.resharder else { return Ok(()) };
+        mover.closing = true;
+        let idle = |d: &Deployment| d.resharder.as_ref().is_none_or(Resharder::is_done);
+        let done = |d: &Deployment| idle(d) && left_open(d).is_none();
+        self.wait("all moves are finished", BOUND, done)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,327 @@
+//! Runs one cluster plan: cluster creation, faults, recovery and final checks.
+
+use crate::deployment::{Deployment, Health, Outcome};
+use crate::invariants::{
+    check_caches, check_message_delivery, every_slot_is_served, readers_are_served,
+    replicas_are_equal, streams_are_equal,
+};
+use crate::operator::Operator;
+use crate::plan::{Fault, FaultKind, Plan};
+use crate::pubsub::PubSubStats;
+use machine::Span;
+use sim::HostId;
+
+/// The statistics of a run that violated no invariant.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct RunStats {
+    pub(crate) acknowledged: u64,
+    /// Writes that WAITAOF confirmed on all disks.
+    pub(crate) fsynced: u64,
+    /// Acknowledged and lost, where that is allowed.
+    pub(crate) lost: u64,
+    /// From the end of the last fault until every slot was served.
+    pub(crate) recovery_time: Span,
+    /// Virtual time of the whole.
+    pub(crate) lasted: Span,
+    /// Pub/sub and invalidation counters.
+    pub(crate) tally: PubSubStats,
+    /// Entries that readers of streams were given.
+    pub(crate) delivered: u64,
+}
+
+impl RunStats {
+    /// Collects the statistics of a finished deployment.
+    pub(crate) fn of(deployment: &Deployment, healing: Span) -> Self {
+        RunStats {
+            acknowledged: {
+                let journal = deployment.journal.borrow();
+                (journal.acks.len() + journal.proxy_acks.len()) as u64
+            },
+            fsynced: deployment.journal.borrow().fsynced.len() as u64,
+            lost: deployment.invariants.acknowledged.lost,
+            recovery_time: healing,
+            lasted: Span(deployment.world.time()),
+            tally: deployment
+                .record
+                .as_ref()
+                .map_or_else(PubSubStats::default, |r| r.borrow().tally),
+            delivered: deployment.streams.iter().map(|s| s.borrow().deliveries.count).sum(),
+        }
+    }
+}
+
+/// A run in progress.
+pub(crate) struct Run {
+    pub(crate) deployment: Deployment,
+    /// The active faults.
+    active_faults: Vec<ActiveFault>,
+    operator: Operator,
+}
+
+struct ActiveFault {
+    until: u64,
+    kind: FaultKind,
+    server: usize,
+    /// Pairs of hosts that were cut, or slowed, in this direction.
+    cuts: Vec<(HostId, HostId)>,
+}
+
+/// A process that is to die while it writes dies anyway after this long.
+const SOON: Span = Span::millis(100);
+/// How many times longer a slow link or disk takes.
+const SLOWER: u64 = 20;
+/// How far the wall clock steps.
+const STEP: i64 = 20_000_000;
+
+impl Run {
+    /// The deployment of a plan, not yet formed.
+    pub(crate) fn new(plan: &Plan) -> Self {
+        let deployment = Deployment::new(plan.seed, plan.shape.clone());
+        Run { deployment, active_faults: Vec::new(), operator: Operator::default() }
+    }
+
+    /// Runs the plan and checks the invariants.
+    pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        self.deployment.invariants.acknowledged.strict = plan.single;
+        self.deployment.form()?;
+        if plan.shape.joiners > 0 {
+            self.deployment.add_shard()?;
+        }
+        if plan.resharding {
+            self.deployment.start_resharding(plan.seed);
+        }
+        if plan.pubsub {
+            self.deployment.start_pubsub_clients(plan.seed);
+        }
+        if plan.proxies {
+            self.deployment.start_proxies();
+        }
+        if plan.streams {
+            self.deployment.start_stream_clients(plan.seed);
+        }
+        self.deployment.run(Span::secs(2))?;
+        for fault in &plan.faults {
+            self.pass(fault.pause)?;
+            self.begin(fault)?;
+            if plan.single {
+                self.pass(Span(fault.lasts.0 + 1))?;
+                self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;
+            }
+        }
+        self.deployment.world.note("all faults end");
+        self.end_all();
+        if plan.resharding {
+            self.deployment.wait("it is whole again", bound(plan), Deployment::is_healthy)?;
+            self.deployment.finish_resharding()?;
+        }
+        let healing = every_slot_is_served(&mut self.deployment, bound(plan))?;
+        replicas_are_equal(&mut self.deployment)?;
+        self.operator.check(&mut self.deployment)?;
+        check_message_delivery(&mut self.deployment)?;
+        check_caches(&mut self.deployment)?;
+        readers_are_served(&mut self.deployment)?;
+        streams_are_equal(&mut self.deployment)?;
+        Ok(RunStats::of(&self.deployment, healing))
+    }
+
+    /// Lets time pass, and ends what is due.
+    fn pass(&mut self, span: Span) -> Outcome<()> {
+        let end = self.deployment.world.time() + span.0;
+        loop {
+            let due = self.active_faults.iter().map(|trouble| trouble.until).min();
+            let next = due.unwrap_or(end).min(end);
+            let left = next.saturating_sub(self.deployment.world.time());
+            self.deployment.run(Span(left))?;
+            let now = self.deployment.world.time();
+            while let Some(at) = self.active_faults.iter().position(|t| t.until <= now) {
+                let trouble = self.active_faults.remove(at);
+                self.end(&trouble);
+            }
+            if now >= end {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Resolves a fault's target. Returns `None` if its shard has no writable primary or the server
+    /// already has a fault.
+    fn victim(&self, fault: &Fault) -> Option<usize> {
+        let d = &self.deployment;
+        let primary = match d.shards().get(fault.target.shard) {
+            Some(slot) => d.writer(*slot)?,
+            None => d.added_primary()?,
+        };
+        let victim = match fault.target.replica {
+            None => primary,
+            Some(number) => *d.replicas(primary).get(number)?,
+        };
+        let ill = self.active_faults.iter().any(|trouble| trouble.server == victim);
+        (!ill && d.servers[victim].health == Health::Running).then_some(victim)
+    }
+
+    fn begin(&mut self, fault: &Fault) -> Outcome<()> {
+        let Some(server) = self.victim(fault) else {
+            self.deployment.world.note(&format!("nobody for: {fault}"));
+            return Ok(());
+        };
+        let d = &mut self.deployment;
+        d.world.note(&format!("server {server}: {fault}"));
+        let (host, node) = (d.servers[server].host, d.servers[server].node);
+        let mut cuts = Vec::new();
+        let mut slowed = Vec::new();
+        match fault.kind {
+            FaultKind::Kill { dump, writes } => {
+                if writes > 0 {
+                    d.world.kill_after_writes(node, writes);
+                    d.until(SOON, |d| !d.world.is_alive(node))?;
+                }
+                d.kill(server);
+                if !dump {
+                    d.world.remove_file(host, "dump.rdb");
+                }
+            }
+            FaultKind::Pause => d.pause(server),
+            FaultKind::Stall => d.world.pause(node),
+            FaultKind::Partition { shard, client } => {
+                cuts = between(d, &side(d, server, shard, client))
+            }
+            FaultKind::HalfOpen { inward } => {
+                cuts = between(d, &[host]);
+                cuts.retain(|(from, _)| (*from == host) != inward);
+            }
+            FaultKind::Slow => slowed = between(d, &[host]),
+            FaultKind::Reset => {
+                let hosts: Vec<HostId> = d.hosts().filter(|other| *other != host).collect();
+                hosts.into_iter().for_each(|other| d.world.reset(host, other));
+            }
+            FaultKind::Crash => d.crash(server),
+            FaultKind::FullDisk => d.world.fill_disk(host, true),
+            FaultKind::SlowDisk => d.world.slow_disk(host, SLOWER),
+            FaultKind::ManualFailover { force } => {
+                let replica = d.replicas(server).first().copied();
+                let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
+                replica.into_iter().for_each(|replica| d.send(replica, words));
+            }
+            FaultKind::Takeover => {
+                let replica = d.replicas(server).first().copied();
+                replica
+                    .into_iter()
+                    .for_each(|replica| d.send(replica, "CLUSTER FAILOVER TAKEOVER"));
+            }
+            FaultKind::Restart => {
+                d.terminate(server)?;
+                d.kill(server);
+            }
+            FaultKind::Flush { .. } | FaultKind::Restore => return self.operate(fault),
+            FaultKind::Clock { forward } => {
+                d.world.step_clock(host, if forward { STEP } else { -STEP })
+            }
+        }
+        cuts.iter().for_each(|(from, to)| d.world.cut_one_way(*from, *to));
+        slowed.iter().for_each(|(from, to)| d.world.link(*from, *to).latency *= SLOWER);
+        cuts.extend(slowed);
+        let until = d.world.time() + fault.lasts.0;
+        self.active_faults.push(ActiveFault { until, kind: fault.kind, server, cuts });
+        Ok(())
+    }
+
+    /// Runs a procedure that replaces data. It takes its time, so it begins when no other fault
+    /// is due to end; the cluster may still be recovering from those.
+    fn operate(&mut self, fault: &Fault) -> Outcome<()> {
+        // The checkers of streams know no way for entries and groups to disappear.
+        if !self.deployment.streams.is_empty() {
+            return Ok(());
+        }
+        let last = self.active_faults.iter().map(|trouble| trouble.until).max().unwrap_or(0);
+        self.pass(Span(last.saturating_sub(self.deployment.world.time())))?;
+        let d = &mut self.deployment;
+        let slot = d.shards()[fault.target.shard];
+        match fault.kind {
+            FaultKind::Flush { replica_away } => self.operator.flush(d, slot, replica_away),
+            _ => self.operator.restore(d, slot, fault.lasts),
+        }
+    }
+
+    fn end(&mut self, trouble: &ActiveFault) {
+        let (d, server) = (&mut self.deployment, trouble.server);
+        match trouble.kind {
+            FaultKind::Kill { .. } | FaultKind::Restart => d.restart(server),
+            FaultKind::Pause => d.resume(server),
+            FaultKind::Stall => {
+                let node = d.servers[server].node;
+                d.world.resume(node);
+            }
+            FaultKind::Crash => {
+                d.power_on(server);
+                d.keep_alive(server);
+            }
+            FaultKind::SlowDisk => {
+                let host = d.servers[server].host;
+                d.world.slow_disk(host, 1);
+            }
+            FaultKind::FullDisk => {
+                let host = d.servers[server].host;
+                d.world.fill_disk(host, false);
+            }
+            FaultKind::Partition { .. } | FaultKind::HalfOpen { .. } => self.heal(&trouble.cuts),
+            FaultKind::Slow => {
+                for (from, to) in &trouble.cuts {
+                    d.world.link(*from, *to).latency /= SLOWER;
+                }
+            }
+            FaultKind::Reset
+            | FaultKind::Clock { .. }
+            | FaultKind::ManualFailover { .. }
+            | FaultKind::Takeover => {}
+            FaultKind::Flush { .. } | FaultKind::Restore => {}
+        }
+    }
+
+    /// Joins what was cut, unless another fault cuts it as well.
+    fn heal(&mut self, cuts: &[(HostId, HostId)]) {
+        let cutting = self.active_faults.iter().filter(|trouble| trouble.kind != FaultKind::Slow);
+        let others: Vec<_> = cutting.flat_map(|t| t.cuts.clone()).collect();
+        for cut in cuts.iter().filter(|cut| !others.contains(cut)) {
+            let back = others.contains(&(cut.1, cut.0));
+            self.deployment.world.heal(cut.0, cut.1);
+            if back {
+                self.deployment.world.cut_one_way(cut.1, cut.0);
+            }
+        }
+    }
+
+    fn end_all(&mut self) {
+        for trouble in std::mem::take(&mut self.active_faults) {
+            self.end(&trouble);
+        }
+        self.deployment.world.heal_all();
+    }
+}
+
+/// Time limit for the cluster to become healthy again.
+fn bound(plan: &Plan) -> Span {
+    Span::millis(60_000 + 10 * plan.shape.settings.node_timeout)
+}
+
+/// Who is cut off together.
+fn side(d: &Deployment, server: usize, shard: bool, client: bool) -> Vec<HostId> {
+    let mut side = vec![d.servers[server].host];
+    if shard {
+        let primary = d.servers[server].view.borrow().primary();
+        let is = |n: &usize| primary.is_some() && d.servers[*n].view.borrow().id() == primary;
+        let primary = (0..d.servers.len()).find(is).unwrap_or(server);
+        let all = d.replicas(primary).into_iter().chain([primary]);
+        side.extend(all.filter(|n| *n != server).map(|n| d.servers[n].host));
+    }
+    if client {
+        side.extend(d.clients.first());
+    }
+    side
+}
+
+/// All pairs of hosts of which one is on this side, both directions.
+fn between(d: &Deployment, side: &[HostId]) -> Vec<(HostId, HostId)> {
+    let others: Vec<HostId> = d.hosts().filter(|host| !side.contains(host)).collect();
+    let pairs = side.iter().flat_map(|a| others.iter().map(|b| (*a, *b)));
+    pairs.flat_map(|(a, b)| [(a, b), (b, a)]).collect()
+}

@@ -1,0 +1,264 @@
+//! Runs many seeds on up to two threads, and prints progress and a summary.
+
+use crate::deployment::Outcome;
+use crate::options::{Mode, Options};
+use crate::outage;
+use crate::plan::Plan;
+use crate::pubsub::PubSubStats;
+use crate::run::{Run, RunStats};
+use crate::sentinels;
+use sim::World;
+use std::cell::Cell;
+use std::io::{IsTerminal, Write};
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+thread_local! {
+    /// The seed that this thread is running, for the panic hook.
+    static CURRENT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// What all threads share.
+struct Runner {
+    next: u64,
+    end: u64,
+    total: Total,
+    failed: bool,
+    told: Instant,
+}
+
+/// Figures of all seeds so far.
+#[derive(Default)]
+struct Total {
+    seeds: u64,
+    acknowledged: u64,
+    kept: u64,
+    lost: u64,
+    seeds_with_losses: u64,
+    longest_ms: u64,
+    /// The seed that took longest to heal, and the one that lost most.
+    slowest: u64,
+    most_lost: (u64, u64),
+    virtual_secs: u64,
+    tally: PubSubStats,
+    delivered: u64,
+}
+
+/// Runs the seeds that the options select.
+pub(crate) fn run(options: &Options) -> ExitCode {
+    let mode = options.mode;
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        usual(info);
+        if let Some(seed) = CURRENT_SEED.get() {
+            eprintln!("{}", failure_message(seed, mode, "it panicked"));
+        }
+        std::process::exit(1);
+    }));
+    let begun = Instant::now();
+    let end = options.count.map_or(u64::MAX, |count| options.first.saturating_add(count));
+    let swarm = Runner {
+        next: options.first,
+        end,
+        total: Total::default(),
+        failed: false,
+        told: Instant::now(),
+    };
+    let swarm = Mutex::new(swarm);
+    std::thread::scope(|scope| {
+        for _ in 0..options.threads {
+            scope.spawn(|| run_worker(options, &swarm, begun));
+        }
+    });
+    let swarm = swarm.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    if std::io::stderr().is_terminal() {
+        eprint!("\r\x1b[K");
+    }
+    println!("{} in {:.1?}", swarm.total.line(), begun.elapsed());
+    if swarm.failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+/// One thread: a seed after the other.
+fn run_worker(options: &Options, swarm: &Mutex<Runner>, begun: Instant) {
+    loop {
+        let seed = {
+            let mut swarm = lock(swarm);
+            let late = options.time.is_some_and(|time| begun.elapsed() >= time);
+            if swarm.failed && !options.keep_going || late || swarm.next >= swarm.end {
+                return;
+            }
+            swarm.next += 1;
+            swarm.next - 1
+        };
+        CURRENT_SEED.set(Some(seed));
+        let (plan, world, outcome) = run_seed(seed, options.mode);
+        CURRENT_SEED.set(None);
+        let mut swarm = lock(swarm);
+        if options.transcript {
+            println!("seed {seed}\n{plan}");
+            world.transcript().iter().for_each(|entry| println!("{entry}"));
+        }
+        match outcome {
+            Ok(figures) => {
+                swarm.total.add(seed, &figures);
+                swarm.progress(options, begun);
+            }
+            Err(why) => {
+                let at = world.time() as f64 / 1e9;
+                swarm.failed = true;
+                println!(
+                    "\n{plan}{}",
+                    failure_message(seed, options.mode, &format!("at {at:.3} s: {why}"))
+                );
+            }
+        }
+    }
+}
+
+/// Runs one seed and returns its plan as text, its world and its outcome.
+fn run_seed(seed: u64, mode: Mode) -> (String, World, Outcome<RunStats>) {
+    if mode == Mode::Outages {
+        let plan = outage::Plan::new(seed);
+        let mut story = outage::Run::new(&plan);
+        let outcome = story.execute(&plan);
+        return (plan.to_string(), story.deployment.world, outcome);
+    }
+    if mode == Mode::Sentinels {
+        let plan = sentinels::Plan::new(seed);
+        let mut story = sentinels::Run::new(&plan);
+        let outcome = story.execute(&plan);
+        return (plan.to_string(), story.into_world(), outcome);
+    }
+    let (audience, proxies) = (mode == Mode::Listeners, mode == Mode::Proxies);
+    let plan =
+        Plan { pubsub: audience, proxies, streams: mode == Mode::Streams, ..Plan::new(seed) };
+    let mut story = Run::new(&plan);
+    let outcome = story.execute(&plan);
+    (plan.to_string(), story.deployment.world, outcome)
+}
+
+fn lock(swarm: &Mutex<Runner>) -> std::sync::MutexGuard<'_, Runner> {
+    swarm.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+fn failure_message(seed: u64, mode: Mode, why: &str) -> String {
+    let argument = mode.argument();
+    format!(
+        "FAILED: seed {seed} {why}\nto play it again:\n  \
+         cargo run --release -p sim --bin sim --{argument} --seed {seed} --transcript"
+    )
+}
+
+impl Runner {
+    /// A line that is written over on a terminal, and now and then elsewhere.
+    fn progress(&mut self, options: &Options, begun: Instant) {
+        let terminal = std::io::stderr().is_terminal();
+        let every = Duration::from_secs(if terminal { 0 } else { 30 });
+        if self.told.elapsed() < every {
+            return;
+        }
+        self.told = Instant::now();
+        let done = match (options.time, options.count) {
+            (Some(time), _) => begun.elapsed().as_secs_f64() / time.as_secs_f64().max(1.0),
+            (None, count) => self.total.seeds as f64 / count.unwrap_or(1).max(1) as f64,
+        };
+        let line = format!("{:3.0} % {}", (done * 100.0).min(100.0), self.total.line());
+        let mut stderr = std::io::stderr().lock();
+        // Progress output is best effort.
+        let _ = match terminal {
+            true => write!(stderr, "\r\x1b[K{line}"),
+            false => writeln!(stderr, "{line}"),
+        };
+    }
+}
+
+impl Total {
+    fn add(&mut self, seed: u64, figures: &RunStats) {
+        if figures.recovery_time.as_millis() > self.longest_ms {
+            self.slowest = seed;
+        }
+        self.most_lost = self.most_lost.max((figures.lost, seed));
+        self.seeds += 1;
+        self.acknowledged += figures.acknowledged;
+        self.kept += figures.fsynced;
+        self.lost += figures.lost;
+        self.seeds_with_losses += u64::from(figures.lost > 0);
+        self.longest_ms = self.longest_ms.max(figures.recovery_time.as_millis());
+        self.virtual_secs += figures.lasted.0 / 1_000_000_000;
+        self.tally.add(&figures.tally);
+        self.delivered += figures.delivered;
+    }
+
+    fn line(&self) -> String {
+        let mut line = format!(
+            "{} seeds, {} virtual s, {} writes acknowledged ({} on all disks), {} lost in {} seeds \
+             with cuts or crashes (most in {}), all served after at most {} ms (seed {})",
+            self.seeds,
+            self.virtual_secs,
+            self.acknowledged,
+            self.kept,
+            self.lost,
+            self.seeds_with_losses,
+            self.most_lost.1,
+            self.longest_ms,
+            self.slowest
+        );
+        if self.tally.heard > 0 {
+            line.push_str(&format!(", {}", self.tally));
+        }
+        if self.delivered > 0 {
+            line.push_str(&format!(", {} entries delivered", self.delivered));
+        }
+        line
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What a seed does changes with the code, so these say less over time. The cause of each
+    /// failure has a test of its own where it can be staged.
+    fn replay(mode: Mode) -> Vec<RunStats> {
+        let lines = include_str!("../../../regressions.txt").lines();
+        let lines = lines.filter_map(|line| line.split('#').next()).filter(|line| !line.is_empty());
+        let seeds = lines.filter_map(|line| {
+            let words: Vec<String> = line.split_whitespace().map(String::from).collect();
+            let options = Options::parse(&words).expect("valid arguments").expect("a seed");
+            (options.mode == mode).then_some(options.first)
+        });
+        seeds.map(|seed| pass(seed, mode)).collect()
+    }
+
+    #[test]
+    fn seeds_that_once_failed_pass() {
+        assert!(replay(Mode::Usual).len() >= 10);
+    }
+
+    #[test]
+    fn seeds_with_listeners_that_once_failed_pass() {
+        let mut all = PubSubStats::default();
+        replay(Mode::Listeners).iter().for_each(|figures| all.add(&figures.tally));
+        let PubSubStats { heard, redirected, invalidated } = all;
+        assert!(heard > 1000 && redirected > 5 && invalidated > 100, "little happened: {all}");
+    }
+
+    #[test]
+    fn seeds_of_the_other_modes_that_once_failed_pass() {
+        let modes = [Mode::Streams, Mode::Proxies, Mode::Outages, Mode::Sentinels];
+        assert!(modes.into_iter().flat_map(replay).count() > 0);
+    }
+
+    /// What once failed has tests of its own in crate `sentinel`.
+    #[test]
+    fn sentinels_keep_their_promises() {
+        let written = (1..=12).map(|seed| pass(seed, Mode::Sentinels).acknowledged);
+        assert!(written.sum::<u64>() > 1000, "little happened");
+    }
+
+    fn pass(seed: u64, mode: Mode) -> RunStats {
+        let (_, _, outcome) = run_seed(seed, mode);
+        outcome.unwrap_or_else(|why| panic!("{}", failure_message(seed, mode, &why)))
+    }
+}

@@ -1,0 +1,337 @@
+//! A simulated Sentinel deployment: servers, Sentinels and clients, polled with INFO.
+
+use super::counter_client::CounterClient;
+use super::plan::{CLIENTS, DeploymentSpec, SERVERS};
+use super::programs::{self, SENTINEL_FILE, SENTINEL_PORT, SERVER_FILE};
+use crate::counter_client::Journal;
+use crate::deployment::{Health, Outcome};
+use crate::server::{PORT, ip};
+use machine::{Address, Machine, Span};
+use sim::local_client::{ClientQueue, LocalClient, request, show};
+use sim::{HostId, World};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use wire::value::Value;
+
+/// How often all programs are asked for INFO.
+const INFO_INTERVAL: Span = Span::millis(500);
+/// How long a program takes at most to answer over its host's own network.
+const ANSWER: Span = Span::millis(450);
+
+/// A server or a Sentinel.
+pub(super) struct Program {
+    pub(super) host: HostId,
+    pub(super) health: Health,
+    process: Address,
+    clerk: Address,
+    /// Its settings file, and what that says when it starts.
+    file: &'static str,
+    text: Rc<RefCell<Vec<u8>>>,
+    desk: Rc<RefCell<ClientQueue>>,
+    /// Its last INFO, and when that came.
+    last_info: Option<(u64, String)>,
+}
+
+impl Program {
+    /// A line of its last INFO.
+    pub(super) fn field(&self, name: &str) -> Option<&str> {
+        let mut lines = self.last_info.as_ref()?.1.lines();
+        lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+    }
+
+    /// The primary that this Sentinel reports.
+    pub(super) fn reported_primary(&self) -> Option<usize> {
+        let mut group = self.field("master0")?.split(',');
+        programs::server_at(group.find_map(|field| field.strip_prefix("address="))?)
+    }
+
+    /// The time of its last INFO reply.
+    pub(super) fn last_info_time(&self) -> u64 {
+        self.last_info.as_ref().map_or(0, |(at, _)| *at)
+    }
+}
+
+/// The hosts and processes of a Sentinel run.
+pub(super) struct Deployment {
+    pub(super) world: World,
+    pub(super) shape: DeploymentSpec,
+    /// The servers, and behind them the Sentinels.
+    pub(super) programs: Vec<Program>,
+    pub(super) clients: Vec<HostId>,
+    pub(super) journal: Rc<RefCell<Journal>>,
+    next_look: u64,
+}
+
+/// Building.
+impl Deployment {
+    pub(super) fn new(seed: u64, shape: &DeploymentSpec) -> Self {
+        let mut site = Deployment {
+            world: World::new(seed),
+            shape: shape.clone(),
+            programs: Vec::new(),
+            clients: Vec::new(),
+            journal: Rc::default(),
+            next_look: 0,
+        };
+        let mut hosts: Vec<HostId> =
+            (0..SERVERS).map(|n| site.world.host(&format!("s{n}"), ip(n))).collect();
+        for (number, host) in hosts.clone().into_iter().enumerate() {
+            site.add_server(number, host);
+        }
+        // A Sentinel that sees the primary before its replicas do asks it again ten seconds later.
+        site.world.run_for(Span::secs(1));
+        let mut sentinels = Vec::new();
+        for number in 0..shape.sentinels {
+            let place = if shape.colocated { number } else { SERVERS + number };
+            if place >= hosts.len() {
+                hosts.push(site.world.host(&format!("v{number}"), ip(place)));
+            }
+            site.add_sentinel(hosts[place]);
+            sentinels.push(SocketAddr::new(ip(place), SENTINEL_PORT));
+        }
+        for number in 0..CLIENTS {
+            let address: IpAddr = Ipv4Addr::new(10, 0, 1, number as u8 + 1).into();
+            let host = site.world.host(&format!("c{number}"), address);
+            let (journal, rest) = (Rc::clone(&site.journal), shape.think_time);
+            let sentinels = sentinels.clone();
+            site.world.start(host, move |seed| {
+                let (sentinels, journal) = (sentinels.clone(), Rc::clone(&journal));
+                Box::new(CounterClient::new((number, seed), rest, sentinels, journal))
+            });
+            site.clients.push(host);
+        }
+        site.draw_links();
+        site
+    }
+
+    fn draw_links(&mut self) {
+        let hosts = self.hosts();
+        for &from in &hosts {
+            for &to in hosts.iter().filter(|to| **to != from) {
+                let latency = self.world.rng().between(50_000, self.shape.latency.0);
+                self.world.link(from, to).latency = latency;
+            }
+        }
+    }
+
+    fn add_server(&mut self, number: usize, host: HostId) {
+        let primary = (number > 0).then_some(0);
+        let (text, keeps) = (programs::server_text(&self.shape, primary), self.shape.files);
+        let make = move |text: &[u8], seed| programs::server(text, keeps, seed);
+        self.add(host, PORT, (SERVER_FILE, text), make);
+    }
+
+    fn add_sentinel(&mut self, host: HostId) {
+        let text = programs::sentinel_text(&self.shape);
+        self.add(host, SENTINEL_PORT, (SENTINEL_FILE, text), programs::sentinel);
+    }
+
+    fn add(
+        &mut self,
+        host: HostId,
+        port: u16,
+        (file, text): (&'static str, String),
+        make: impl Fn(&[u8], u64) -> Box<dyn Machine> + 'static,
+    ) {
+        self.world.write_file(host, file, text.as_bytes());
+        let text = Rc::new(RefCell::new(text.into_bytes()));
+        let read = Rc::clone(&text);
+        let process = self.world.start(host, move |seed| make(&read.borrow(), seed));
+        let desk = Rc::new(RefCell::new(ClientQueue::default()));
+        let (target, shared) =
+            (SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port), Rc::clone(&desk));
+        let make = move |_| {
+            Box::new(LocalClient::on_demand(target, Rc::clone(&shared))) as Box<dyn Machine>
+        };
+        let clerk = self.world.start(host, make);
+        let health = Health::Running;
+        let program = Program { host, health, process, clerk, file, text, desk, last_info: None };
+        self.programs.push(program);
+    }
+
+    /// All hosts, each once.
+    pub(super) fn hosts(&self) -> Vec<HostId> {
+        let programs = self.programs.iter().map(|program| program.host);
+        let hosts: BTreeSet<HostId> = programs.chain(self.clients.iter().copied()).collect();
+        hosts.into_iter().collect()
+    }
+}
+
+/// Advancing time and sending commands.
+impl Deployment {
+    /// Lets time pass.
+    pub(super) fn run(&mut self, span: Span) -> Outcome<()> {
+        self.until(span, |_| false).map(|_| ())
+    }
+
+    /// Advances time until a condition holds, for at most `bound`. Returns whether it holds.
+    pub(super) fn until(
+        &mut self,
+        bound: Span,
+        fits: impl Fn(&Deployment) -> bool,
+    ) -> Outcome<bool> {
+        let end = self.world.time() + bound.0;
+        loop {
+            if self.world.time() >= self.next_look {
+                self.next_look = self.world.time() + INFO_INTERVAL.0;
+                self.poll_info()?;
+            }
+            if fits(self) {
+                return Ok(true);
+            }
+            if self.world.time() >= end {
+                return Ok(false);
+            }
+            self.world.run_for(Span(end.min(self.next_look) - self.world.time()));
+        }
+    }
+
+    /// Stores the last INFO replies and polls again.
+    fn poll_info(&mut self) -> Outcome<()> {
+        let now = self.world.time();
+        for (number, program) in self.programs.iter_mut().enumerate() {
+            let running = program.health == Health::Running;
+            if running && self.world.exit_status(program.process).is_some() {
+                return Err(format!("program {number} ended by itself"));
+            }
+            let mut desk = program.desk.borrow_mut();
+            for reply in desk.replies.drain(..) {
+                if matches!(reply, Value::Bulk(_)) {
+                    program.last_info = Some((now, show(&reply)));
+                }
+            }
+            if running && desk.connected && desk.outgoing.is_empty() {
+                let section = if number < SERVERS { "replication" } else { "sentinel" };
+                desk.outgoing.push_back(request(&format!("INFO {section}")));
+                self.world.wake(program.clerk);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a command without waiting for the reply.
+    pub(super) fn send(&mut self, program: usize, words: &str) {
+        self.programs[program].desk.borrow_mut().outgoing.push_back(request(words));
+        self.world.wake(self.programs[program].clerk);
+    }
+
+    /// Sends a command over loopback and waits for the reply.
+    pub(super) fn request(&mut self, program: usize, words: &str) -> Outcome<Value> {
+        // What was asked before is answered first.
+        self.world.run_for(ANSWER);
+        let desk = Rc::clone(&self.programs[program].desk);
+        desk.borrow_mut().replies.clear();
+        self.send(program, words);
+        self.world.run_until(Span::secs(5), |_| !desk.borrow().replies.is_empty());
+        let reply = desk.borrow_mut().replies.pop_front();
+        reply.ok_or_else(|| format!("program {program} does not answer {words}"))
+    }
+}
+
+/// Fault injection.
+impl Deployment {
+    /// Kills a process, as by SIGKILL.
+    pub(super) fn kill(&mut self, number: usize) {
+        let program = &mut self.programs[number];
+        program.health = Health::Dead;
+        self.world.kill(program.process);
+    }
+
+    /// Stops a server with SHUTDOWN and this option, and waits for its exit.
+    pub(super) fn shut_down(&mut self, number: usize, option: &str) -> Outcome<()> {
+        self.send(number, &format!("SHUTDOWN {option}"));
+        let program = &mut self.programs[number];
+        program.health = Health::Dead;
+        match self.world.run_until(Span::secs(15), |world| !world.is_alive(program.process)) {
+            true => Ok(()),
+            false => Err(format!("server {number} does not shut down")),
+        }
+    }
+
+    /// Removes a dead server's data files and keeps its configuration.
+    pub(super) fn lose_data(&mut self, number: usize) {
+        for file in ["dump.rdb", "replicas-7000.conf"] {
+            self.world.remove_file(self.programs[number].host, file);
+        }
+    }
+
+    /// Restarts a dead process. A server without a configuration file replicates from the primary
+    /// that a Sentinel reports.
+    pub(super) fn restart(&mut self, number: usize) {
+        self.restart_as(number, self.named().filter(|primary| *primary != number));
+    }
+
+    /// The same, where a server without a configuration file is to replicate from `primary`.
+    pub(super) fn restart_as(&mut self, number: usize, primary: Option<usize>) {
+        let program = &mut self.programs[number];
+        if program.health != Health::Dead {
+            return;
+        }
+        program.health = Health::Running;
+        // Unread replies belong to the previous process.
+        program.desk.borrow_mut().replies.clear();
+        program.last_info = None;
+        if number < SERVERS && !self.shape.files {
+            *program.text.borrow_mut() = programs::server_text(&self.shape, primary).into_bytes();
+        } else if let Some(text) = self.world.file(program.host, program.file) {
+            *program.text.borrow_mut() = text.into();
+        }
+        self.world.restart(program.process);
+    }
+
+    /// Stops a process where it is, as by SIGSTOP.
+    pub(super) fn pause(&mut self, number: usize) {
+        self.programs[number].health = Health::Paused;
+        self.world.pause(self.programs[number].process);
+    }
+
+    /// Resumes a paused process.
+    pub(super) fn resume(&mut self, number: usize) {
+        self.programs[number].health = Health::Running;
+        self.world.resume(self.programs[number].process);
+    }
+
+    /// Cuts the power of a host.
+    pub(super) fn crash(&mut self, host: HostId) {
+        self.world.crash(host);
+        for program in self.programs.iter_mut().filter(|program| program.host == host) {
+            program.health = Health::Dead;
+        }
+    }
+
+    /// Gives a host power again, and starts what ran on it.
+    pub(super) fn power_on(&mut self, host: HostId) {
+        self.world.power_on(host);
+        for number in self.on(host) {
+            *self.programs[number].desk.borrow_mut() = ClientQueue::default();
+            self.world.restart(self.programs[number].clerk);
+            self.restart(number);
+        }
+    }
+
+    /// The programs on a host.
+    pub(super) fn on(&self, host: HostId) -> Vec<usize> {
+        (0..self.programs.len()).filter(|n| self.programs[*n].host == host).collect()
+    }
+}
+
+/// Inspection.
+impl Deployment {
+    /// The server that a client has written to last.
+    pub(super) fn last_written_server(&self) -> Option<usize> {
+        self.journal.borrow().acks.last().map(|ack| ack.server)
+    }
+
+    /// The server that a running Sentinel has named last, if it is none that has just begun.
+    fn named(&self) -> Option<usize> {
+        let sentinels = self.programs[SERVERS..].iter();
+        sentinels.filter(|one| one.health == Health::Running).find_map(Program::reported_primary)
+    }
+
+    /// The Sentinels' numbers among the programs.
+    pub(super) fn sentinels(&self) -> std::ops::Range<usize> {
+        SERVERS..self.programs.len()
+    }
+}

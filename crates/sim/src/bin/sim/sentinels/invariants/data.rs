@@ -1,0 +1,31 @@
+//! Invariant: a server that restarts with an empty disk never wipes the servers that have data.
+
+use crate::deployment::Outcome;
+use crate::sentinels::deployment::Deployment;
+use machine::Span;
+use sim::local_client::show;
+
+/// Whether servers that are killed may come back with an empty disk.
+pub(in crate::sentinels) const DISKS_ARE_LOST: bool = true;
+/// Written once, before anything goes wrong.
+pub(in crate::sentinels) const KEPT: &str = "kept";
+
+/// All replicas have a write by then.
+const SPREADING: Span = Span::millis(500);
+
+/// Writes the marker key and waits for it to replicate.
+pub(in crate::sentinels) fn write_marker(site: &mut Deployment) -> Outcome<()> {
+    let primary = site.last_written_server().ok_or("nobody has written")?;
+    site.request(primary, &format!("SET {KEPT} 1"))?;
+    site.run(SPREADING)
+}
+
+/// Checks that the primary still has the marker key.
+pub(in crate::sentinels) fn check_data_survives(site: &mut Deployment) -> Outcome<()> {
+    has_it(site, site.last_written_server().unwrap_or(0))
+}
+
+fn has_it(site: &mut Deployment, server: usize) -> Outcome<()> {
+    let value = show(&site.request(server, &format!("GET {KEPT}"))?);
+    if value == "1" { Ok(()) } else { Err(format!("server {server} has lost its data: {value}")) }
+}

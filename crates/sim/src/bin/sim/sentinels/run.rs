@@ -1,0 +1,300 @@
+//! Runs one Sentinel plan: discovery, faults, recovery and final checks.
+
+use super::bounds;
+use super::deployment::Deployment;
+use super::faults::Faults;
+use super::invariants::{
+    Availability, all_agree, check_data_survives, check_one_leader_per_epoch, write_marker,
+};
+use super::operations;
+use super::plan::{CLIENTS, Fault, FaultKind, Plan, SERVERS};
+use crate::counter_client::key;
+use crate::deployment::Outcome;
+use crate::invariants::Acknowledged;
+use crate::run::RunStats;
+use machine::Span;
+use sim::World;
+use sim::local_client::show;
+use wire::value::Value;
+
+/// Time limit for Sentinels to discover each other and the replicas.
+const MEETING: Span = Span::secs(30);
+/// They agree when they have agreed for so long: a failover may have just begun.
+const STEADY: Span = Span::secs(2);
+/// How long clients take to find a primary that is there.
+const FINDING: Span = Span::secs(10);
+
+/// A run in progress.
+pub(crate) struct Run {
+    site: Deployment,
+    faults: Faults,
+    served: Availability,
+    acknowledged: Acknowledged,
+    /// How many answers to writes have been looked at.
+    read: usize,
+}
+
+impl Run {
+    /// Starts the plan's processes, which have not discovered each other yet.
+    pub(crate) fn new(plan: &Plan) -> Self {
+        Run {
+            site: Deployment::new(plan.seed, &plan.shape),
+            faults: Faults::default(),
+            served: Availability::default(),
+            acknowledged: Acknowledged::default(),
+            read: 0,
+        }
+    }
+
+    /// Returns the world, for its transcript.
+    pub(crate) fn into_world(self) -> World {
+        self.site.world
+    }
+
+    /// Runs the plan and checks the invariants.
+    pub(crate) fn execute(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        let outcome = self.run_faults(plan);
+        // Whatever else went wrong may have come from that.
+        check_one_leader_per_epoch(self.site.world.transcript(), plan.shape.sentinels)?;
+        outcome
+    }
+
+    fn run_faults(&mut self, plan: &Plan) -> Outcome<RunStats> {
+        self.settle(MEETING)?;
+        write_marker(&mut self.site)?;
+        // Only where it is needed: a file changes what a killed server starts with.
+        let restores = plan.faults.iter().any(|fault| fault.kind == FaultKind::Restore);
+        let backup = if restores { operations::back_up(&mut self.site)? } else { Vec::new() };
+        // Manual failovers and killed processes lose no write, if nothing else is wrong.
+        self.acknowledged.strict = plan.single;
+        for fault in &plan.faults {
+            self.pass(fault.pause)?;
+            let is_operation = matches!(fault.kind, FaultKind::Flush { .. } | FaultKind::Restore);
+            if is_operation && self.faults.is_idle() {
+                self.operate(fault, &backup, plan)?;
+                continue;
+            }
+            self.faults.begin(fault, &mut self.site);
+            self.served.changed(&self.site, &self.faults);
+            if plan.single {
+                self.expect_writes()?;
+                let end = self.faults.last_end().unwrap_or(0);
+                self.pass(Span(end.saturating_sub(self.site.world.time())))?;
+                self.settle(bounds::convergence(&plan.shape))?;
+            }
+        }
+        if !plan.single {
+            let end = self.faults.last_end().unwrap_or(0);
+            self.pass(Span(end.saturating_sub(self.site.world.time())))?;
+        }
+        self.faults.end_all(&mut self.site);
+        self.site.world.note("all faults end");
+        let healing = self.settle(bounds::convergence(&plan.shape))?;
+        self.compare()?;
+        Ok(RunStats {
+            acknowledged: self.site.journal.borrow().acks.len() as u64,
+            lost: self.acknowledged.lost,
+            recovery_time: healing,
+            lasted: Span(self.site.world.time()),
+            ..RunStats::default()
+        })
+    }
+
+    /// Runs FLUSHALL or a restore once the group has settled, and checks that it holds.
+    fn operate(&mut self, fault: &Fault, backup: &[u8], plan: &Plan) -> Outcome<()> {
+        self.settle(bounds::convergence(&plan.shape))?;
+        self.site.world.note(&fault.to_string());
+        let primary = operations::prepare(&mut self.site)?;
+        self.read_answers()?;
+        match fault.kind {
+            FaultKind::Flush { replica_away } => {
+                let away = replica_away.then_some((primary + 1) % SERVERS);
+                operations::flush(&mut self.site, primary, away)?;
+            }
+            _ => operations::restore(&mut self.site, primary, backup)?,
+        }
+        // The operator has set the counters back.
+        let lost = self.acknowledged.lost;
+        self.acknowledged = Acknowledged::default();
+        (self.acknowledged.lost, self.acknowledged.strict) = (lost, plan.single);
+        self.site.journal.borrow_mut().writes_paused = false;
+        self.served.changed(&self.site, &self.faults);
+        self.settle(bounds::convergence(&plan.shape))?;
+        operations::verify(&mut self.site, primary)
+    }
+
+    /// Clients must write again soon after a fault that came alone.
+    fn expect_writes(&mut self) -> Outcome<()> {
+        // A manual failover begins a moment after it is typed.
+        let begun = self.site.world.time();
+        self.pass(Span::secs(2))?;
+        let since = begun + Span::secs(1).0;
+        while self.site.journal.borrow().acks.last().is_none_or(|ack| ack.sent < since) {
+            if self.site.world.time() > begun + bounds::RESUMES.0 {
+                return Err(format!("no write within {} ms", bounds::RESUMES.as_millis()));
+            }
+            self.pass(Span::millis(250))?;
+        }
+        Ok(())
+    }
+
+    /// Lets time pass, and ends what is due.
+    fn pass(&mut self, span: Span) -> Outcome<()> {
+        let end = self.site.world.time() + span.0;
+        loop {
+            let next = self.faults.next_end().unwrap_or(end).min(end);
+            self.site.run(Span(next.saturating_sub(self.site.world.time())))?;
+            self.served.check(&self.site)?;
+            self.read_answers()?;
+            if self.faults.end_due(&mut self.site) {
+                self.served.changed(&self.site, &self.faults);
+            }
+            if self.site.world.time() >= end {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits until all agree and every client writes; how long that took.
+    fn settle(&mut self, bound: Span) -> Outcome<Span> {
+        let begun = self.site.world.time();
+        let (mut refusals, mut end) = (0, begun + bound.0);
+        loop {
+            let left = Span(end.saturating_sub(self.site.world.time()));
+            if !self.site.until(left, |site| all_agree(site).is_ok())? {
+                // A replica can be late only if its primary died while something else was wrong.
+                let is_allowed = self.faults.orphaned && refusals < SERVERS - 1;
+                if let Some(pair) = operations::reported_refusal(&self.site).filter(|_| is_allowed)
+                {
+                    operations::end_refusal(&mut self.site, pair)?;
+                    (refusals, end) = (refusals + 1, self.site.world.time() + bound.0);
+                    continue;
+                }
+                let why = all_agree(&self.site).err().unwrap_or_default();
+                return Err(format!("not within {} ms: {why}", bound.as_millis()));
+            }
+            if !self.site.until(STEADY, |site| all_agree(site).is_err())? {
+                break;
+            }
+        }
+        let agreed = self.site.world.time();
+        let writes = |site: &Deployment, client| {
+            let journal = site.journal.borrow();
+            let mut recent = journal.acks.iter().rev().take_while(|ack| ack.sent >= agreed);
+            recent.any(|ack| ack.client == client)
+        };
+        if !self.site.until(FINDING, |site| (0..CLIENTS).all(|client| writes(site, client)))? {
+            let refusals = self.site.journal.borrow().last_errors.clone();
+            return Err(format!("all agree, and not all clients write: {refusals:?}"));
+        }
+        self.read_answers()?;
+        Ok(Span(self.site.world.time() - begun))
+    }
+
+    /// What clients were answered must fit what they were answered before.
+    fn read_answers(&mut self) -> Outcome<()> {
+        let journal = self.site.journal.borrow();
+        for ack in &journal.acks[self.read..] {
+            self.acknowledged.on_ack(ack, &journal)?;
+        }
+        self.read = journal.acks.len();
+        Ok(())
+    }
+
+    /// Pauses writes and checks that all servers have the same data.
+    fn compare(&mut self) -> Outcome<()> {
+        self.site.journal.borrow_mut().writes_paused = true;
+        self.site.run(Span::secs(1))?;
+        self.read_answers()?;
+        let keys: Vec<String> = (0..CLIENTS).map(|client| key(client, 0)).collect();
+        let words = format!("MGET {}", keys.join(" "));
+        let mut values = Vec::new();
+        for server in 0..SERVERS {
+            values.push(self.site.request(server, &words)?);
+        }
+        if values.iter().any(|other| *other != values[0]) {
+            return Err(format!("the servers have other data each: {values:?}"));
+        }
+        if let Value::Array(counters) = &values[0] {
+            for (client, value) in counters.iter().enumerate() {
+                let value = show(value).parse().unwrap_or(0);
+                self.acknowledged.check_value((client, 0), value)?;
+            }
+        }
+        if self.faults.orphaned { Ok(()) } else { check_data_survives(&mut self.site) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::server::PORT;
+    use sim::local_client::{ClientQueue, LocalClient, request};
+    use std::cell::RefCell;
+    use std::net::{Ipv4Addr, SocketAddr};
+    use std::rc::Rc;
+
+    /// A settled group whose primary, server 0, has saved its data and exited.
+    fn after_shutdown(seed: u64) -> Run {
+        let mut plan = Plan::new(seed);
+        (plan.shape.files, plan.shape.latency) = (true, Span::micros(200));
+        let mut story = Run::new(&plan);
+        story.settle(MEETING).expect("it settles");
+        story.site.shut_down(0, "SAVE").expect("it exits");
+        story
+    }
+
+    /// Restarts server 0, and returns what a client that retries a write there is answered.
+    fn replies_after_restart(site: &mut Deployment, within: Span) -> Vec<String> {
+        site.restart(0);
+        let desk = Rc::new(RefCell::new(ClientQueue::default()));
+        let (shared, to) = (Rc::clone(&desk), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), PORT));
+        let host = site.programs[0].host;
+        let client =
+            site.world.start(host, move |_| Box::new(LocalClient::new(to, Rc::clone(&shared))));
+        for _ in 0..within.as_millis() {
+            if desk.borrow().outgoing.is_empty() {
+                desk.borrow_mut().outgoing.push_back(request("SET late 1"));
+                site.world.wake(client);
+            }
+            site.world.run_for(Span::millis(1));
+        }
+        desk.borrow().replies.iter().map(show).collect()
+    }
+
+    #[test]
+    fn a_shutdown_causes_no_failover_before_down_after_milliseconds() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            let almost = Span(Plan::new(seed).shape.down_after.0 * 3 / 4);
+            let is_promoted = |site: &Deployment| {
+                (1..SERVERS).any(|server| site.programs[server].field("role") == Some("master"))
+            };
+            assert_eq!(site.until(almost, is_promoted), Ok(false), "seed {seed}");
+            assert_eq!(site.until(FINDING, is_promoted), Ok(true), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_primary_that_was_replaced_during_a_clean_restart_acknowledges_no_write() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            let is_replaced = |site: &Deployment| site.last_written_server() != Some(0);
+            assert!(site.until(FINDING, is_replaced).expect("the invariants hold"));
+            let replies = replies_after_restart(site, Span::secs(3));
+            assert!(!replies.contains(&"OK".into()), "seed {seed}: {:?}", replies.first());
+            let reply = show(&site.request(0, "SET late 1").expect("a reply"));
+            assert!(reply.starts_with("-READONLY"), "seed {seed}: {reply}");
+        }
+    }
+
+    #[test]
+    fn a_primary_that_was_not_replaced_accepts_writes_once_its_replicas_are_back() {
+        for seed in 1..=8 {
+            let site = &mut after_shutdown(seed).site;
+            site.sentinels().for_each(|sentinel| site.kill(sentinel));
+            let replies = replies_after_restart(site, Span::millis(500));
+            assert!(replies.contains(&"OK".into()), "seed {seed}: {:?}", replies.first());
+        }
+    }
+}

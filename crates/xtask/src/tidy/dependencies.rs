@@ -1,0 +1,91 @@
+//! Which crate may depend on which.
+//!
+//! The table is that of ARCHITECTURE.md. Every crate needs a row.
+
+use super::Finding;
+use anyhow::Result;
+use cargo_metadata::{DependencyKind, MetadataCommand};
+
+/// Crate, and what it may have as a normal dependency. Development dependencies are free: tests
+/// may run a machine on any driver.
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("wire", &[]),
+    ("machine", &[]),
+    ("restart", &[]),
+    ("front", &["wire", "machine"]),
+    ("client", &["wire", "machine"]),
+    ("script", &["wire", "machine"]),
+    ("store", &["wire", "machine"]),
+    ("replication", &["wire", "machine", "client", "restart"]),
+    ("cluster", &["wire", "machine", "restart"]),
+    ("sentinel", &["wire", "machine", "front", "client"]),
+    ("proxy", &["wire", "machine", "front", "client"]),
+    ("admin", &["wire"]),
+    (
+        "node",
+        &[
+            "wire",
+            "machine",
+            "front",
+            "client",
+            "script",
+            "store",
+            "replication",
+            "cluster",
+            "restart",
+        ],
+    ),
+    ("shell", &["machine"]),
+    // The driver itself knows `machine` alone; its program `sim` runs whole servers.
+    ("sim", &["wire", "machine", "client", "node", "cluster", "sentinel", "proxy"]),
+    ("tool-client", &["wire", "client", "admin"]),
+    ("cli", &["wire", "tool-client"]),
+    ("benchmark", &["wire", "tool-client", "shell"]),
+    ("cluster-manager", &["wire", "tool-client", "admin", "store", "proxy"]),
+    ("consistency", &["wire", "tool-client"]),
+    ("file-check", &["wire", "store"]),
+    ("launcher", &["wire", "tool-client", "admin", "cli", "cluster-manager"]),
+    ("testkit", &["wire"]),
+    ("systest", &["wire", "testkit"]),
+    // Its command table is counted by tidy.
+    ("xtask", &["wire", "testkit"]),
+];
+
+/// The binary crate, which may depend on every other crate.
+const UNRESTRICTED_CRATE: &str = "holdfast";
+
+/// Checks the dependencies of all crates of the workspace.
+pub(crate) fn check() -> Result<Vec<Finding>> {
+    let metadata = MetadataCommand::new().current_dir(testkit::tree::root()).no_deps().exec()?;
+    let mut findings = Vec::new();
+    for package in metadata.packages.iter().filter(|package| package.name != UNRESTRICTED_CRATE) {
+        let dependencies = package.dependencies.iter();
+        let own =
+            dependencies.filter(|it| it.path.is_some() && it.kind != DependencyKind::Development);
+        let own: Vec<&str> = own.map(|dependency| dependency.name.as_str()).collect();
+        let path = format!("crates/{}/Cargo.toml", package.name);
+        let finding =
+            |message| Finding { path: path.clone(), rule: "edges", line: 0, size: None, message };
+        findings.extend(violations(&package.name, &own).into_iter().map(finding));
+    }
+    Ok(findings)
+}
+
+fn violations(name: &str, dependencies: &[&str]) -> Vec<String> {
+    let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(row, _)| *row == name) else {
+        return vec![format!("{name} has no row in the table of dependencies")];
+    };
+    let forbidden = dependencies.iter().filter(|dependency| !allowed.contains(dependency));
+    forbidden.map(|dependency| format!("{name} may not depend on {dependency}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forbidden_dependency_and_an_unknown_crate_are_found() {
+        assert_eq!(violations("store", &["wire", "node"]), ["store may not depend on node"]);
+        assert_eq!(violations("new", &[]).len(), 1);
+    }
+}
