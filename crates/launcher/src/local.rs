@@ -38,8 +38,8 @@ fn usage(name: &str) -> String {
          call <cmd>  -- Call a command on all nodes.\n\n\
          All files are kept in the current directory. PORT, NODES, REPLICAS, TIMEOUT, \
          CLUSTER_HOST, PROTECTED_MODE and ADDITIONAL_OPTIONS are read from {SETTINGS} there.\n\
-         The servers' password is taken from -a, -u or --askpass before the subcommand, from \
-         --requirepass in ADDITIONAL_OPTIONS, or from REDISCLI_AUTH."
+         The servers' password is taken from -a, -u or --askpass before the subcommand, or from \
+         --requirepass in ADDITIONAL_OPTIONS. REDISCLI_AUTH authenticates, but sets no password."
     )
 }
 

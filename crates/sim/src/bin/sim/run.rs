@@ -198,16 +198,10 @@ impl Run {
             FaultKind::FullDisk => d.world.fill_disk(host, true),
             FaultKind::SlowDisk => d.world.slow_disk(host, SLOWER),
             FaultKind::ManualFailover { force } => {
-                let replica = d.replicas(server).first().copied();
                 let words = if force { "CLUSTER FAILOVER FORCE" } else { "CLUSTER FAILOVER" };
-                replica.into_iter().for_each(|replica| d.send(replica, words));
+                send_to_replica(d, server, words);
             }
-            FaultKind::Takeover => {
-                let replica = d.replicas(server).first().copied();
-                replica
-                    .into_iter()
-                    .for_each(|replica| d.send(replica, "CLUSTER FAILOVER TAKEOVER"));
-            }
+            FaultKind::Takeover => send_to_replica(d, server, "CLUSTER FAILOVER TAKEOVER"),
             FaultKind::Restart => {
                 d.terminate(server)?;
                 d.kill(server);
@@ -317,6 +311,13 @@ fn side(d: &Deployment, server: usize, shard: bool, client: bool) -> Vec<HostId>
         side.extend(d.clients.first());
     }
     side
+}
+
+/// Sends a command to the first replica of `primary`, if it has one.
+fn send_to_replica(d: &mut Deployment, primary: usize, command: &str) {
+    if let Some(replica) = d.replicas(primary).first().copied() {
+        d.send(replica, command);
+    }
 }
 
 /// All pairs of hosts of which one is on this side, both directions.

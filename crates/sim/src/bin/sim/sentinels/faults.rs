@@ -60,9 +60,7 @@ impl Faults {
         };
         let host = site.programs[program].host;
         // Between two slow hosts packets would take a minute, and arrive after the end.
-        let is_slow = |trouble: &ActiveFault| {
-            (trouble.kind, fault.kind) == (FaultKind::Slow, FaultKind::Slow)
-        };
+        let is_slow = |it: &ActiveFault| it.kind == FaultKind::Slow && fault.kind == it.kind;
         let ill = self.all.iter().any(|trouble| trouble.host == host || is_slow(trouble));
         if ill || site.programs[program].health != Health::Running {
             return site.world.note(&format!("nobody for: {fault}"));
@@ -109,17 +107,14 @@ impl Faults {
             // Amid other faults, a failover may lose FLUSHALL like any other write.
             FaultKind::Flush { .. } => {
                 let set = format!("SET {KEPT} 1");
-                ["MULTI", "FLUSHALL", &set, "EXEC"]
-                    .iter()
-                    .for_each(|line| site.send(program, line));
+                let lines = ["MULTI", "FLUSHALL", &set, "EXEC"];
+                lines.iter().for_each(|line| site.send(program, line));
             }
             FaultKind::Restore => site.world.note("no restore: another fault is active"),
         }
         let until = site.world.time() + fault.lasts.0;
-        if !matches!(
-            fault.kind,
-            FaultKind::Reset | FaultKind::Failover | FaultKind::Flush { .. } | FaultKind::Restore
-        ) {
+        let is_operation = matches!(fault.kind, FaultKind::Flush { .. } | FaultKind::Restore);
+        if !is_operation && !matches!(fault.kind, FaultKind::Reset | FaultKind::Failover) {
             self.all.push(ActiveFault { until, kind: fault.kind, program, host, cuts });
         }
         self.cut(site);
