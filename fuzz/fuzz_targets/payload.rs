@@ -5,7 +5,7 @@ use arbitrary::Arbitrary;
 use crc::{CRC_64_REDIS, Crc};
 use libfuzzer_sys::fuzz_target;
 use store::digest::Digest;
-use store::keyspace::{Keyspace, Place};
+use store::keyspace::{DbSlot, Keyspace};
 use store::rdb::{Limits, Settings, payload};
 use store::thresholds::Thresholds;
 use store::value::View;
@@ -116,7 +116,7 @@ fuzz_target!(|input: Input| {
     let plain = matches!(input.value, Value::Int(_) | Value::String(_));
     assert!(decoded.is_ok() || !plain || !input.changes.is_empty(), "an unchanged one is refused");
     let Ok(value) = decoded else { return };
-    let (place, hash) = (Place::default(), keyspace.hash(b"k"));
+    let (place, hash) = (DbSlot::default(), keyspace.hash(b"k"));
     keyspace.edit(place, hash, b"k").put(value.as_new().expect("not empty"), None);
     let entry = keyspace.get(place, hash, b"k").expect("just put");
     let digest = Digest::of_value(entry);

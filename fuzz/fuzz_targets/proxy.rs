@@ -6,8 +6,8 @@ use client::Target;
 use holdfast_fuzz::Bench;
 use libfuzzer_sys::fuzz_target;
 use machine::{ConnId, ListenOn};
-use proxy::pools::Settings;
-use proxy::{Front, Relay, RelaySetup, Seeds, Servers};
+use proxy::pools::NutcrackerConfig;
+use proxy::{BackendConfig, Frontend, Relay, RelaySetup, Seeds};
 
 #[derive(Arbitrary, Debug)]
 enum Step<'a> {
@@ -81,19 +81,21 @@ fn start(kind: u8) -> Bench {
             "p:\n  listen: a:1\n  redis: true\n  {more}\n  servers:\n   - 127.0.0.1:1:1\n   - \
              127.0.0.1:2:1\n"
         );
-        Servers::Pool(Settings::read(file.as_bytes()).expect("a pool").pools.remove(0))
+        BackendConfig::Pool(
+            NutcrackerConfig::read(file.as_bytes()).expect("a pool").pools.remove(0),
+        )
     };
     let servers = match kind % 4 {
         0 => pool("redis_auth: secret"),
         1 => pool("auto_eject_hosts: true\n  timeout: 400"),
         _ => {
             let nodes = vec![Target { host: "127.0.0.1".into(), port: 1 }];
-            Servers::Cluster(Seeds { nodes, credentials: None })
+            BackendConfig::Cluster(Seeds { nodes, credentials: None })
         }
     };
     let listen = vec![(ListenOn::Tcp(([127, 0, 0, 1], 6379).into()), true)];
     Bench::of(Box::new(Relay::new(RelaySetup {
-        fronts: vec![Front::new(listen, 9, servers)],
+        frontends: vec![Frontend::new(listen, 9, servers)],
         files: 20,
         version: "",
         statistics: None,

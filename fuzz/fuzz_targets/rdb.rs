@@ -46,7 +46,7 @@ fn save(keyspace: &mut Keyspace) -> Vec<u8> {
     encoder.begin(&[], &keyspace.functions, &mut out);
     keyspace.start_snapshot();
     keyspace.walk_snapshot(u32::MAX).expect("all of it");
-    while let Some(portion) = keyspace.snapshot().next_portion() {
+    while let Some(portion) = keyspace.snapshot().next_batch() {
         while !encoder.records(&portion, &[], &mut out, &mut || {}) {}
     }
     encoder.finish(&mut out);

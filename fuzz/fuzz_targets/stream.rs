@@ -39,7 +39,7 @@ fn apply(step: &Step, Stream { log, groups }: &mut Stream, limits: NodeLimits) {
         Step::Trim(count) => log.trim(usize::from(*count)),
         Step::Deliver { group: name, consumer, rank } => {
             let mut group: Group = groups.remove(&[*name][..]).unwrap_or_default();
-            let (consumer, _) = group.meet(&[*consumer], 1);
+            let (consumer, _) = group.touch_consumer(&[*consumer], 1);
             group.advance(nth(rank), log);
             group.assign(nth(rank), Pending { consumer, delivered: 1, count: 1 }, None);
             groups.insert([*name].into(), group);

@@ -4,8 +4,8 @@
 use arbitrary::Arbitrary;
 use hashbrown::HashMap;
 use libfuzzer_sys::fuzz_target;
-use store::keyspace::{Keyspace, Place};
-use store::value::{Big, New, Pages};
+use store::keyspace::{DbSlot, Keyspace};
+use store::value::{BigString, NewEntryValue, Pages};
 
 #[derive(Arbitrary, Debug)]
 enum Op {
@@ -28,7 +28,7 @@ enum Op {
 type Model = HashMap<Vec<u8>, (Vec<u8>, Option<u64>)>;
 
 fuzz_target!(|ops: Vec<Op>| {
-    let place = Place::default();
+    let place = DbSlot::default();
     let mut keyspace = Keyspace::new(1, false, [3; 16]);
     let mut model: Model = HashMap::new();
     let mut frozen: Option<Model> = None;
@@ -39,7 +39,7 @@ fuzz_target!(|ops: Vec<Op>| {
                 let (key, value) = (name(key), vec![key as u8; usize::from(len) * 2]);
                 let expires = expires.map(u64::from);
                 let hash = keyspace.hash(&key);
-                keyspace.edit(place, hash, &key).put(New::raw(&value), expires);
+                keyspace.edit(place, hash, &key).put(NewEntryValue::raw(&value), expires);
                 model.insert(key, (value, expires));
             }
             Op::Int { key, n } => {
@@ -47,7 +47,7 @@ fuzz_target!(|ops: Vec<Op>| {
                 let hash = keyspace.hash(&key);
                 let mut edit = keyspace.edit(place, hash, &key);
                 if !edit.set_int(n) {
-                    edit.put_keeping_expiry(New::Int(n));
+                    edit.put_keeping_expiry(NewEntryValue::Int(n));
                 }
                 model.entry(key).or_default().0 = n.to_string().into_bytes();
             }
@@ -70,10 +70,10 @@ fuzz_target!(|ops: Vec<Op>| {
                 let (key, tail) = (name(key), vec![7; usize::from(len)]);
                 let hash = keyspace.hash(&key);
                 let done = keyspace.edit(place, hash, &key).change_big(|big| {
-                    if let Big::Shared(bytes) = big {
-                        *big = Big::Paged(Pages::of(bytes));
+                    if let BigString::Shared(bytes) = big {
+                        *big = BigString::Paged(Pages::of(bytes));
                     }
-                    if let Big::Paged(pages) = big {
+                    if let BigString::Paged(pages) = big {
                         pages.append(&tail);
                     }
                 });
@@ -87,7 +87,7 @@ fuzz_target!(|ops: Vec<Op>| {
                 for i in 0..count % 2000 {
                     let key = name(from.wrapping_add(i));
                     let hash = keyspace.hash(&key);
-                    keyspace.edit(place, hash, &key).put(New::raw(b"filled"), None);
+                    keyspace.edit(place, hash, &key).put(NewEntryValue::raw(b"filled"), None);
                     model.insert(key, (b"filled".to_vec(), None));
                 }
             }
@@ -130,7 +130,7 @@ fuzz_target!(|ops: Vec<Op>| {
 fn walk(keyspace: &mut Keyspace, frozen: &mut Option<Model>, units: u32) {
     let Some(left) = frozen else { return };
     keyspace.walk_snapshot(units).expect("a snapshot is complete");
-    while let Some(portion) = keyspace.snapshot().next_portion() {
+    while let Some(portion) = keyspace.snapshot().next_batch() {
         for record in portion.iter() {
             let want = left.remove(record.key).expect("a key is taken once");
             assert_eq!(want, (record.value.to_vec(), record.expires));

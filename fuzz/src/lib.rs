@@ -100,7 +100,7 @@ impl Bench {
             self.node.handle(self.now, Event::Received { conn, bytes: &bytes }, &mut self.out);
             let consumed = self.out.take_consumed();
             assert!(consumed <= bytes.len(), "more was consumed than offered");
-            let wanted = self.out.take_want();
+            let wanted = self.out.take_body_request();
             self.act();
             let Some((kept, want)) = self.conns.get_mut(&conn) else { return };
             kept.extend_from_slice(&bytes[consumed..]);

@@ -3,7 +3,7 @@
 //! nutcracker passes requests on to servers that answer with their own address, and each answer is
 //! compared with what our ring says of the same file.
 
-use proxy::pools::{Distribution, Endpoint, NutcrackerConfig, Pool, Ring};
+use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -110,7 +110,7 @@ fn keys() -> Vec<Vec<u8>> {
 
 /// Who answers for each key in a pool.
 fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
-    let Endpoint::Unix(path) = &pool.listen.endpoint else { panic!("not a path") };
+    let PoolAddress::Unix(path) = &pool.listen.endpoint else { panic!("not a path") };
     let mut stream = until("the pool listens", || UnixStream::connect(path).ok());
     stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let requests: Vec<u8> = keys.iter().flat_map(|key| request(&[b"GET", &key[..]])).collect();
@@ -136,8 +136,8 @@ fn compare(pool: &Pool, ring: &Ring, keys: &[Vec<u8>]) -> Vec<u32> {
         let at = ring.server_for(key, 0).expect("a live server");
         seen[at] += 1;
         let place = match &pool.servers[at].endpoint {
-            Endpoint::Tcp(target) => format!("+{}:{}", target.host, target.port),
-            Endpoint::Unix(path) => format!("+{path}"),
+            PoolAddress::Tcp(target) => format!("+{}:{}", target.host, target.port),
+            PoolAddress::Unix(path) => format!("+{path}"),
         };
         assert_eq!(place, answer, "{} in pool {}", key.escape_ascii(), pool.name);
     }
