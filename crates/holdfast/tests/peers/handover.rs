@@ -104,6 +104,26 @@ fn a_chain_goes_through_cuts_and_a_promotion_in_its_middle() {
     }
 }
 
+const INVALID_ON_A_PRIMARY: &[&str] = &[
+    "FAILOVER ABORT NOW",
+    "FAILOVER TO 127.0.0.1",
+    "FAILOVER TO 127.0.0.1 x",
+    "FAILOVER TO 127.0.0.1 1",
+    "FAILOVER TO 127.0.0.2 REPLICA",
+    "FAILOVER TO 127.0.0.1 REPLICA FORCE",
+    "FAILOVER FORCE TIMEOUT 10",
+    "FAILOVER FORCE FORCE",
+    "FAILOVER TIMEOUT",
+    "FAILOVER TIMEOUT 0",
+    "FAILOVER TIMEOUT x",
+    "FAILOVER TIMEOUT -1",
+    "FAILOVER TIMEOUT 10 TIMEOUT 10",
+    "FAILOVER TO a 1 TO b 2",
+    "PSYNC x 1 FAILOVER",
+    "PSYNC ? x",
+    "PSYNC ? 1.5",
+];
+
 #[test]
 fn errors_and_states_are_those_of_redis() {
     let both = [Program::Redis, Program::Holdfast].map(|program| {
@@ -123,25 +143,7 @@ fn errors_and_states_are_those_of_redis() {
         until("the replica is online", || {
             primary.client().info("slave0").contains("state=online").then_some(())
         });
-        for words in [
-            "FAILOVER ABORT NOW",
-            "FAILOVER TO 127.0.0.1",
-            "FAILOVER TO 127.0.0.1 x",
-            "FAILOVER TO 127.0.0.1 1",
-            "FAILOVER TO 127.0.0.2 REPLICA",
-            "FAILOVER TO 127.0.0.1 REPLICA FORCE",
-            "FAILOVER FORCE TIMEOUT 10",
-            "FAILOVER FORCE FORCE",
-            "FAILOVER TIMEOUT",
-            "FAILOVER TIMEOUT 0",
-            "FAILOVER TIMEOUT x",
-            "FAILOVER TIMEOUT -1",
-            "FAILOVER TIMEOUT 10 TIMEOUT 10",
-            "FAILOVER TO a 1 TO b 2",
-            "PSYNC x 1 FAILOVER",
-            "PSYNC ? x",
-            "PSYNC ? 1.5",
-        ] {
+        for words in INVALID_ON_A_PRIMARY {
             ask(&primary, words);
         }
         for words in ["FAILOVER", "FAILOVER ABORT", "PSYNC x 1 FAILOVER"] {
