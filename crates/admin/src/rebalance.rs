@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::topology::tests::cluster;
 
-    fn wish() -> RebalanceOptions {
+    fn defaults() -> RebalanceOptions {
         RebalanceOptions { weights: Vec::new(), use_empty: false, threshold: 2.0 }
     }
 
@@ -150,9 +150,9 @@ mod tests {
     #[test]
     fn shares_become_equal() {
         let slots = ["0-6460", "6461-10922", "10923-16383"];
-        assert_eq!(after(&slots, &wish()), [5461, 5462, 5461]);
+        assert_eq!(after(&slots, &defaults()), [5461, 5462, 5461]);
         let topology = cluster(&slots);
-        let plan = plan(&topology, &wish()).unwrap();
+        let plan = plan(&topology, &defaults()).unwrap();
         let first = &plan.transfers[0];
         assert_eq!((first.from.port, first.to.port, first.slots.len()), (7000, 7001, 1000));
     }
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn empty_primaries_take_part_when_told_to() {
         let slots = ["0-8191", "8192-16383", ""];
-        assert_eq!(after(&slots, &wish()), [8192, 8192, 0]);
-        let options = RebalanceOptions { use_empty: true, ..wish() };
+        assert_eq!(after(&slots, &defaults()), [8192, 8192, 0]);
+        let options = RebalanceOptions { use_empty: true, ..defaults() };
         assert_eq!(after(&slots, &options), [5461, 5461, 5462]);
     }
 
@@ -169,19 +169,19 @@ mod tests {
     fn weights_are_obeyed_and_zero_empties() {
         let slots = ["0-5460", "5461-10922", "10923-16383"];
         let weights = vec![(String::from("a"), 0.0), (String::from("b"), 3.0)];
-        assert_eq!(after(&slots, &RebalanceOptions { weights, ..wish() }), [0, 12288, 4096]);
-        let unknown = RebalanceOptions { weights: vec![(String::from("x"), 1.0)], ..wish() };
+        assert_eq!(after(&slots, &RebalanceOptions { weights, ..defaults() }), [0, 12288, 4096]);
+        let unknown = RebalanceOptions { weights: vec![(String::from("x"), 1.0)], ..defaults() };
         assert!(plan(&cluster(&slots), &unknown).unwrap_err().contains("No such master node x"));
         let weights = ["a", "b", "c"].map(|name| (name.to_string(), 0.0)).to_vec();
-        assert!(plan(&cluster(&slots), &RebalanceOptions { weights, ..wish() }).is_err());
+        assert!(plan(&cluster(&slots), &RebalanceOptions { weights, ..defaults() }).is_err());
     }
 
     #[test]
     fn within_the_threshold_nothing_moves() {
         let slots = ["0-5500", "5501-10922", "10923-16383"];
-        assert_eq!(after(&slots, &wish()), [5501, 5422, 5461]);
+        assert_eq!(after(&slots, &defaults()), [5501, 5422, 5461]);
         assert_eq!(
-            after(&slots, &RebalanceOptions { threshold: 0.5, ..wish() }),
+            after(&slots, &RebalanceOptions { threshold: 0.5, ..defaults() }),
             [5461, 5462, 5461]
         );
     }

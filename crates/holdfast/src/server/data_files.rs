@@ -47,16 +47,16 @@ impl DataFiles {
     pub(crate) fn hold(config: &mut Config, log: &mut LogSink) -> Result<DataFiles, String> {
         let mut data = DataFiles { dir: PathBuf::new(), held: Vec::new() };
         let Ok(dir) = std::env::current_dir() else { return Ok(data) };
-        let patience = Duration::from_secs(config.process.shutdown_timeout) + SAVE;
+        let timeout = Duration::from_secs(config.process.shutdown_timeout) + SAVE;
         let began = Instant::now();
         let (mut logged, mut calm) = (false, began);
         let found = loop {
             let waited = began.elapsed();
-            let so_far = WaitTimes { waited, timeout: patience, since_save: calm.elapsed() };
+            let so_far = WaitTimes { waited, timeout, since_save: calm.elapsed() };
             match Search::new(&dir, config.port, so_far).run(config) {
                 Ok(found) => break found,
                 Err(Obstacle::Refused(why)) => return Err(why),
-                Err(Obstacle::Predecessor { why, .. }) if waited >= patience => return Err(why),
+                Err(Obstacle::Predecessor { why, .. }) if waited >= timeout => return Err(why),
                 Err(Obstacle::Predecessor { pid, .. }) if !logged => {
                     let line = format!("Waiting for the previous server (pid {pid}) to exit");
                     log(Level::Notice, &line);

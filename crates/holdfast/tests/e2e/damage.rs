@@ -259,8 +259,8 @@ fn a_manifest_that_is_none_can_be_written_anew() {
         assert!(!said.contains('\x1b'), "{said}");
         // Its examples are the files of a server that has never rewritten them.
         let lines: Vec<&str> = said.split('\'').filter(|part| part.starts_with("file ")).collect();
-        let anew = &lines[lines.len() - 2..];
-        fs::write(part(&dir, "manifest"), anew.join("\n")).expect("a manifest");
+        let recreated = &lines[lines.len() - 2..];
+        fs::write(part(&dir, "manifest"), recreated.join("\n")).expect("a manifest");
         assert_eq!(keys(dir), "[1 1 (null) (null)]");
     }
 }

@@ -1,4 +1,4 @@
-//! The server as a process: in the background, alone on its data, closed to strangers.
+//! The server process: daemonizing, locking its data files, and protected mode.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;

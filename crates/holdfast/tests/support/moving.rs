@@ -28,7 +28,7 @@ impl Pair {
                 info.contains("cluster_state:ok").then_some(())
             });
         }
-        // Links of nodes that have just met may be made anew, and a lease dies with them: writers
+        // Links of nodes that have just met may reconnect, which ends the lease: writers
         // wait for the next one.
         for (port, key) in ports.into_iter().zip(["bar", "foo"]) {
             let mut client = Client::connect(port);
