@@ -303,9 +303,11 @@ impl Progress {
             return Ok(());
         }
         Err(Error::Other(format!(
-            "*** Interrupted: {} of {} slots were moved, and none is open. Run the command again \
-             for the rest.",
-            self.done, self.total
+            "*** Interrupted: {} of {} slots were moved, and none is open. {} slots remain to be \
+             moved: repeat a rebalance as it is, and a reshard with that number of slots.",
+            self.done,
+            self.total,
+            self.total - self.done
         )))
     }
 

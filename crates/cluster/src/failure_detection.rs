@@ -318,7 +318,7 @@ impl Cluster {
         } else if now.mono.since(member.times.failed) > timeout {
             "is reachable again and nobody is serving its slots after some time."
         } else if refused && (!follows || leased.is_some_and(|asked| asked > member.times.failed)) {
-            "is reachable again before anybody took its slots over."
+            "is reachable again and no replica has taken over its slots."
         } else {
             return;
         };

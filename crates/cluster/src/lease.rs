@@ -305,11 +305,12 @@ impl Cluster {
         let voters = || self.members.others().filter(|(_, member)| member.is_voter());
         let refused = voters().filter(|(key, _)| self.grants.refused.contains(key)).count();
         let (others, quorum) = (voters().count(), self.quorum());
-        let claim = match self.grants.unconfirmed {
-            true => ", and too few have acknowledged this node's claim to its slots",
-            false => "",
+        let cause = match (refused, self.grants.unconfirmed) {
+            (0, true) => String::from("too few have acknowledged this node's claim to its slots"),
+            (0, false) => String::from("too few are reachable"),
+            _ => format!("{refused} refused renewal"),
         };
-        format!("quorum is {quorum}, {refused} of {others} other primaries refused renewal{claim}")
+        format!("quorum is {quorum}, and of {others} other primaries {cause}")
     }
 
     /// On a new primary, pings the nodes whose grant is missing: they were still saving its claim.

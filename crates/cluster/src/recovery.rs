@@ -205,6 +205,6 @@ impl Cluster {
         // Peers clear their exit evidence when they receive this PONG.
         self.broadcast_pong(now, out);
         self.ping_voters(now, out);
-        out.log(Level::Notice, format_args!("Serving again: {why}"));
+        out.log(Level::Notice, format_args!("Recovery after the restart has ended: {why}"));
     }
 }

@@ -76,6 +76,10 @@ enum Tool {
     /// Run and supervise a local cluster or Sentinel deployment in the foreground
     Up(up::Options),
     /// Increment counters in a cluster or Sentinel deployment and report lost writes
+    ///
+    /// The progress line counts reads (R) and writes (W), each with its errors. `lost` counts
+    /// acknowledged writes that are missing, and `noack` writes that were applied but not
+    /// acknowledged.
     Check(check::Options),
     /// Run a proxy for a cluster, a Sentinel-monitored primary or twemproxy pools
     Proxy(proxy::Options),

@@ -72,14 +72,16 @@ pub(crate) fn finish_reexec(config: &Config) {
 pub(crate) struct PidFile(PathBuf);
 
 impl PidFile {
-    /// Writes the pid file if the configuration asks for one. Errors are ignored.
-    pub(crate) fn write(config: &Config) -> Option<PidFile> {
+    /// Writes the pid file if the configuration asks for one.
+    pub(crate) fn write(config: &Config) -> Result<Option<PidFile>, String> {
         let path = match (&config.process.pidfile[..], config.process.daemonize) {
-            (b"", false) => return None,
+            (b"", false) => return Ok(None),
             (b"", true) => b"/var/run/redis.pid",
             (path, _) => path,
         };
-        Self::at(path_of(path)).ok()
+        let path = path_of(path);
+        let failed = |error| format!("Failed to write PID file {path:?}: {error}");
+        Self::at(path).map(Some).map_err(failed)
     }
 
     /// Writes the pid file at `path`.

@@ -30,6 +30,16 @@ Usage: holdfast server [redis.conf] [--directive value ...]
        holdfast server -v or --version
 ";
 
+const SENTINEL_USAGE: &str = "\
+Usage: holdfast sentinel sentinel.conf [--directive value ...]
+
+Monitors primaries and fails them over. The configuration file must be writable, because
+Sentinel saves its state there. A minimal one:
+
+    port 26379
+    sentinel monitor mymaster 127.0.0.1 6379 2
+";
+
 /// Runs a server until shutdown.
 pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
     let first = args.first().map(|arg| String::from_utf8_lossy(arg));
@@ -47,7 +57,8 @@ pub(crate) fn main(args: &[Vec<u8>]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if matches!(first, "-h" | "--help") {
-        print!("{USAGE}");
+        let is_sentinel = args.iter().any(|arg| arg == b"--sentinel");
+        print!("{}", if is_sentinel { SENTINEL_USAGE } else { USAGE });
         return ExitCode::SUCCESS;
     }
     if let flag @ ("--test-memory" | "--check-system") = first {
@@ -205,7 +216,7 @@ fn run(mut config: Config) -> Result<i32, Box<dyn std::error::Error>> {
         log()?(Level::Notice, &notice);
     }
     let mut data = DataFiles::hold(&mut config, &mut log()?).inspect_err(warn)?;
-    let _pid_file = PidFile::write(&config);
+    let _pid_file = PidFile::write(&config).inspect_err(warn);
     let files = adjust_open_files_limit(&mut config, &mut log()?)?;
     let proxy_files = embedded::reserve_files(&mut config, &mut log()?)?;
     // Otherwise the kernel grows the descriptor table later, which stalls clients.

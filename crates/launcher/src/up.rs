@@ -329,9 +329,12 @@ impl Cluster {
         }) && self.takes_writes()
     }
 
-    /// The view of the first node that answers.
+    /// The view of the longest-running node that answers. That of a node which has just restarted
+    /// is out of date.
     fn view(&self) -> Option<Vec<Node>> {
-        self.nodes.iter().find_map(|node| self.view_of(node))
+        let mut nodes: Vec<&Process> = self.nodes.iter().collect();
+        nodes.sort_by_key(|node| node.started);
+        nodes.into_iter().find_map(|node| self.view_of(node))
     }
 
     fn view_of(&self, node: &Process) -> Option<Vec<Node>> {
@@ -423,7 +426,7 @@ fn states(view: &[Node]) -> Vec<(u16, String)> {
                 None if node.slots.is_empty() => String::from("a primary without slots"),
                 None => format!("a primary of {} slots", node.slots.len()),
             };
-            let state = if node.failing() { format!("failing, {role}") } else { role };
+            let state = if node.failing() { format!("unreachable ({role})") } else { role };
             (node.port, state)
         })
         .collect()

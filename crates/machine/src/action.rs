@@ -409,9 +409,9 @@ impl fmt::Debug for FileOp {
             }
             FileOp::Rename { from, to } => write!(f, "rename {from:?} to {to:?}"),
             FileOp::Remove { path } => write!(f, "remove {path:?}"),
-            FileOp::CreateDir { path } => write!(f, "make folder {path:?}"),
+            FileOp::CreateDir { path } => write!(f, "create directory {path:?}"),
             FileOp::Stat { path } => write!(f, "stat {path:?}"),
-            FileOp::ChangeDir { path } => write!(f, "enter folder {path:?}"),
+            FileOp::ChangeDir { path } => write!(f, "change to directory {path:?}"),
             FileOp::Copy { from, to } => write!(f, "copy {from:?} to {to:?}"),
             FileOp::Link { from, to } => write!(f, "link {from:?} to {to:?}"),
         }

@@ -27,7 +27,7 @@ pub(crate) fn run(
         log(Level::Warning, &why);
         return Err(why.into());
     }
-    let _pid_file = PidFile::write(&config);
+    let _pid_file = PidFile::write(&config).inspect_err(|why| log(Level::Warning, why));
     adjust_open_files_limit(&mut config, &mut log)?;
     let clients_with_proxy = forwarding::client_limit(config.admission.max_clients)?;
     let mut seed = [0; 8];

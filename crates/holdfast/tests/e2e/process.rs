@@ -156,3 +156,10 @@ fn who_insists_does_not_wait_for_the_save() {
     assert!(!temporary.exists());
     assert!(server.into_dir().log().contains("You insist... exiting now."));
 }
+
+#[test]
+fn an_unwritable_pid_file_is_logged_and_the_server_starts() {
+    let server = Server::with(&["--pidfile", "missing/server.pid"]);
+    assert_eq!(server.client().line("PING"), "+PONG");
+    assert!(server.dir.log().contains("Failed to write PID file"), "{}", server.dir.log());
+}

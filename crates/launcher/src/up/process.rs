@@ -25,7 +25,7 @@ pub(super) struct Process {
     /// Directives that it reads from standard input, which the process list does not show.
     secrets: Vec<u8>,
     child: Option<Child>,
-    started: Instant,
+    pub(super) started: Instant,
     /// The first restart delay; it doubles with each restart.
     first_pause: Duration,
     pause: Duration,

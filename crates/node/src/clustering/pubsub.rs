@@ -28,7 +28,11 @@ impl Default for BusMessages {
             in_flight: 0,
             on_links: 0,
             delivered: 0,
-            publishers: Backpressure::new(Awaited::Bus, MAX_IN_FLIGHT),
+            publishers: Backpressure::new(
+                Awaited::Bus,
+                MAX_IN_FLIGHT,
+                "The cluster bus is too slow for PUBLISH, delaying publishers",
+            ),
         }
     }
 }

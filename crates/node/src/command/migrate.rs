@@ -27,8 +27,11 @@ impl Node {
         };
         if session.transaction.running.is_some() {
             // Its reply would arrive too late to be part of EXEC's.
-            return Reply::new(cx.buffer, session.protocol)
-                .error("ERR Command not allowed inside a transaction");
+            let error = match session.modes.script {
+                true => "ERR MIGRATE is not allowed in scripts",
+                false => "ERR Command not allowed inside a transaction",
+            };
+            return Reply::new(cx.buffer, session.protocol).error(error);
         }
         let keys: Vec<Vec<u8>> =
             keys.into_iter().filter(|key| self.key_exists(session.db, key, cx)).collect();

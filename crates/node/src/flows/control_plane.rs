@@ -62,7 +62,7 @@ impl Node {
             ToNode::RetryCopies => self.recovery.retry_copies(),
             ToNode::Promote => {
                 self.await_lease(now);
-                self.become_primary(now, out);
+                self.become_primary("cluster failover", now, out);
                 self.report_replication_state(now, out);
             }
             ToNode::Leave => self.leave_cluster(now, out),
@@ -82,7 +82,7 @@ impl Node {
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
     fn leave_cluster(&mut self, now: Now, out: &mut Out) {
-        self.become_primary(now, out);
+        self.become_primary("CLUSTER RESET", now, out);
         self.data.clear();
         self.data.effects.notify(Event::FLUSHED, 0, b"");
         self.data.effects.command(1, &[b"FLUSHALL"]);
@@ -101,9 +101,9 @@ impl Node {
         }
     }
 
-    fn become_primary(&mut self, now: Now, out: &mut Out) {
+    fn become_primary(&mut self, reason: &str, now: Now, out: &mut Out) {
         self.thaw(out);
-        self.promote("user request", now, out);
+        self.promote(reason, now, out);
     }
 
     /// Applies a new topology.

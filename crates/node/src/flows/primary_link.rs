@@ -250,11 +250,15 @@ impl Node {
     #[cold]
     fn resync_diverged(&mut self, now: Now, out: &mut Out) {
         let seconds = self.primary_link.diverged(now.mono, out).as_millis() / 1000;
+        let when = match seconds {
+            0 => String::from("now"),
+            _ => format!("in {seconds} seconds"),
+        };
         out.log(
             Level::Warning,
             format_args!(
                 "This replica has diverged from its primary at offset {}. Rejecting reads until a \
-                 full resync, which is requested in {seconds} seconds.",
+                 full resync, which is requested {when}.",
                 self.stream.confirmed()
             ),
         );

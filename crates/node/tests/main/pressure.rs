@@ -105,6 +105,9 @@ fn writers_wait_for_a_slow_disk_and_no_key_is_evicted() {
         assert!(desks.iter().all(|desk| written(desk) == each));
         assert_eq!(d.count(0, "evicted_keys"), 0);
         assert_eq!(d.count(0, "sync_full"), 1);
+        if slow == 0 {
+            assert!((1..8).contains(&d.logged(0, "The disk is too slow for the AOF")));
+        }
         d.assert_equal(1, 0);
     }
 }

@@ -16,7 +16,11 @@ pub(super) struct Pressure {
 
 impl Default for Pressure {
     fn default() -> Self {
-        Pressure { writers: Backpressure::new(Awaited::Disk, MAX_BUFFERED), delayed_syncs: 0 }
+        let warning = "The disk is too slow for the AOF, delaying clients that write";
+        Pressure {
+            writers: Backpressure::new(Awaited::Disk, MAX_BUFFERED, warning),
+            delayed_syncs: 0,
+        }
     }
 }
 
