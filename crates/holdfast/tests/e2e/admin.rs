@@ -4,7 +4,7 @@ use crate::support::admin::{Nodes, interrupted};
 use testkit::Program;
 
 #[test]
-fn our_nodes_give_and_take_slots_as_well() {
+fn slots_migrate_between_holdfast_nodes() {
     let nodes = Nodes::cluster(Program::Holdfast, 4);
     interrupted(&nodes);
     let (seed, first, new) = (nodes.at(1), nodes.id(0), nodes.id(3));

@@ -232,7 +232,7 @@ fn a_server_and_a_sentinel_apply_all_guards() {
 }
 
 #[test]
-fn their_proxy_ports_apply_all_guards() {
+fn proxy_ports_of_servers_and_sentinels_apply_all_guards() {
     [Kind::ClusterProxyPort, Kind::SentinelProxyPort].into_iter().for_each(check_guards);
 }
 

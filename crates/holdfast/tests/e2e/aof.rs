@@ -37,7 +37,7 @@ fn nothing_acknowledged_is_missing_after_a_kill() {
 }
 
 #[test]
-fn what_a_killed_server_was_writing_goes_when_the_next_one_starts() {
+fn temporary_files_of_a_killed_server_are_removed_at_startup() {
     for (command, folder) in [("BGREWRITEAOF", "appendonlydir"), ("BGSAVE", "")] {
         let server = start(TestDir::new(), &["--rdb-key-save-delay", "10000000"]);
         let mut client = server.client();
@@ -74,7 +74,7 @@ fn a_dump_becomes_the_base() {
 }
 
 #[test]
-fn a_single_file_of_older_versions_is_taken_over() {
+fn a_legacy_single_file_aof_is_upgraded() {
     let commands = requests(["SELECT 0", "SET a 1", "SELECT 2", "SET b 2"]);
     let server = Server::start();
     server.client().line("SET old yes");
@@ -98,7 +98,7 @@ fn a_single_file_of_older_versions_is_taken_over() {
 }
 
 #[test]
-fn what_was_being_written_goes_and_damage_is_named() {
+fn a_truncated_tail_is_dropped_and_corruption_is_reported() {
     let server = start(TestDir::new(), &[]);
     (1..=3).for_each(|round| write(&mut server.client(), round));
     let dir = server.stop(Signal::KILL).1;
@@ -131,7 +131,7 @@ fn what_was_being_written_goes_and_damage_is_named() {
 }
 
 #[test]
-fn it_is_turned_on_and_off_while_the_server_runs() {
+fn appendonly_can_be_toggled_at_runtime() {
     let server = Server::with(&["--save", ""]);
     let mut client = server.client();
     write(&mut client, 1);
@@ -166,7 +166,7 @@ fn it_is_turned_on_and_off_while_the_server_runs() {
 }
 
 #[test]
-fn a_file_that_cannot_grow_refuses_writes_until_there_is_a_new_base() {
+fn an_aof_write_error_rejects_writes_until_a_rewrite() {
     let server = ServerOptions::new(Program::Holdfast).ulimit("-f 64").args(&LOG).start();
     let mut client = server.client();
     let value = "v".repeat(3000);
@@ -187,7 +187,7 @@ fn a_file_that_cannot_grow_refuses_writes_until_there_is_a_new_base() {
 }
 
 #[test]
-fn a_replica_and_a_primary_go_on_from_their_files() {
+fn a_replica_and_a_primary_resume_replication_from_their_aofs() {
     let quick = ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"];
     let primary = start(TestDir::new(), &quick);
     write(&mut primary.client(), 1);
@@ -227,7 +227,7 @@ const FIRST: &str = "#HISTORY:4a1c7e0ff3d2b8c65e90a1b2c3d4e5f60718293a 1450 0\r\
     *1\r\n$4\r\nping\r\n*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$3\r\ntwo\r\n";
 
 #[test]
-fn files_of_the_first_format_open_and_say_their_place() {
+fn the_first_aof_format_loads_with_its_replication_offset() {
     let dir = TestDir::new();
     fs::create_dir(dir.file("appendonlydir")).expect("a folder");
     let manifest = "file appendonly.aof.7.incr.aof seq 7 type i\n";
@@ -244,7 +244,7 @@ fn files_of_the_first_format_open_and_say_their_place() {
 }
 
 #[test]
-fn a_base_of_valkey_is_one_too() {
+fn a_valkey_base_file_is_loaded() {
     let server = Server::with(&["--rdbchecksum", "no"]);
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("SAVE"), "+OK");
@@ -260,7 +260,7 @@ fn a_base_of_valkey_is_one_too() {
 }
 
 #[test]
-fn parts_without_a_manifest_are_kept() {
+fn aof_files_without_a_manifest_are_kept() {
     let server = start(TestDir::new(), &[]);
     write(&mut server.client(), 1);
     let dir = server.stop(Signal::KILL).1;
@@ -274,7 +274,7 @@ fn parts_without_a_manifest_are_kept() {
 }
 
 #[test]
-fn a_base_is_written_while_the_file_is_off() {
+fn a_base_file_is_written_while_appendonly_is_off() {
     let server = Server::with(&["--save", ""]);
     let mut client = server.client();
     for round in 1..=2 {
@@ -290,7 +290,7 @@ fn a_base_is_written_while_the_file_is_off() {
 }
 
 #[test]
-fn a_single_file_does_not_take_the_place_of_one_that_is_in_the_folder() {
+fn a_legacy_aof_does_not_overwrite_one_in_the_aof_directory() {
     let file = |value| requests([format!("SET key {value}").as_str()]);
     let dir = TestDir::new();
     fs::create_dir(dir.file("appendonlydir")).expect("a folder");

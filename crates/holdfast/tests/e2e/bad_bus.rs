@@ -53,7 +53,7 @@ fn says(up: &Up, bytes: &[u8], why: &str) -> Client {
 }
 
 #[test]
-fn what_is_no_packet_is_named_and_harms_nobody() {
+fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
     let up = Up::start();
     let pid = up.pid(0);
     assert_eq!(up.query(0, &["set", "hello", "unharmed"]).trim(), "OK");

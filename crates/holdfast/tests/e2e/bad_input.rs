@@ -15,7 +15,7 @@ fn an_argument_beyond_the_limit_is_refused_at_its_header() {
 }
 
 #[test]
-fn garbage_ends_the_one_who_sends_it_at_most() {
+fn garbage_closes_at_most_the_connection_that_sent_it() {
     let server = Server::start();
     let mut witness = server.client();
     assert_eq!(witness.line("SET unharmed yes"), "+OK");

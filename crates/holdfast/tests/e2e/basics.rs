@@ -38,7 +38,7 @@ fn keys_are_set_read_counted_and_deleted() {
 }
 
 #[test]
-fn set_has_its_options_and_refuses_those_that_contradict() {
+fn set_accepts_its_options_and_rejects_conflicting_ones() {
     let server = Server::start();
     let mut client = server.client();
     let syntax = "-ERR syntax error";
@@ -98,7 +98,7 @@ fn ten_thousand_requests_in_one_write_are_answered_in_order() {
 }
 
 #[test]
-fn requests_cut_at_every_byte_are_the_same_requests() {
+fn requests_split_at_any_byte_are_parsed_identically() {
     let server = Server::start();
     let bytes = requests(["SET a 1", "INCR a", "GET a", "DEL a"]);
     let mut client = server.client();
@@ -127,7 +127,7 @@ fn inline_requests_are_lines() {
 }
 
 #[test]
-fn databases_are_apart() {
+fn databases_are_isolated() {
     let server = Server::start();
     let mut client = server.client();
     for (line, reply) in [

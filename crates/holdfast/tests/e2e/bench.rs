@@ -4,7 +4,7 @@ use crate::support::bench::{bench, good};
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn values_keys_and_own_commands_are_as_asked() {
+fn value_key_and_custom_command_options_are_applied() {
     let dir = TestDir::new();
     let socket = dir.path("socket").display().to_string();
     let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &socket]);
@@ -24,7 +24,7 @@ fn values_keys_and_own_commands_are_as_asked() {
 }
 
 #[test]
-fn each_style_has_its_form() {
+fn each_output_style_has_its_format() {
     let server = Server::start();
     let csv = good(&server, &["--csv", "-t", "set,get"]);
     let lines: Vec<&str> = csv.lines().collect();
@@ -46,7 +46,7 @@ fn each_style_has_its_form() {
 }
 
 #[test]
-fn what_goes_wrong_is_told() {
+fn errors_are_reported() {
     let server = Server::with(&["--save", "", "--requirepass", "secret"]);
     let fails = |arguments: &[&str], why: &str| {
         let output = bench(&server, arguments);

@@ -9,7 +9,7 @@ use testkit::TestDir;
 
 /// Here Redis's program crashes, or spoils or refuses what is sound.
 #[test]
-fn what_redis_does_not_bear_is_checked() {
+fn files_that_redis_check_aof_mishandles_are_checked() {
     let check = |files: &Files<'_>, args: &[&str]| run(ours(), files, args, "y\n");
     let early = commands(&["SET a b"]);
     let endless = [&early[..], b"*1\r\n$9223372036854775805\r\nabc"].concat();
@@ -34,7 +34,7 @@ fn what_redis_does_not_bear_is_checked() {
 }
 
 #[test]
-fn a_file_that_a_server_writes_to_is_not_shortened() {
+fn an_aof_in_use_by_a_server_is_not_truncated() {
     let dir = TestDir::new();
     let path = dir.file("a.aof");
     fs::write(&path, "*1\r\n$4\r\nPI").expect("a file");

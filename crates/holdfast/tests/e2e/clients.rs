@@ -4,7 +4,7 @@ use testkit::client::{Client, requests, show};
 use testkit::{Server, until};
 
 #[test]
-fn the_list_has_the_fields_of_7_2() {
+fn client_list_has_the_fields_of_redis_7_2() {
     let server = Server::start();
     let mut client = server.client();
     let mut other = server.client();
@@ -71,7 +71,7 @@ fn clients_are_killed() {
 }
 
 #[test]
-fn a_pause_holds_requests_back_and_expiry() {
+fn client_pause_delays_requests_and_expiry() {
     let server = Server::start();
     let (mut admin, mut reader, mut writer) = (server.client(), server.client(), server.client());
     assert_eq!(admin.line("SET k 1"), "+OK");
@@ -134,7 +134,7 @@ fn idle_clients_and_those_that_do_not_read_are_closed() {
 }
 
 #[test]
-fn the_number_of_clients_is_limited_while_it_runs() {
+fn maxclients_can_be_set_at_runtime() {
     let server = Server::start();
     let mut admin = server.client();
     assert_eq!(admin.line("CONFIG SET maxclients 2"), "+OK");
@@ -146,7 +146,7 @@ fn the_number_of_clients_is_limited_while_it_runs() {
 }
 
 #[test]
-fn a_waiting_client_is_woken() {
+fn a_blocked_client_is_unblocked() {
     let server = Server::start();
     let mut admin = server.client();
     for (reason, answer) in [
@@ -165,7 +165,7 @@ fn a_waiting_client_is_woken() {
 }
 
 #[test]
-fn what_a_client_waited_for_in_vain_counts_as_called() {
+fn a_blocking_command_that_gets_nothing_counts_as_a_call() {
     let server = Server::start();
     let mut admin = server.client();
     for (reason, answer, failed) in

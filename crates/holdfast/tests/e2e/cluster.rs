@@ -31,7 +31,7 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
-fn a_looping_benchmark_outlives_the_node_that_it_was_given() {
+fn a_looping_benchmark_survives_the_loss_of_its_seed_node() {
     let up = Up::with(&["--node-timeout", "600000", "--no-restart"]);
     let mut command = Command::new(holdfast());
     command.args(["bench", "--cluster", "-q", "-l", "-c", "3", "-n", "60", "-t", "incr", "-p"]);
@@ -47,7 +47,7 @@ fn a_looping_benchmark_outlives_the_node_that_it_was_given() {
 
 /// A server of a cluster listens when it knows who it is.
 #[test]
-fn who_comes_first_is_answered() {
+fn the_first_client_after_startup_is_answered() {
     for _ in 0..5 {
         let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
         let name = server.client().line("CLUSTER MYID");
@@ -56,7 +56,7 @@ fn who_comes_first_is_answered() {
 }
 
 #[test]
-fn what_is_announced_is_shown_at_once() {
+fn announced_addresses_are_shown_immediately() {
     let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     for port in 7000..7010 {
@@ -73,7 +73,7 @@ fn what_is_announced_is_shown_at_once() {
 
 /// What cannot be saved is tried again and logged; the client does not wait for it.
 #[test]
-fn the_bus_comes_from_where_it_is_told_last() {
+fn the_bus_uses_the_latest_configured_source_address() {
     let node = |more: &[&str]| {
         let all = ["--cluster-enabled", "yes", "--save", "", "--bind", "127.0.0.1", "127.0.0.2"];
         Server::with(&[&all, more].concat())
@@ -88,7 +88,7 @@ fn the_bus_comes_from_where_it_is_told_last() {
 }
 
 #[test]
-fn what_is_announced_does_not_wait_for_the_disk() {
+fn setting_an_announced_address_does_not_wait_for_the_disk() {
     let server = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let mut client = server.client();
     assert_eq!(client.line("CLUSTER SAVECONFIG"), "+OK");
@@ -151,7 +151,7 @@ fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
 
 /// A node that left the cluster, and still answers, is no guide to it.
 #[test]
-fn the_check_asks_on_when_a_node_knows_nobody() {
+fn check_queries_other_nodes_when_one_has_left_the_cluster() {
     let up = Up::start();
     let alone = Server::with(&["--cluster-enabled", "yes", "--save", ""]);
     let (alone, port) = (alone.port.to_string(), up.port.to_string());
@@ -166,7 +166,7 @@ fn the_check_asks_on_when_a_node_knows_nobody() {
 
 /// There and back, three times in every shard: no client sees an error.
 #[test]
-fn shards_are_handed_over_and_nobody_notices() {
+fn manual_failovers_cause_no_client_errors() {
     let up = Up::with_node_timeout(15_000);
     // Each role is saved four times on its way; a busy disk must not look like an error.
     let check = check(&up, "12", &["--timeout-ms", "10000"]);
@@ -194,7 +194,7 @@ fn shards_are_handed_over_and_nobody_notices() {
 
 /// Its data is its former primary's: otherwise no cluster would take it in again.
 #[test]
-fn a_replica_that_leaves_forgets_its_keys() {
+fn a_replica_that_leaves_the_cluster_drops_its_keys() {
     let up = Up::start();
     let replica = up.replica_of(0);
     // In the slots of the first primary.
@@ -208,7 +208,7 @@ fn a_replica_that_leaves_forgets_its_keys() {
 
 /// Whoever has its first snapshot to load answers clients with an error.
 #[test]
-fn clients_are_not_sent_to_a_replica_that_loads() {
+fn clients_are_not_sent_to_a_loading_replica() {
     let up = Up::start();
     let slow = ["--cluster-enabled", "yes", "--save", "", "--key-load-delay", "20000"];
     let replica = Server::with(&slow);
@@ -229,7 +229,7 @@ fn clients_are_not_sent_to_a_replica_that_loads() {
 }
 
 #[test]
-fn a_replica_says_where_to_write() {
+fn a_replica_redirects_writes() {
     let up = Up::start();
     for command in [&["set", "foo", "1"][..], &["get", "foo"], &["mset", "foo", "1"]] {
         let moved = format!("MOVED 12182 127.0.0.1:{}", up.port + 2);
@@ -250,7 +250,7 @@ fn a_replica_says_where_to_write() {
 }
 
 #[test]
-fn a_stopped_primary_acknowledges_nothing_when_it_goes_on() {
+fn a_stopped_primary_acknowledges_no_writes_when_resumed() {
     let up = Up::start();
     let check = check(&up, "120", &[]);
     up.wait("writes", |up| up.query(1, &["dbsize"]).trim() != "0");
@@ -266,7 +266,7 @@ fn a_stopped_primary_acknowledges_nothing_when_it_goes_on() {
 }
 
 #[test]
-fn wrong_arguments_leave_nothing_behind() {
+fn invalid_arguments_leave_nothing_behind() {
     let up = Up::start();
     let run = |args: &[&str]| {
         let output = Command::new(holdfast()).arg("up").args(args).output().expect("it runs");
@@ -332,7 +332,7 @@ fn a_transaction_stays_in_one_slot_of_its_node() {
 }
 
 #[test]
-fn the_key_behind_a_subcommand_has_its_slot() {
+fn the_key_of_a_subcommand_is_routed_by_slot() {
     let up = Up::start();
     let mut client = Client::connect(up.port);
     for key in ["a", "b", "c", "d", "e", "f"] {

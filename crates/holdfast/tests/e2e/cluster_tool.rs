@@ -35,7 +35,7 @@ impl Saves {
 }
 
 #[test]
-fn slots_change_hands_with_few_saves() {
+fn slot_migration_saves_nodes_conf_rarely() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     let (seed, a, b) = (nodes.at(0), nodes.id(0), nodes.id(1));
     let saves = Saves::of(&nodes.nodes[0].dir.data());
@@ -76,7 +76,7 @@ fn slots_change_hands_with_few_saves() {
 }
 
 #[test]
-fn a_password_comes_in_many_ways() {
+fn the_password_can_be_given_in_several_ways() {
     let server =
         Server::with(&["--cluster-enabled", "yes", "--save", "", "--requirepass", "pa:ss"]);
     let call = |before: &str, auth: Option<&str>, input: &str| {

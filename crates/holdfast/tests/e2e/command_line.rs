@@ -28,7 +28,7 @@ fn help_and_version_are_printed() {
 }
 
 #[test]
-fn an_unknown_command_ends_with_two() {
+fn an_unknown_subcommand_exits_with_status_2() {
     let output = run(&["serve"]);
     assert_eq!(output.status.code(), Some(2));
     let (out, err) = texts(&output);
@@ -40,7 +40,7 @@ fn an_unknown_command_ends_with_two() {
 }
 
 #[test]
-fn a_refused_line_of_a_file_is_told_with_its_number() {
+fn an_invalid_config_line_is_reported_with_its_number() {
     let dir = TestDir::new();
     let file = dir.path("server.conf");
     let name = file.to_str().expect("a readable path");
@@ -97,7 +97,7 @@ fn a_file_is_read_with_comments_and_quotes_and_arguments_come_after_it() {
 }
 
 #[test]
-fn a_port_in_use_ends_the_start() {
+fn startup_fails_if_the_port_is_in_use() {
     let server = Server::start();
     let output = run(&["server", "--port", &server.port.to_string(), "--bind", "127.0.0.1"]);
     assert_eq!(output.status.code(), Some(1));
@@ -108,7 +108,7 @@ fn a_port_in_use_ends_the_start() {
 }
 
 #[test]
-fn who_cannot_listen_is_not_ready() {
+fn a_server_that_cannot_listen_does_not_report_ready() {
     // One of two addresses is taken.
     let taken = std::net::TcpListener::bind("127.0.0.2:0").expect("a port");
     let port = taken.local_addr().expect("its address").port().to_string();
@@ -135,7 +135,7 @@ fn who_cannot_listen_is_not_ready() {
 
 /// The port of the bus is ten thousand higher, unless it is given.
 #[test]
-fn a_port_without_room_for_the_bus_ends_the_start() {
+fn startup_fails_if_the_bus_port_is_out_of_range() {
     let dir = TestDir::new();
     let data = dir.data();
     let dir = data.to_str().expect("a readable path");
@@ -149,7 +149,7 @@ fn a_port_without_room_for_the_bus_ends_the_start() {
 }
 
 #[test]
-fn a_missing_folder_ends_the_start() {
+fn startup_fails_if_the_directory_is_missing() {
     let output = run(&["server", "--port", "0", "--dir", "/no/such/folder"]);
     assert_eq!(output.status.code(), Some(1));
     let (_, err) = texts(&output);
@@ -173,7 +173,7 @@ fn a_link_named_redis_server_is_a_server() {
 }
 
 #[test]
-fn the_tool_of_the_tutorials_answers_to_its_names() {
+fn the_cluster_tool_runs_under_the_names_used_in_tutorials() {
     let dir = TestDir::new();
     for name in ["redis-trib.rb", "redis-trib", "redis-benchmark", "redis-cli"] {
         std::os::unix::fs::symlink(holdfast(), dir.path(name)).expect("a link");
@@ -207,7 +207,7 @@ fn the_tool_of_the_tutorials_answers_to_its_names() {
 }
 
 #[test]
-fn the_client_keeps_its_bounds() {
+fn the_cli_handles_binary_input_and_limits_redirections() {
     use std::io::{BufRead, BufReader, Write};
     let server = Server::start();
     let port = server.port.to_string();
@@ -249,7 +249,7 @@ fn the_client_keeps_its_bounds() {
 }
 
 #[test]
-fn each_save_adds_points_and_an_empty_one_takes_them_away() {
+fn save_directives_accumulate_and_an_empty_one_clears_them() {
     for (arguments, points) in [
         (&["--save", "900", "1", "--save", "300 10"][..], "900 1 300 10"),
         (&["--save", "900 1", "--save", "", "--save", "60 1000"], "60 1000"),

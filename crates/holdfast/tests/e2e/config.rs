@@ -6,7 +6,7 @@ use testkit::client::{requests, show};
 use testkit::{Program, Server, TestDir, holdfast, ports, until};
 
 #[test]
-fn what_valkey_adds_is_taken() {
+fn valkey_directives_are_accepted() {
     let dir = TestDir::new();
     let file = dir.path("valkey.conf");
     let text = "hide-user-data-from-log yes\ndual-channel-replication-enabled yes\n\
@@ -26,7 +26,7 @@ fn what_valkey_adds_is_taken() {
 }
 
 #[test]
-fn a_refusal_names_the_directive_and_what_to_do() {
+fn a_config_error_names_the_directive_and_the_fix() {
     for (arguments, what) in [
         (
             &["--logfile", "none/x.log"][..],
@@ -49,7 +49,7 @@ fn a_refusal_names_the_directive_and_what_to_do() {
 }
 
 #[test]
-fn a_rewrite_is_read_again() {
+fn config_rewrite_output_can_be_reloaded() {
     let server = Server::run(TestDir::new(), |dir, port| {
         let part = dir.path("part-1.conf");
         fs::write(&part, "slowlog-max-len 7\n").expect("a file");
@@ -120,7 +120,7 @@ fn percentiles_follow_the_settings() {
 }
 
 #[test]
-fn renamed_commands_stay_what_they_are_when_they_wait_or_are_large() {
+fn renamed_commands_work_when_blocking_or_large() {
     let dir = TestDir::new();
     let file = dir.path("redis.conf");
     fs::write(&file, "rename-command SET st\nrename-command APPEND SET\n").expect("a file");
@@ -147,7 +147,7 @@ fn renamed_commands_stay_what_they_are_when_they_wait_or_are_large() {
 }
 
 #[test]
-fn late_answers_keep_their_places() {
+fn deferred_replies_keep_their_order() {
     let server = Server::start();
     let mut client = server.client();
     client.send(&requests(["CLIENT REPLY SKIP", "SAVE", "ECHO a", "SAVE", "ECHO b"]));
@@ -164,7 +164,7 @@ fn late_answers_keep_their_places() {
 }
 
 #[test]
-fn settings_made_while_the_port_moves_are_kept() {
+fn config_changes_during_a_port_change_are_kept() {
     let server = Server::start();
     let (mut mover, mut setter) = (server.client(), server.client());
     for round in 0..50 {

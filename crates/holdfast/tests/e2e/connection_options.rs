@@ -73,7 +73,7 @@ fn every_tool_authenticates_to_a_cluster_in_every_way() {
 }
 
 #[test]
-fn local_does_not_clean_under_servers_that_refuse_it() {
+fn local_does_not_clean_up_while_servers_reject_its_password() {
     let (dir, port) = (TestDir::new(), ports::reserve());
     let configure = |options: &str| {
         let text = format!("PORT={}\nNODES=1\nADDITIONAL_OPTIONS='{options}'\n", port - 1);

@@ -8,7 +8,7 @@ use testkit::{Program, Server, TestDir, until};
 use wire::value::Value;
 
 #[test]
-fn debug_is_for_whom_the_settings_say() {
+fn debug_respects_enable_debug_command() {
     let refused = "-ERR DEBUG command not allowed. If the enable-debug-command option is set to \
                    \"local\", you can run it from a local connection, otherwise you need to set \
                    this option in the configuration file, and then restart the server.";
@@ -34,7 +34,7 @@ fn wrong_arity() -> &'static str {
 }
 
 #[test]
-fn what_is_slow_is_seen() {
+fn latency_events_are_recorded() {
     let server = Server::with(&OPEN);
     let mut client = server.client();
     assert!(client.line("LATENCY DOCTOR").contains("latency-monitor-threshold"));
@@ -65,7 +65,7 @@ fn what_is_slow_is_seen() {
 }
 
 #[test]
-fn a_reload_keeps_what_there_was() {
+fn debug_reload_preserves_the_data() {
     let server = Server::with(&OPEN);
     let mut client = server.client();
     client.line("DEBUG POPULATE 10000");

@@ -6,7 +6,7 @@ use rustix::process::{Signal, kill_process};
 use testkit::{Process, holdfast};
 
 #[test]
-fn our_bench_goes_on() {
+fn holdfast_bench_survives_a_failover() {
     let up = Up::start();
     // The run cannot end before the kill, since the requests to this node are not answered.
     assert_eq!(up.query(0, &["client", "pause", "600000", "write"]).trim(), "OK");

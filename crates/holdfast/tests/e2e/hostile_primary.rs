@@ -119,7 +119,7 @@ fn speak(mut stream: &TcpStream, manner: &Manner) -> std::io::Result<()> {
 }
 
 #[test]
-fn nothing_that_a_primary_says_costs_data_or_the_process() {
+fn a_misbehaving_primary_causes_no_data_loss_or_crash() {
     let rdb = snapshot();
     // Both wait most of the time.
     thread::scope(|scope| {

@@ -5,7 +5,7 @@ use std::process::Command;
 use testkit::{TestDir, holdfast};
 
 #[test]
-fn names_and_files_are_laid_out() {
+fn install_creates_the_links_and_files() {
     let dir = TestDir::new();
     let prefix = dir.path("prefix");
     // Twice: over an older one as well, and files that were edited stay.

@@ -5,7 +5,7 @@ use testkit::{Server, until};
 use wire::value::Value;
 
 #[test]
-fn command_lists_what_there_is() {
+fn command_lists_the_implemented_commands() {
     let server = Server::start();
     let mut client = server.client();
     let count = client.integer("COMMAND COUNT");
@@ -32,7 +32,7 @@ fn command_lists_what_there_is() {
 }
 
 #[test]
-fn help_names_what_there_is() {
+fn help_lists_the_implemented_subcommands() {
     let server = Server::start();
     let mut client = server.client();
     let list = client.line("COMMAND LIST");
@@ -88,7 +88,7 @@ fn info_counts_clients() {
 }
 
 #[test]
-fn unknown_commands_and_wrong_numbers_of_arguments_are_told() {
+fn unknown_commands_and_wrong_arity_return_errors() {
     let server = Server::start();
     let mut client = server.client();
     let arity = |name: &str| format!("-ERR wrong number of arguments for '{name}' command");
@@ -141,7 +141,7 @@ fn directives_are_read_and_changed() {
 }
 
 #[test]
-fn directives_refuse_what_they_cannot_be() {
+fn config_set_rejects_invalid_values() {
     let server = Server::start();
     let mut client = server.client();
     for (directive, why) in [
@@ -171,7 +171,7 @@ fn directives_refuse_what_they_cannot_be() {
 }
 
 #[test]
-fn info_tells_and_counts() {
+fn info_reports_fields_and_counters() {
     let server = Server::start();
     let mut client = server.client();
     assert_eq!(client.info("tcp_port"), server.port.to_string());
@@ -207,7 +207,7 @@ fn info_tells_and_counts() {
 }
 
 #[test]
-fn slow_requests_are_kept_and_histograms_count() {
+fn slowlog_and_latency_histograms_record_commands() {
     let server = Server::start();
     let mut client = server.client();
     for line in ["CONFIG SET slowlog-log-slower-than 0", "SLOWLOG RESET", "SET a 1", "GET a"] {

@@ -90,7 +90,7 @@ fn a_port_that_is_taken_is_named() {
 }
 
 #[test]
-fn servers_of_a_folder_start_stop_and_leave_nothing() {
+fn local_servers_start_stop_and_clean_up() {
     let folder = Folder::new(3);
     let port = folder.port;
     let said = folder.good("local start");

@@ -70,7 +70,7 @@ fn assert_same_keys(client: &mut Client, other: &mut Client) {
 }
 
 #[test]
-fn a_limit_is_kept_while_writes_go_on_and_the_replica_is_equal() {
+fn maxmemory_holds_under_writes_and_the_replica_matches() {
     let primary = Server::with(&["--save", "", "--repl-ping-replica-period", "1"]);
     let replica = Server::with(&["--save", ""]);
     let (mut client, mut other) = (primary.client(), replica.client());
@@ -86,7 +86,7 @@ fn a_limit_is_kept_while_writes_go_on_and_the_replica_is_equal() {
 }
 
 #[test]
-fn a_limit_is_kept_in_cluster_mode_and_the_replica_is_equal() {
+fn maxmemory_holds_in_cluster_mode_and_the_replica_matches() {
     let start = || {
         let bus = ports::reserve().to_string();
         let mode = ["--save", "", "--cluster-enabled", "yes", "--cluster-port", &bus];
@@ -114,7 +114,7 @@ fn a_limit_is_kept_in_cluster_mode_and_the_replica_is_equal() {
 }
 
 #[test]
-fn who_asks_for_the_clients_memory_is_one_of_them() {
+fn client_memory_includes_the_calling_client() {
     let server = Server::start();
     let mut client = server.client();
     until("nobody else is there", || (client.info("connected_clients") == "1").then_some(()));
@@ -125,7 +125,7 @@ fn who_asks_for_the_clients_memory_is_one_of_them() {
 }
 
 #[test]
-fn a_doctor_knows_little_data_and_health() {
+fn memory_doctor_reports_an_empty_and_a_healthy_instance() {
     let server = Server::start();
     let mut client = server.client();
     assert!(client.line("MEMORY DOCTOR").starts_with("Hi Sam, this instance is empty"));
@@ -137,7 +137,7 @@ fn a_doctor_knows_little_data_and_health() {
 }
 
 #[test]
-fn clients_may_take_a_part_of_the_limit() {
+fn maxmemory_clients_can_be_a_percentage() {
     let server = Server::with(&["--save", "", "--maxmemory-clients", "5%"]);
     let mut client = server.client();
     client.line(&format!("SET big {}", "v".repeat(100_000)));
@@ -159,7 +159,7 @@ fn clients_may_take_a_part_of_the_limit() {
 }
 
 #[test]
-fn what_a_snapshot_holds_evicts_nothing() {
+fn snapshot_memory_causes_no_eviction() {
     let server =
         Server::with(&["--save", "", "--rdbcompression", "no", "--repl-diskless-sync-delay", "0"]);
     let mut client = server.client();
@@ -195,7 +195,7 @@ fn what_a_snapshot_holds_evicts_nothing() {
 }
 
 #[test]
-fn what_replicas_have_yet_to_read_of_a_snapshot_evicts_nothing() {
+fn snapshot_data_queued_for_replicas_causes_no_eviction() {
     let gather = ["--repl-diskless-sync-delay", "1000", "--rdbcompression", "no"];
     let server = Server::with(&[&["--save", ""][..], &gather].concat());
     let mut client = server.client();

@@ -32,7 +32,7 @@ fn speak(mut stream: &TcpStream, said: &[u8]) -> std::io::Result<()> {
 }
 
 #[test]
-fn its_stream_is_applied() {
+fn the_replication_stream_of_a_newer_primary_is_applied() {
     let mut said: Vec<u8> = [
         "SELECT 0",
         "SET a 1",

@@ -11,7 +11,7 @@ use testkit::client::Client;
 use testkit::{Daemon, Program, Server, TestDir, holdfast, ports, until, wait_for_port};
 
 #[test]
-fn it_goes_to_the_background_and_cleans_up() {
+fn a_server_daemonizes_and_cleans_up() {
     let dir = TestDir::new();
     let program = dir.path("redis-server");
     fs::copy(holdfast(), &program).expect("a copy");
@@ -79,7 +79,7 @@ fn a_second_server_on_the_same_data_is_refused() {
 }
 
 #[test]
-fn strangers_are_denied_in_protected_mode() {
+fn remote_clients_are_denied_in_protected_mode() {
     // No packet leaves: it only asks which address this host would use.
     let socket = UdpSocket::bind("0.0.0.0:0").expect("a socket");
     let own = socket.connect("192.0.2.1:9").and_then(|()| socket.local_addr());
@@ -107,7 +107,7 @@ fn strangers_are_denied_in_protected_mode() {
 }
 
 #[test]
-fn a_supervisor_hears_when_the_server_is_ready() {
+fn a_supervisor_is_notified_when_the_server_is_ready() {
     let dir = TestDir::new();
     let path = dir.path("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
@@ -125,7 +125,7 @@ fn a_supervisor_hears_when_the_server_is_ready() {
 }
 
 #[test]
-fn the_log_tells_as_much_as_is_asked() {
+fn the_log_respects_loglevel() {
     let server = Server::with(&["--loglevel", "nothing"]);
     let mut client = server.client();
     client.line("SAVE");
@@ -136,7 +136,7 @@ fn the_log_tells_as_much_as_is_asked() {
 }
 
 #[test]
-fn who_insists_does_not_wait_for_the_save() {
+fn a_forced_exit_does_not_wait_for_the_save() {
     let mut server = Server::with(&["--enable-debug-command", "yes"]);
     let mut client = server.client();
     client.line("DEBUG POPULATE 1000");

@@ -48,7 +48,7 @@ fn a_primary_dies_behind_a_proxy() {
 }
 
 #[test]
-fn every_node_is_a_proxy_if_it_is_asked() {
+fn every_node_can_serve_a_proxy_port() {
     let port = ports::reserve();
     let node =
         Server::with(&["--cluster-enabled", "yes", "--cluster-proxy-port", &port.to_string()]);
@@ -119,7 +119,7 @@ fn the_primary_of_sentinels_has_one_address() {
 }
 
 #[test]
-fn a_sentinel_that_names_a_replica_or_a_dead_server_is_not_believed() {
+fn a_sentinel_that_names_a_replica_or_a_dead_server_is_ignored() {
     let watched = SentinelGroup::start([Program::Holdfast; 3], 60_000);
     for wrong in [watched.servers[1].port, ports::reserve()] {
         let monitor = format!("sentinel monitor db 127.0.0.1 {wrong} 9");
@@ -148,7 +148,7 @@ pub(crate) fn pool_of(server: &Server) -> Server {
 }
 
 #[test]
-fn who_takes_no_replies_slows_only_himself() {
+fn a_client_that_does_not_read_slows_only_itself() {
     let server = Server::start();
     let pool = pool_of(&server);
     let (mut idle, mut client) = (pool.client(), pool.client());
@@ -163,7 +163,7 @@ fn who_takes_no_replies_slows_only_himself() {
 }
 
 #[test]
-fn who_has_said_all_is_answered() {
+fn a_half_closed_client_gets_its_replies() {
     let server = Server::start();
     let pool = pool_of(&server);
     let mut client = pool.client();
@@ -176,7 +176,7 @@ fn who_has_said_all_is_answered() {
 }
 
 #[test]
-fn settings_are_read_again_and_nobody_is_disconnected() {
+fn a_config_reload_disconnects_no_clients() {
     let [old, new] = [(); 2].map(|()| Server::start());
     assert_eq!([old.client().line("SET a old"), new.client().line("SET a new")], ["+OK", "+OK"]);
     let pool = pool_of(&old);

@@ -55,7 +55,7 @@ fn pools_for_memcached_are_named_whenever_the_file_is_read() {
 }
 
 #[test]
-fn a_port_beside_the_file_is_refused() {
+fn a_port_option_with_a_config_file_is_rejected() {
     let (_, said) = ended(Command::new(holdfast()).args(["proxy", "pools.yml", "--port", "1"]));
     assert!(said.contains("cannot be used with"), "{said}");
 }

@@ -20,7 +20,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn no_other_database_is_touched_than_the_one_that_was_named() {
+fn only_the_selected_database_is_modified() {
     let server = Server::start();
     assert_eq!(server.client().line("SET a 1"), "+OK");
     let output = ours(&server).args(["-n", "99", "flushdb"]).output().expect("it runs");
@@ -30,7 +30,7 @@ fn no_other_database_is_touched_than_the_one_that_was_named() {
 }
 
 #[test]
-fn a_new_connection_goes_on_where_the_last_one_broke() {
+fn a_reconnect_restores_the_connection_state() {
     let server = Server::start();
     let lines = "config set requirepass pw\nauth default pw\nselect 5\nset a 5\nhello 3\n\
                  client kill type normal skipme no\nget a\nget a\nhgetall none\n";
@@ -62,7 +62,7 @@ fn prompt(server: &Server) -> (TestDir, Pty) {
 }
 
 #[test]
-fn the_prompt_outlives_a_command_that_is_given_up() {
+fn the_prompt_survives_an_interrupted_command() {
     let server = Server::start();
     let (_home, mut terminal) = prompt(&server);
     terminal.enter("select 2").expect("it is typed");
@@ -89,7 +89,7 @@ fn lines_that_are_pasted_run_one_by_one() {
 }
 
 #[test]
-fn commands_go_on_when_nobody_reads_their_replies() {
+fn commands_continue_when_stdout_is_closed() {
     let server = Server::start();
     let port = server.port;
     let script = format!("seq 1 5000 | sed 's/.*/set key:& 1/' | \"$0\" cli -p {port} | head -1");
@@ -99,7 +99,7 @@ fn commands_go_on_when_nobody_reads_their_replies() {
 }
 
 #[test]
-fn what_cannot_be_printed_is_told_and_stops_no_command() {
+fn an_output_error_is_reported_and_stops_no_command() {
     let server = Server::start();
     let port = server.port;
     let run = |line: &str| {
@@ -116,7 +116,7 @@ fn what_cannot_be_printed_is_told_and_stops_no_command() {
 }
 
 #[test]
-fn a_backup_takes_the_place_of_the_last_one_as_a_whole() {
+fn a_backup_replaces_the_previous_one_atomically() {
     let server = Server::start();
     let dir = TestDir::new();
     let (file, link) = (dir.file("backup.rdb"), dir.file("latest.rdb"));
@@ -165,7 +165,7 @@ fn a_backup_of_functions_has_no_keys() {
 }
 
 #[test]
-fn a_long_value_goes_through_little_memory() {
+fn a_large_value_is_streamed_with_little_memory() {
     const SIZE: usize = 100 << 20;
     let server = Server::start();
     let mut client = server.client();
@@ -188,7 +188,7 @@ fn a_long_value_goes_through_little_memory() {
 }
 
 #[test]
-fn a_client_that_stood_still_goes_on() {
+fn a_suspended_cli_resumes() {
     let server = Server::start();
     let mut command = ours(&server);
     command.arg("--pipe").stdin(Stdio::piped()).stdout(Stdio::piped());

@@ -5,7 +5,7 @@ use testkit::client::requests;
 use testkit::{Server, until};
 
 #[test]
-fn the_link_comes_from_where_it_is_told() {
+fn the_replication_link_uses_the_configured_source_address() {
     let primary = Server::with(&["--bind", "0.0.0.0", "--protected-mode", "no"]);
     let port = primary.port.to_string();
     let replica = Server::with(&[
@@ -64,7 +64,7 @@ fn sends_at_once(server: &mut Server, peer: u16) -> Option<bool> {
 }
 
 #[test]
-fn the_stream_may_be_gathered_into_larger_packets() {
+fn repl_disable_tcp_nodelay_is_applied() {
     let mut primary = Server::start();
     for (setting, at_once) in [("no", true), ("yes", false)] {
         let set = format!("CONFIG SET repl-disable-tcp-nodelay {setting}");
@@ -82,7 +82,7 @@ fn the_stream_may_be_gathered_into_larger_packets() {
 }
 
 #[test]
-fn who_would_rather_end_than_differ_ends() {
+fn a_replica_configured_to_panic_on_errors_exits() {
     let primary = Server::with(&["--save", "", "--enable-debug-command", "yes"]);
     let mut client = primary.client();
     for (behavior, ends) in [("ignore", false), ("panic-on-replicas", true), ("panic", true)] {

@@ -27,7 +27,7 @@ fn settle(client: &mut Client) {
 }
 
 #[test]
-fn what_was_saved_is_there_after_a_restart() {
+fn saved_data_survives_a_restart() {
     for compression in ["yes", "no"] {
         let arguments = ["--save", "", "--rdbcompression", compression];
         let server = Server::with(&arguments);
@@ -46,7 +46,7 @@ fn what_was_saved_is_there_after_a_restart() {
 }
 
 #[test]
-fn a_snapshot_under_writes_is_of_one_moment() {
+fn a_snapshot_under_writes_is_point_in_time() {
     const COUNT: usize = 200_000;
     let server = Server::start();
     let mut client = server.client();
@@ -131,7 +131,7 @@ fn a_second_save_is_refused_while_one_runs() {
 }
 
 #[test]
-fn save_answers_in_its_place_while_others_go_on() {
+fn save_replies_in_order_and_does_not_block_other_clients() {
     let server = Server::start();
     let mut client = server.client();
     fill(&mut client, 100_000, 100);
@@ -168,7 +168,7 @@ fn a_client_that_leaves_while_its_save_runs_leaves_no_reply_behind() {
 }
 
 #[test]
-fn the_end_saves_when_there_are_save_points() {
+fn shutdown_saves_when_there_are_save_points() {
     let server = Server::with(&["--save", "3600 1"]);
     fill(&mut server.client(), 50_000, 10);
     let (status, dir) = server.stop(Signal::TERM);
@@ -195,7 +195,7 @@ fn the_end_saves_when_there_are_save_points() {
 }
 
 #[test]
-fn the_end_saves_the_last_write_though_an_earlier_save_runs() {
+fn shutdown_saves_the_last_write_despite_a_running_save() {
     let server = Server::with(&["--save", "3600 1"]);
     let mut client = server.client();
     fill(&mut client, 200_000, 50);
@@ -211,7 +211,7 @@ fn the_end_saves_the_last_write_though_an_earlier_save_runs() {
 }
 
 #[test]
-fn an_end_while_loading_leaves_the_file() {
+fn shutdown_while_loading_keeps_the_rdb() {
     let server = Server::start();
     fill(&mut server.client(), 1_000_000, 0);
     assert_eq!(server.client().line("SAVE"), "+OK");
@@ -231,7 +231,7 @@ fn an_end_while_loading_leaves_the_file() {
 }
 
 #[test]
-fn a_save_point_saves_by_itself() {
+fn a_save_point_triggers_a_save() {
     let server = Server::with(&["--save", "1 10"]);
     let mut client = server.client();
     fill(&mut client, 9, 0);
@@ -244,7 +244,7 @@ fn a_save_point_saves_by_itself() {
 }
 
 #[test]
-fn what_flushall_removed_does_not_come_back() {
+fn flushed_keys_do_not_return_after_a_restart() {
     let cases =
         [("3600 1", "BGSAVE", ":0"), ("3600 1", "BGREWRITEAOF", ":0"), ("", "BGSAVE", ":1")];
     for ((points, busy, left), inside) in cases.into_iter().flat_map(|c| [(c, false), (c, true)]) {

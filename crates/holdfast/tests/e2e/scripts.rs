@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn a_script_that_says_what_it_does_keeps_to_one_slot() {
+fn a_script_with_a_shebang_is_limited_to_one_slot() {
     let (_server, mut client) = cluster(Program::Holdfast);
     let two = "redis.call('set', 'foo', 'bar') redis.call('set', 'bar', 'foo') return 'done'";
     let error = "-ERR Script attempted to access keys that do not hash to the same slot";
@@ -23,7 +23,7 @@ fn a_script_that_says_what_it_does_keeps_to_one_slot() {
 }
 
 #[test]
-fn what_a_script_wrote_is_there_after_a_death() {
+fn script_writes_survive_a_kill() {
     let server = Server::with(&["--save", "", "--appendonly", "yes"]);
     let mut client = server.client();
     let text = "for i = 1, 100 do redis.call('incr', KEYS[1]) redis.call('rpush', 'l', i) end";
@@ -42,7 +42,7 @@ fn what_a_script_wrote_is_there_after_a_death() {
 }
 
 #[test]
-fn an_error_in_a_script_ends_no_server() {
+fn a_script_error_does_not_crash_the_server() {
     let server = Server::of(Program::Holdfast, TestDir::new(), &["--save", ""]);
     let mut client = server.client();
     for text in ["error({})", "return cjson.decode('x')", "return redis.call('nosuch')", "x = 1"] {

@@ -42,7 +42,7 @@ fn a_password_is_asked_for_before_anything_else() {
 }
 
 #[test]
-fn strangers_may_send_short_requests_only() {
+fn unauthenticated_clients_may_send_only_short_requests() {
     let server = Server::with(&["--save", "", "--requirepass", "secret"]);
     let error = |bytes: &[u8]| {
         let mut client = server.client();

@@ -14,7 +14,7 @@ fn seen(client: &mut Client, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_primary_stays_one_through_an_endless_script() {
+fn a_primary_keeps_its_role_during_an_endless_script() {
     const TIMEOUT: u64 = 2000;
     let up = Up::start();
     let [mut busy, mut other] = [0, 1].map(|index| Client::connect(up.port + index));
@@ -44,7 +44,7 @@ fn a_primary_stays_one_through_an_endless_script() {
 }
 
 #[test]
-fn nothing_is_left_of_a_client_that_goes_away_in_its_script() {
+fn a_client_that_disconnects_during_its_script_is_freed() {
     let server = Server::start();
     let (mut client, mut other) = (server.client(), server.client());
     client.line("HELLO 3");
@@ -66,7 +66,7 @@ fn nothing_is_left_of_a_client_that_goes_away_in_its_script() {
 }
 
 #[test]
-fn others_are_answered_pong_and_then_busy() {
+fn other_clients_get_pong_and_then_busy() {
     let server = Server::with(&["--save", "", "--busy-reply-threshold", "0"]);
     let (mut client, mut other) = (server.client(), server.client());
     let mut kill = |client: &mut Client| {
@@ -105,7 +105,7 @@ const WRITES: &str = "
     return {first, is_rewritten()}";
 
 #[test]
-fn what_a_script_writes_in_a_rewrite_is_kept_once() {
+fn script_writes_during_an_aof_rewrite_are_persisted_once() {
     const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
     let mut server = Server::with(&LOG);
     let script = request(&["EVAL", WRITES, "0"]);

@@ -1,11 +1,11 @@
 //! Streams between our servers and redis-server: in files, to replicas, in slots that move.
 
-use crate::support::moving::Pair;
+use crate::support::slot_migration::Pair;
 use testkit::client::{Client, requests, show};
 use testkit::{Program, Server, until};
 
 #[test]
-fn readers_that_wait_follow_their_stream_to_another_node() {
+fn blocked_readers_are_redirected_when_their_stream_migrates() {
     let pair = Pair::start([Program::Holdfast; 2]);
     let ([from, to], port) = (&pair.names, pair.ports[1]);
     pair.query(0, "XGROUP CREATE bar g $ MKSTREAM");
@@ -30,7 +30,7 @@ fn readers_that_wait_follow_their_stream_to_another_node() {
 }
 
 #[test]
-fn keys_that_stand_at_no_fixed_place_are_found_in_a_cluster() {
+fn movable_keys_are_found_in_cluster_mode() {
     let (pair, single) = (Pair::start([Program::Holdfast; 2]), Server::start());
     let (mut node, mut single) = (Client::connect(pair.ports[0]), single.client());
     let filling = "RPUSH @l 1 2 3 4;ZADD @z 1 a 2 b 3 c 4 d 5 e;SADD @s a;XADD @x 1 a b";

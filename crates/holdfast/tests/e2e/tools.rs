@@ -4,7 +4,7 @@ use std::process::Command;
 use testkit::{Program, Server, TestDir, holdfast, until};
 
 #[test]
-fn cli_goes_over_a_unix_socket() {
+fn the_cli_connects_over_a_unix_socket() {
     let dir = TestDir::new();
     let path = dir.path("server.sock").to_string_lossy().into_owned();
     let server = Server::of(Program::Holdfast, dir, &["--unixsocket", &path]);

@@ -25,7 +25,7 @@ fn a_read_only_replica_refuses_writes_when_queued_and_at_exec() {
 }
 
 #[test]
-fn a_queue_has_a_limit_and_large_arguments_are_kept_whole() {
+fn the_multi_queue_is_limited_and_keeps_large_arguments_intact() {
     let server = Server::with(&["--save", "", "--client-query-buffer-limit", "1mb"]);
     let mut client = server.client();
     let large = "x".repeat(200 << 10);
@@ -44,7 +44,7 @@ fn a_queue_has_a_limit_and_large_arguments_are_kept_whole() {
 }
 
 #[test]
-fn what_was_watched_and_queued_is_forgotten_with_the_connection() {
+fn a_disconnect_frees_watched_keys_and_queued_commands() {
     let server = Server::start();
     let mut client = server.client();
     let before = client.integer("DBSIZE");
@@ -75,7 +75,7 @@ fn a_pipelined_transaction_is_answered_in_order() {
 }
 
 #[test]
-fn a_key_changed_by_restore_or_by_the_primary_has_changed() {
+fn watch_detects_changes_by_restore_and_by_the_primary() {
     let primary = Server::start();
     let (mut client, mut other) = (primary.client(), primary.client());
     assert_eq!(other.line("SET k 1"), "+OK");

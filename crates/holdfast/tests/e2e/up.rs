@@ -32,7 +32,7 @@ impl Drop for LeftOver {
 }
 
 #[test]
-fn nodes_that_outlive_their_up_are_named() {
+fn orphaned_nodes_are_reported() {
     let mut up = Up::start();
     let left = LeftOver((0..6).map(|index| up.pid(index)).collect());
     up.process.kill();
@@ -75,7 +75,7 @@ fn a_taken_bus_port_is_tried_again() {
 }
 
 #[test]
-fn data_that_is_there_is_never_touched() {
+fn existing_data_is_never_modified() {
     let server = Server::start();
     assert_eq!(server.client().line("SET kept yes"), "+OK");
     assert_eq!(server.client().line("SAVE"), "+OK");

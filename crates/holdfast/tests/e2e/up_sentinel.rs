@@ -64,7 +64,7 @@ fn check(addresses: &str, options: &[&str]) -> Command {
 }
 
 #[test]
-fn a_killed_primary_is_replaced_while_a_check_writes_and_the_group_starts_again() {
+fn a_killed_primary_is_replaced_under_writes_and_the_group_restarts() {
     let group = Up::with(&OPTIONS);
     let old = group.port;
     assert_eq!(group.primary(), Some(old), "{}", group.process.log());
@@ -195,7 +195,7 @@ fn refused(dir: &Path, port: u16, more: &[&str]) -> String {
 }
 
 #[test]
-fn what_is_in_the_way_is_named_before_anything_starts() {
+fn conflicts_are_reported_before_anything_starts() {
     let dir = tempfile::tempdir().expect("a folder");
     let port = ports::reserve_range(10);
     let taken = port + OFFSET + 1;

@@ -5,7 +5,7 @@ use std::fs;
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn slots_move_and_nodes_come_and_go() {
+fn slots_migrate_and_nodes_are_added_and_removed() {
     let nodes = Nodes::cluster(Program::Redis, 4);
     let (seed, first, new) = (nodes.at(1), nodes.id(0), nodes.id(3));
     nodes.fill(300);
@@ -53,12 +53,12 @@ fn slots_move_and_nodes_come_and_go() {
 }
 
 #[test]
-fn what_was_interrupted_is_refused_and_fixed() {
+fn an_interrupted_migration_is_detected_and_fixed() {
     interrupted(&Nodes::cluster(Program::Redis, 3));
 }
 
 #[test]
-fn a_cluster_that_cannot_be_made_leaves_the_nodes_as_they_were() {
+fn a_failed_create_leaves_the_nodes_unchanged() {
     let nodes = Nodes::start(Program::Redis, 3);
     let all: Vec<String> = (0..3).map(|index| nodes.at(index)).collect();
     let create = format!("create {}", all.join(" "));

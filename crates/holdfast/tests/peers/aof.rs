@@ -8,7 +8,7 @@ use testkit::client::{Client, requests};
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn the_folder_changes_hands_with_redis() {
+fn the_aof_directory_is_interchangeable_with_redis() {
     let programs = [Program::Holdfast, Program::Redis];
     let (mut dir, mut rounds) = (TestDir::new(), 0);
     for program in programs.into_iter().cycle().take(6) {
@@ -49,7 +49,7 @@ fn fill(client: &mut Client) {
 }
 
 #[test]
-fn a_base_of_commands_holds_the_same() {
+fn a_base_file_without_rdb_preamble_holds_the_same_data() {
     let debug = ["--enable-debug-command", "yes"];
     let server = start(TestDir::new(), &[&debug[..], &["--aof-use-rdb-preamble", "no"]].concat());
     let mut client = server.client();

@@ -90,7 +90,7 @@ fn broken_framing_is_answered_as_redis_answers_it() {
 }
 
 #[test]
-fn strangers_are_answered_as_redis_answers_them() {
+fn unauthenticated_clients_get_the_replies_of_redis() {
     let (ours, theirs) = peers(&["--save", "", "--requirepass", "secret"]);
     let lines = [
         "PING",
@@ -117,7 +117,7 @@ fn strangers_are_answered_as_redis_answers_them() {
 }
 
 #[test]
-fn wrong_requests_are_answered_as_redis_answers_them() {
+fn invalid_requests_get_the_replies_of_redis() {
     let (ours, theirs) = peers(&["--save", ""]);
     for server in [&ours, &theirs] {
         assert_eq!(server.client().line("SET unharmed yes"), "+OK");

@@ -30,7 +30,7 @@ const TITLES: [&str; 20] = [
 const ONCE: &str = "set get incr rpush lpop rpop sadd hset spop zadd zpopmin mset";
 
 #[test]
-fn every_test_does_what_it_says() {
+fn every_benchmark_sends_its_commands() {
     for program in [Program::Holdfast, Program::Redis] {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();

@@ -154,7 +154,7 @@ fn arguments_may_be_any_bytes() {
 }
 
 #[test]
-fn an_address_in_one_word_says_all() {
+fn a_uri_gives_all_connection_options() {
     let server = with_password(Program::Holdfast);
     let port = server.port;
     for (uri, status) in [
@@ -173,7 +173,7 @@ fn an_address_in_one_word_says_all() {
 }
 
 #[test]
-fn what_goes_wrong_ends_with_the_same_words() {
+fn errors_match_redis_benchmark() {
     let server = with_password(Program::Holdfast);
     for line in ["-q", "-a wrong", "-a secret -q -n 10 NOSUCH", "-a secret -q -n 10 --dbnum 99"] {
         let told = compare(&server, &words(line), b"");
@@ -198,7 +198,7 @@ fn what_goes_wrong_ends_with_the_same_words() {
 }
 
 #[test]
-fn an_interrupt_ends_it_and_a_lost_terminal_does_not() {
+fn an_interrupt_stops_the_benchmark_and_a_hangup_does_not() {
     let server = Server::start();
     let mut client = server.client();
     for line in ["-l -q -n 1000 -t set -c 9", "-I -c 9"] {
@@ -218,7 +218,7 @@ fn an_interrupt_ends_it_and_a_lost_terminal_does_not() {
 }
 
 #[test]
-fn idle_connections_that_are_refused_end_it() {
+fn rejected_idle_connections_stop_the_benchmark() {
     for program in [Program::Redis, Program::Holdfast] {
         let server = with_password(program);
         client_of(&server).line("CONFIG SET maxclients 5");
@@ -229,7 +229,7 @@ fn idle_connections_that_are_refused_end_it() {
 }
 
 #[test]
-fn a_cluster_is_reported_alike() {
+fn cluster_reports_match_redis_benchmark() {
     let up = Up::start();
     let port = up.port.to_string();
     let [theirs, ours] = programs().map(|mut command| {

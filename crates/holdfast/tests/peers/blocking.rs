@@ -4,7 +4,7 @@
 //! transaction brings elements for several keys of a client, we do as Redis since 7.2 and serve it
 //! from the first key it named, not from the one that was written first; no story has that.
 
-use crate::support::moving::Pair;
+use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
 use testkit::client::{Client, request};
 use testkit::{Program, Server, TestDir, until};
@@ -73,7 +73,7 @@ impl Stage {
 }
 
 #[test]
-fn who_came_first_is_served_first() {
+fn blocked_clients_are_served_in_fifo_order() {
     Stage::both(|stage| {
         let mut first = stage.wait("BLPOP one two 0");
         let mut second = stage.wait("BRPOP two one 0");
@@ -111,7 +111,7 @@ fn who_came_first_is_served_first() {
 }
 
 #[test]
-fn keys_come_by_many_ways() {
+fn any_command_that_creates_the_key_unblocks_clients() {
     Stage::both(|stage| {
         stage.query(&["RPUSH list a", "ZADD set 1 m", "SELECT 1", "RPUSH list b", "SELECT 0"]);
         let ways = [
@@ -134,7 +134,7 @@ fn keys_come_by_many_ways() {
 
 /// What somebody waited with is shown when it came, not once more when it is served.
 #[test]
-fn monitors_see_a_wait_once() {
+fn monitor_shows_a_blocking_command_once() {
     Stage::both(|stage| {
         let mut monitor = stage.server.client();
         assert_eq!(monitor.line("MONITOR"), "+OK");
@@ -153,7 +153,7 @@ fn monitors_see_a_wait_once() {
 }
 
 #[test]
-fn a_wait_ends_by_time_by_order_or_by_its_client() {
+fn blocking_ends_on_timeout_unblock_or_disconnect() {
     let heard = Stage::both(|stage| {
         for words in ["BLPOP k", "BZPOPMIN k l", "BLMOVE k l LEFT LEFT", "BRPOPLPUSH k l"] {
             let (mut old, mut new) = (stage.server.client(), stage.server.client());
@@ -206,7 +206,7 @@ fn a_wait_ends_by_time_by_order_or_by_its_client() {
 }
 
 #[test]
-fn who_becomes_a_replica_sends_its_waiters_away() {
+fn becoming_a_replica_unblocks_clients() {
     Stage::both(|stage| {
         let mut client = stage.wait("BLPOP k 0");
         stage.query(&["REPLICAOF 127.0.0.1 1"]);
@@ -220,7 +220,7 @@ fn who_becomes_a_replica_sends_its_waiters_away() {
 
 /// A replica of Redis's make has what is left, and nothing more.
 #[test]
-fn replicas_hear_what_was_taken() {
+fn pops_by_blocked_clients_are_replicated() {
     let ours = Server::start();
     let port = ours.port.to_string();
     let replica = ["--save", "", "--replicaof", "127.0.0.1", &port];
@@ -244,7 +244,7 @@ fn replicas_hear_what_was_taken() {
 }
 
 #[test]
-fn redis_cli_waits() {
+fn redis_cli_runs_a_blocking_command() {
     let server = Server::start();
     let mut command = Command::new("redis-cli");
     command.args(["-p", &server.port.to_string(), "blpop", "one", "two", "60"]);
@@ -258,7 +258,7 @@ fn redis_cli_waits() {
 
 /// One that waits at a key's old place is told the new one when it has moved, not before.
 #[test]
-fn who_waits_for_a_slot_that_moves_is_sent_after_it() {
+fn a_blocked_client_is_redirected_when_its_slot_migrates() {
     let story = |program| {
         let pair = Pair::start([program, program]);
         let at = slot(b"bar");

@@ -40,7 +40,7 @@ fn small() -> Vec<u8> {
 }
 
 #[test]
-fn whole_files_are_sound() {
+fn complete_files_are_valid() {
     let sound = Some(0);
     assert_eq!(every_way(&small()), [sound; 3]);
     assert_eq!(every_way(b""), [sound; 3]);
@@ -55,7 +55,7 @@ fn whole_files_are_sound() {
 }
 
 #[test]
-fn a_file_cut_anywhere_ends_at_the_same_offset() {
+fn truncation_is_reported_at_the_same_offset() {
     let file = small();
     for length in 1..file.len() {
         every_way(&file[..length]);
@@ -71,7 +71,7 @@ fn a_file_cut_anywhere_ends_at_the_same_offset() {
 }
 
 #[test]
-fn damage_is_found_at_the_same_offset() {
+fn corruption_is_reported_at_the_same_offset() {
     let file = small();
     for place in 0..file.len() {
         for byte in [b'1', b'\n', 0xE9] {
@@ -143,7 +143,7 @@ fn all_files_of_a_manifest_are_checked() {
 }
 
 #[test]
-fn wrong_manifests_are_refused_in_the_same_words() {
+fn invalid_manifests_get_the_same_errors() {
     let early = commands(&["SET a b"]);
     let sound = "file a.1.base.rdb seq 1 type b\n";
     for (manifest, code) in [

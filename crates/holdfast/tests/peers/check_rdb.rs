@@ -63,7 +63,7 @@ const STREAM: &str = "XADD stream 1-1 a b\nXGROUP CREATE stream group 0\n\
                       XREADGROUP GROUP group consumer STREAMS stream >\nXADD stream 1-2 a c";
 
 #[test]
-fn whole_files_are_sound() {
+fn complete_files_are_valid() {
     let dir = TestDir::new();
     for (program, types) in
         [(Program::Holdfast, ""), (Program::Redis, ""), (Program::Redis, STREAM)]
@@ -87,7 +87,7 @@ fn whole_files_are_sound() {
 }
 
 #[test]
-fn a_file_cut_anywhere_ends_at_the_same_offset() {
+fn truncation_is_reported_at_the_same_offset() {
     let dir = TestDir::new();
     let path = dir.file("cut.rdb");
     let bytes = saved(Program::Redis, STREAM);
@@ -108,7 +108,7 @@ fn a_file_cut_anywhere_ends_at_the_same_offset() {
 }
 
 #[test]
-fn damage_is_found_at_the_same_offset() {
+fn corruption_is_reported_at_the_same_offset() {
     let dir = TestDir::new();
     let path = dir.file("damaged.rdb");
     let sound = saved(Program::Redis, "");
@@ -140,7 +140,7 @@ fn damage_is_found_at_the_same_offset() {
 }
 
 #[test]
-fn what_is_no_file_is_told() {
+fn a_path_that_is_not_a_file_is_reported() {
     let dir = TestDir::new();
     let [theirs, ours] = both(&dir.file("nothing"));
     assert_eq!(ours, theirs);

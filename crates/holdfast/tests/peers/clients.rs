@@ -60,7 +60,7 @@ const SAME: &[&str] = &[
 ];
 
 #[test]
-fn what_clients_may_ask_is_answered_as_at_redis() {
+fn client_subcommands_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     for line in SAME {
@@ -91,7 +91,7 @@ fn what_clients_may_ask_is_answered_as_at_redis() {
 }
 
 #[test]
-fn lolwut_without_a_number_tells_the_version_alone() {
+fn lolwut_without_a_number_prints_only_the_version() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let answer = |server: &Server| {
@@ -104,7 +104,7 @@ fn lolwut_without_a_number_tells_the_version_alone() {
 }
 
 #[test]
-fn replies_are_left_out_when_they_are_not_wanted() {
+fn client_reply_suppresses_replies() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let large = "x".repeat(40_000);
@@ -133,7 +133,7 @@ fn replies_are_left_out_when_they_are_not_wanted() {
 }
 
 #[test]
-fn monitor_shows_what_runs() {
+fn monitor_shows_executed_commands() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let lines = [

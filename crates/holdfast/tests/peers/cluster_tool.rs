@@ -6,7 +6,7 @@ use std::process::Command;
 use testkit::{Program, holdfast};
 
 #[test]
-fn scripts_read_the_same_as_from_redis_cli() {
+fn output_matches_redis_cli() {
     let nodes = Nodes::cluster(Program::Holdfast, 3);
     nodes.fill(50);
     let (seed, port, a, b) = (nodes.at(0), nodes.port, nodes.id(0), nodes.id(1));

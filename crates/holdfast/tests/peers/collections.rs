@@ -52,7 +52,7 @@ fn digest(server: &Server) -> String {
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
 #[test]
-fn collections_survive_every_way_to_where_they_go() {
+fn collections_survive_every_kind_of_transfer() {
     let ours = start(Program::Holdfast, &DEBUG);
     let mut client = ours.client();
     fill(&mut client);

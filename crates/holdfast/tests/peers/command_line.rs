@@ -5,7 +5,7 @@ use std::process::Command;
 use testkit::holdfast;
 
 #[test]
-fn a_refused_directive_is_told_as_redis_tells_it() {
+fn an_invalid_directive_gets_the_error_of_redis() {
     for (arguments, line, why) in [
         (&["--bogus", "1"][..], "bogus \"1\"", "Bad directive or wrong number of arguments"),
         (&["--port"], "port", "wrong number of arguments"),

@@ -50,7 +50,7 @@ fn names_and_defaults_are_those_of_redis() {
 }
 
 #[test]
-fn config_set_is_refused_and_taken_as_by_redis() {
+fn config_set_accepts_and_rejects_the_same_values_as_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
@@ -164,7 +164,7 @@ fn misspelt_lines_are_refused_with_a_hint() {
 }
 
 #[test]
-fn commands_are_renamed_as_at_redis() {
+fn rename_command_matches_redis() {
     let text = "rename-command CONFIG \"\"\nrename-command get fetch\nrename-command DEL Get\n\
                 rename-command set \"store it\"\nrepl-diskless-sync-delay 0\n";
     let server = |program| {
@@ -217,7 +217,7 @@ fn commands_are_renamed_as_at_redis() {
 }
 
 #[test]
-fn a_server_moves_to_another_port_and_address() {
+fn port_and_bind_can_be_changed_at_runtime() {
     let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
     let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken = holder.local_addr().expect("an address").port();

@@ -9,7 +9,7 @@ fn pair() -> (Server, Server) {
 }
 
 #[test]
-fn debug_answers_as_at_redis() {
+fn debug_replies_match_redis() {
     let (ours, theirs) = pair();
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     let mut kinds = Vec::new();

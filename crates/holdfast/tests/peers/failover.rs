@@ -12,7 +12,7 @@ use testkit::{Process, Script, TIMEOUT, until};
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/peers/redis_py.py");
 
 #[test]
-fn redis_py_goes_on() {
+fn redis_py_survives_a_failover() {
     let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let mut command = Command::new("/usr/bin/python3");
     command.args([SCRIPT, &up.port.to_string()]);
@@ -32,7 +32,7 @@ fn redis_py_goes_on() {
 }
 
 #[test]
-fn redis_cli_goes_on() {
+fn redis_cli_survives_a_failover() {
     let up = Up::with_node_timeout(LONG_NODE_TIMEOUT_MS);
     let mut command = Command::new("redis-cli");
     command.args(["-c", "-p", &up.port.to_string()]);
@@ -55,7 +55,7 @@ fn redis_cli_goes_on() {
 /// With Redis, a lost connection or a refused one ends redis-benchmark; it must not hang here, and
 /// must work as soon as the replica has taken over.
 #[test]
-fn redis_benchmark_ends_and_works_again() {
+fn redis_benchmark_exits_and_works_after_the_failover() {
     let up = Up::start();
     let mut command = benchmark("redis-benchmark", &up);
     command.arg("100000000");

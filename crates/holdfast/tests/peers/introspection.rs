@@ -3,7 +3,7 @@
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn command_answers_as_at_redis() {
+fn command_replies_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     for line in [

@@ -76,7 +76,7 @@ const REFUSED_OR_NOT: &[&str] = &[
 ];
 
 #[test]
-fn what_is_refused_and_why_is_as_at_redis() {
+fn oom_errors_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
@@ -117,7 +117,7 @@ fn memory_stats_and_info_have_the_fields_of_redis() {
 }
 
 #[test]
-fn use_is_saved_and_loaded_as_the_policy_asks() {
+fn lru_and_lfu_data_is_saved_and_loaded_according_to_the_policy() {
     let run = |program: Program, dir: TestDir, policy: &str| {
         // A frequency would decay when the minute changes.
         let args = ["--save", "", "--maxmemory-policy", policy, "--lfu-decay-time", "0"];

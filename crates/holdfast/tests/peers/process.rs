@@ -5,7 +5,7 @@ use std::fs;
 use testkit::{Program, Server, TestDir, until};
 
 #[test]
-fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
+fn shutdown_can_be_aborted_and_signals_use_their_configured_flags() {
     let mut server = Server::with(&["--save", "3600 1"]);
     let mut client = server.client();
     for key in 0..50 {
@@ -31,7 +31,7 @@ fn a_shutdown_can_be_aborted_and_signals_obey_their_words() {
 }
 
 #[test]
-fn how_soon_the_system_ends_it_is_set_as_by_redis() {
+fn oom_score_adj_matches_redis() {
     let score = |server: &Server| server.proc("oom_score_adj");
     let before = fs::read_to_string("/proc/self/oom_score_adj").expect("our own score");
     let rule = ["--save", "", "--oom-score-adj", "yes", "--oom-score-adj-values", "7 200 800"];

@@ -82,7 +82,7 @@ RESET
 QUIT";
 
 #[test]
-fn a_plain_client_has_all_of_a_cluster() {
+fn a_standalone_client_can_use_the_whole_cluster() {
     let up = Up::with_node_timeout(15_000);
     let proxy = proxy(&["--cluster", &format!("127.0.0.1:{}", up.port)]);
     let redis = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);

@@ -105,7 +105,7 @@ fn verdicts(path: &Path, (old, new): (&str, &str)) -> (bool, bool) {
 }
 
 #[test]
-fn files_are_right_or_wrong_as_for_nutcracker() {
+fn config_validation_matches_nutcracker() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("nutcracker.yml");
     let mut right = 0;

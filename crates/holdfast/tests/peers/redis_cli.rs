@@ -25,7 +25,7 @@ fn server() -> Server {
 }
 
 #[test]
-fn lines_of_shell_print_what_they_print_with_redis() {
+fn shell_output_matches_redis_cli() {
     let lines = include_str!("redis_cli/lines.sh").lines();
     let lines: Vec<&str> =
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
@@ -74,7 +74,7 @@ fn typed(program: &Path, server: &Server, lines: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_terminal_shows_what_it_shows_with_redis() {
+fn terminal_output_matches_redis_cli() {
     let lines = [
         "set a \"x y\"",
         "get a",

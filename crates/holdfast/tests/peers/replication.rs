@@ -137,7 +137,7 @@ fn full_and_partial_syncs_under_writes() {
 }
 
 #[test]
-fn the_other_framing_of_a_snapshot_is_read_with_the_stream_behind_it() {
+fn the_other_rdb_framing_is_read_with_the_replication_stream_after_it() {
     let arguments = ["--repl-diskless-sync", "no"];
     let (primary, replica) = (start(Program::Redis, &arguments), start(Program::Holdfast, &[]));
     let mut client = primary.client();
@@ -154,7 +154,7 @@ fn the_other_framing_of_a_snapshot_is_read_with_the_stream_behind_it() {
 }
 
 #[test]
-fn large_values_survive_cuts() {
+fn large_values_survive_disconnects() {
     for (of_primary, of_replica) in PAIRS {
         let arguments = ["--repl-backlog-size", "64mb"];
         let (primary, replica) = (start(of_primary, &arguments), start(of_replica, &arguments));
@@ -176,7 +176,7 @@ fn large_values_survive_cuts() {
 }
 
 #[test]
-fn transactions_of_redis_arrive_whole() {
+fn transactions_from_redis_are_replicated_completely() {
     let (primary, replica) = (start(Program::Redis, &[]), start(Program::Holdfast, &[]));
     follow(&replica, primary.port);
     linked(&replica);
@@ -197,7 +197,7 @@ fn transactions_of_redis_arrive_whole() {
 }
 
 #[test]
-fn a_promoted_replica_of_either_kind_is_followed_partially() {
+fn a_promoted_redis_or_holdfast_replica_accepts_a_partial_resync() {
     for (of_primary, of_replica) in PAIRS {
         let arguments = ["--repl-ping-replica-period", "3600"];
         let (primary, first) = (start(of_primary, &arguments), start(of_replica, &arguments));
@@ -226,7 +226,7 @@ fn a_promoted_replica_of_either_kind_is_followed_partially() {
 }
 
 #[test]
-fn a_chain_of_both_kinds() {
+fn chained_replication_mixes_redis_and_holdfast() {
     for (of_top, of_middle) in PAIRS {
         for of_leaf in [Program::Holdfast, Program::Redis] {
             let [top, middle, leaf] = [of_top, of_middle, of_leaf].map(|of| start(of, &[]));
@@ -270,7 +270,7 @@ fn a_primary_with_a_password() {
 }
 
 #[test]
-fn wait_counts_replicas_of_either_kind() {
+fn wait_counts_redis_and_holdfast_replicas() {
     let primary = start(Program::Holdfast, &[]);
     let replicas = [start(Program::Redis, &[]), start(Program::Holdfast, &[])];
     for replica in &replicas {
@@ -285,7 +285,7 @@ fn wait_counts_replicas_of_either_kind() {
 }
 
 #[test]
-fn an_address_that_the_host_does_not_have_parts_nobody() {
+fn an_unavailable_address_does_not_break_replication() {
     let primary = Server::start();
     let port = primary.port.to_string();
     for program in [Program::Holdfast, Program::Redis] {

@@ -26,7 +26,7 @@ fn end(server: Server) -> TestDir {
 }
 
 #[test]
-fn a_replica_goes_on_from_its_file() {
+fn a_replica_resyncs_partially_from_its_rdb() {
     for (of_primary, of_replica) in PAIRS {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
@@ -49,7 +49,7 @@ fn a_replica_goes_on_from_its_file() {
 }
 
 #[test]
-fn a_primary_that_was_shut_down_is_followed_partially() {
+fn a_cleanly_restarted_primary_accepts_a_partial_resync() {
     for (of_primary, of_replica) in PAIRS {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
@@ -74,7 +74,7 @@ fn a_primary_that_was_shut_down_is_followed_partially() {
 }
 
 #[test]
-fn a_file_of_either_kind_is_gone_on_from_by_the_other() {
+fn redis_and_holdfast_resync_partially_from_each_others_rdb() {
     for (before, after) in
         [(Program::Holdfast, Program::Redis), (Program::Redis, Program::Holdfast)]
     {
@@ -102,7 +102,7 @@ fn a_file_of_either_kind_is_gone_on_from_by_the_other() {
 }
 
 #[test]
-fn a_primary_that_was_killed_claims_no_more_than_its_file() {
+fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
     for (of_primary, of_replica) in PAIRS {
         let primary = saving(of_primary, TestDir::new(), &[]);
         let replica = saving(of_replica, TestDir::new(), &[]);
@@ -138,7 +138,7 @@ fn chain(of_ends: Program, of_middle: Program) -> [Server; 3] {
 }
 
 #[test]
-fn the_middle_of_a_chain_starts_again() {
+fn the_middle_of_a_replication_chain_restarts() {
     for (of_ends, of_middle) in [
         (Program::Holdfast, Program::Redis),
         (Program::Redis, Program::Holdfast),
@@ -161,7 +161,7 @@ fn the_middle_of_a_chain_starts_again() {
 }
 
 #[test]
-fn the_top_of_a_chain_starts_again() {
+fn the_primary_of_a_replication_chain_restarts() {
     for (of_ends, of_middle) in
         [(Program::Holdfast, Program::Redis), (Program::Redis, Program::Holdfast)]
     {

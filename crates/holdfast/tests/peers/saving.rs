@@ -4,7 +4,7 @@ use crate::support::saving::{assert_stored, store};
 use testkit::{Program, Server};
 
 #[test]
-fn redis_reads_our_file_and_we_read_its() {
+fn rdb_files_are_interchangeable_with_redis() {
     let ours = Server::start();
     store(&ours);
     assert_eq!(ours.client().line("SAVE"), "+OK");

@@ -45,7 +45,7 @@ fn transact(client: &mut Client, call: &[&str]) -> [String; 3] {
 }
 
 #[test]
-fn what_a_replica_does_not_run_is_not_queued() {
+fn a_script_that_a_replica_rejects_is_not_queued() {
     const LIBRARY: &str = "#!lua name=a
         redis.register_function('w', function() return 1 end)
         redis.register_function{

@@ -44,7 +44,7 @@ fn follows_one_port(sentinels: &[Server; 3]) {
 }
 
 #[test]
-fn ours_and_theirs_agree_on_a_new_primary_and_read_each_others_files() {
+fn holdfast_and_redis_sentinels_agree_on_a_failover_and_read_each_others_files() {
     let programs = [Program::Holdfast, Program::Redis, Program::Holdfast];
     let group = SentinelGroup::start(programs, 1000);
     group.servers[0].client().line("SET key value");

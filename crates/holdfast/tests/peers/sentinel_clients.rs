@@ -3,7 +3,7 @@
 
 mod redis_rs;
 
-use crate::programs::{IOREDIS, Metrics, NODE_REDIS, modules, node, python};
+use crate::applications::{IOREDIS, Metrics, NODE_REDIS, modules, node, python};
 use crate::support::sentinel::SentinelGroup;
 use rustix::process::Signal;
 use std::process::Command;
@@ -55,7 +55,7 @@ impl Counting {
 }
 
 #[test]
-fn clients_of_four_libraries_follow_a_failover_and_a_death() {
+fn four_client_libraries_survive_a_manual_and_an_automatic_failover() {
     // On a busy machine those that live may be silent for long.
     let group = SentinelGroup::start([Program::Holdfast; 3], 30_000);
     let ports = group.sentinels.each_ref().map(|sentinel| sentinel.port);

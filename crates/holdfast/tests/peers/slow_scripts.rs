@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use testkit::{Program, Server, until};
 
 #[test]
-fn signals_end_a_server_whose_script_does_not_end() {
+fn signals_stop_a_server_in_an_endless_script() {
     for program in [Program::Holdfast, Program::Redis] {
         let mut server = Server::of(program, Default::default(), &["--save", ""]);
         let mut client = server.client();

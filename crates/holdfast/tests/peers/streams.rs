@@ -27,7 +27,7 @@ fn state(server: &Server) -> [String; 2] {
 }
 
 #[test]
-fn replicas_of_the_other_make_have_the_same() {
+fn streams_replicate_between_redis_and_holdfast() {
     for programs in BOTH_WAYS {
         let start =
             |program| Server::of(program, TestDir::new(), &["--repl-diskless-sync-delay", "0"]);
@@ -43,7 +43,7 @@ fn replicas_of_the_other_make_have_the_same() {
 }
 
 #[test]
-fn files_of_the_other_make_are_loaded() {
+fn saved_streams_are_interchangeable_with_redis() {
     for ([writer, reader], log) in BOTH_WAYS.into_iter().flat_map(|way| [(way, "no"), (way, "yes")])
     {
         let server = Server::of(writer, TestDir::new(), &["--appendonly", log]);

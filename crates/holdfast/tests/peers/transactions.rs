@@ -90,7 +90,7 @@ fn play(server: &Server, script: &str) -> Vec<String> {
 }
 
 #[test]
-fn transactions_go_as_at_redis() {
+fn transactions_match_redis() {
     let ours = Server::start();
     let theirs = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     // The port is in an answer that is compared.
@@ -116,7 +116,7 @@ const ON_COLLECTIONS: &str = "LREM l 0 no; LREM l 1 no; LREM l -1 no; LREM l 1 b
      ZREMRANGEBYLEX z [x [y; ZREMRANGEBYRANK z 0 0; ZPOPMIN z 0; ZPOPMIN z; ZPOPMAX z 2";
 
 #[test]
-fn changes_of_collections_are_seen_as_at_redis() {
+fn watch_detects_collection_changes_as_redis_does() {
     let servers = [Server::start(), Server::of(Program::Redis, TestDir::new(), &["--save", ""])];
     let large = "b CONFIG SET list-max-listpack-size 1; b CONFIG SET hash-max-listpack-entries 0; \
                  b CONFIG SET zset-max-listpack-entries 0";

@@ -17,7 +17,7 @@ fn effects(store: &mut Store, line: &str, effects: &[&str]) {
 }
 
 #[test]
-fn expiry_options_complain_in_order() {
+fn expiry_option_errors_have_a_fixed_precedence() {
     check(&[
         ("set k v ex abc foo", "-ERR syntax error"),
         ("set k v ex abc", "-ERR value is not an integer or out of range"),
@@ -265,7 +265,7 @@ fn random_keys_are_fair_over_slots() {
 }
 
 #[test]
-fn some_commands_are_not_for_clusters() {
+fn some_commands_are_rejected_in_cluster_mode() {
     let mut store = Store::new(true);
     assert_eq!(store.say("move k 1"), "-ERR MOVE is not allowed in cluster mode\r\n");
     assert_eq!(store.say("swapdb 0 1"), "-ERR SWAPDB is not allowed in cluster mode\r\n");

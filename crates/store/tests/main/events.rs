@@ -78,7 +78,7 @@ fn update() {
 }
 
 #[test]
-fn events_are_those_of_redis() {
+fn keyspace_notifications_match_redis() {
     if std::env::var_os("UPDATE").is_some() {
         return update();
     }
@@ -99,7 +99,7 @@ fn events_are_those_of_redis() {
 }
 
 #[test]
-fn a_replica_says_nothing_of_time_that_is_up() {
+fn a_replica_emits_no_expired_notification() {
     let mut store = Store::new(false);
     store.line("set k v px 1");
     store.now += 10;

@@ -51,7 +51,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_goes_is_what_may_go_and_as_much_as_is_wanted(
+    fn eviction_removes_only_eligible_keys_and_only_as_many_as_needed(
         keys in prop::collection::vec(any::<(u8, u16, bool)>(), 0..400),
         order in select(ORDERS.to_vec()),
         volatile in any::<bool>(),
@@ -121,7 +121,7 @@ fn a_nearly_empty_table_is_searched_to_its_last_key() {
 }
 
 #[test]
-fn the_ones_that_expire_soonest_go_first() {
+fn keys_with_the_shortest_ttl_are_evicted_first() {
     let mut store = Store::new(false);
     (1..=1000).for_each(|i| drop(store.line(&format!("set key:{i} v px {}", i * 1000))));
     let rule = rule(&store, EvictionOrder::Ttl, true);
@@ -193,7 +193,7 @@ fn frequent_keys_survive_a_scan_under_lfu() {
 }
 
 #[test]
-fn lru_is_nearly_what_a_perfect_order_would_be() {
+fn approximate_lru_is_close_to_exact_lru() {
     let mut store = Store::new(false);
     (0..10_000).for_each(|i| {
         store.now += 1000;
@@ -212,7 +212,7 @@ fn lru_is_nearly_what_a_perfect_order_would_be() {
 }
 
 #[test]
-fn a_candidate_that_is_wanted_again_is_passed_over() {
+fn a_candidate_that_is_accessed_again_is_skipped() {
     let mut store = Store::new(false);
     (0..40).for_each(|i| drop(store.line(&format!("set key:{i} v"))));
     store.now += 1_000_000;

@@ -38,7 +38,7 @@ fn a_table_with_few_keys_is_cleaned_at_once() {
 }
 
 #[test]
-fn work_is_bounded_and_goes_on_while_it_pays() {
+fn the_cycle_is_bounded_and_continues_while_it_finds_expired_keys() {
     let mut store = filled(false, 5000, 200);
     let (gone, state) = cycle(&mut store, 3);
     assert!((50..=60).contains(&gone.len()) && state.more);

@@ -102,7 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_form_behaves_alike(
+    fn every_encoding_matches_the_model(
         steps in steps(),
         entries in prop_oneof![Just(0u64), 1u64..20, Just(512u64)],
         longest in prop_oneof![Just(0u64), 1u64..30, Just(64u64), Just(100_000u64)],
@@ -162,7 +162,7 @@ fn random_fields_are_fields_with_their_values() {
 }
 
 #[test]
-fn what_an_entry_has_no_room_for_is_large_whatever_the_settings_say() {
+fn a_hash_too_large_for_an_entry_is_converted_regardless_of_the_config() {
     let mut store = Store::new(false);
     store.thresholds.hash_value = 1 << 20;
     let value = vec![b'v'; 66_000];

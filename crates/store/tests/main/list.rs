@@ -151,7 +151,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn a_list_is_a_vector_of_texts(
+    fn a_list_matches_a_vector_of_strings(
         setting in select(vec![-2i64, -1, 0, 1, 2, 3, 100]),
         plain in select(vec![0, 0, 2, 1000]),
         ops in prop::collection::vec(op(), 1..60),
@@ -176,7 +176,7 @@ proptest! {
 }
 
 #[test]
-fn a_long_list_fills_its_chunks_and_forgets_them() {
+fn a_long_list_fills_and_frees_its_chunks() {
     let limit = ChunkLimit::default();
     let mut list = List::default();
     for n in 0..100_000 {
@@ -226,7 +226,7 @@ fn chunks_keep_to_the_limit_wherever_elements_come_and_grow() {
 }
 
 #[test]
-fn equal_elements_go_in_one_pass() {
+fn equal_elements_are_removed_in_one_pass() {
     let mut list = List::default();
     for n in 0..200_000u32 {
         let text: &[u8] = if n.is_multiple_of(2) { b"same" } else { b"other" };

@@ -228,7 +228,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn lists_are_vectors_whatever_their_form(
+    fn lists_match_the_model_in_every_encoding(
         size in select(vec![-2i64, -2, -1, -5, 0, 1, 2, 5, 1000]),
         plain in select(vec![0, 0, 0, 1, 50]),
         script in prop::collection::vec(right_line(), 1..120),
@@ -246,7 +246,7 @@ proptest! {
     }
 
     #[test]
-    fn effects_repeat_what_was_done_to_lists(
+    fn replaying_effects_reproduces_the_lists(
         size in select(vec![-2i64, 1, 3]),
         script in prop::collection::vec(line(), 1..100),
     ) {
@@ -266,7 +266,7 @@ proptest! {
 }
 
 #[test]
-fn changes_are_counted_by_element_and_told_as_redis_tells_them() {
+fn changes_are_counted_per_element_and_reported_as_in_redis() {
     let mut store = Store::new(false);
     for (line, changes, effects) in [
         ("rpush k a b c d e", 5, "rpush k a b c d e"),
@@ -301,7 +301,7 @@ fn changes_are_counted_by_element_and_told_as_redis_tells_them() {
 }
 
 #[test]
-fn a_list_of_one_that_goes_round_keeps_its_expiry() {
+fn rotating_a_single_element_list_keeps_its_ttl() {
     let mut store = Store::new(false);
     for element in ["x".to_owned(), "x".repeat(9000)] {
         store.say("del k");
@@ -338,7 +338,7 @@ fn a_list_is_packed_again_at_half_the_limit() {
 }
 
 #[test]
-fn what_has_no_opposite_is_refused_where_a_sign_means_the_direction() {
+fn the_minimum_integer_is_rejected_where_the_sign_gives_the_direction() {
     let mut store = Store::new(false);
     store.say("rpush k a");
     let error = "-ERR value is out of range, value must between -9223372036854775807 and \

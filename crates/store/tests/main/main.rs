@@ -9,12 +9,12 @@ mod hash;
 mod keyspace;
 mod list;
 mod lists;
-mod loans;
 mod map;
 mod model;
 mod pack;
 mod rdb;
 mod set;
+mod snapshot_memory;
 mod sort;
 mod streams;
 #[path = "../support/mod.rs"]

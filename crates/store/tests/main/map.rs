@@ -45,7 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_map_is_one_and_its_clones_stay_as_they_were(steps in steps()) {
+    fn a_map_matches_the_model_and_its_clones_do_not_change(steps in steps()) {
         let hasher = hasher();
         let (mut map, mut model) = (Map::default(), BTreeMap::new());
         let mut clones = vec![];
@@ -123,7 +123,7 @@ fn a_scan_misses_nothing_that_stays_while_the_map_grows_and_shrinks() {
 }
 
 #[test]
-fn random_elements_are_evenly_drawn() {
+fn random_elements_are_uniformly_distributed() {
     let hasher = hasher();
     let mut map = Map::default();
     for n in 0..2000u32 {
@@ -156,7 +156,7 @@ fn an_untouched_map_accounts_for_what_it_takes() {
 }
 
 #[test]
-fn others_can_go_first_while_a_large_map_is_freed() {
+fn freeing_a_large_map_yields_to_other_work() {
     let (hasher, mut map, mut pauses) = (hasher(), Map::default(), 0);
     for key in (0..20_000u32).map(u32::to_le_bytes) {
         map.put(hasher, (hasher.hash(&key), &key), b"value", None);

@@ -219,7 +219,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn replies_and_values_are_the_model_s(
+    fn replies_and_values_match_the_model(
         script in prop::collection::vec((known_line(), 0u64..300), 1..100),
     ) {
         let mut store = Store::new(false);
@@ -237,7 +237,7 @@ proptest! {
     }
 
     #[test]
-    fn effects_repeat_what_was_done(
+    fn replaying_effects_reproduces_the_data(
         script in prop::collection::vec((prop_oneof![line(), known_line()], 0u64..300), 1..100),
     ) {
         let mut primary = Store::new(false);

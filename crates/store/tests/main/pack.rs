@@ -139,7 +139,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn a_pack_is_a_list_of_texts(ops in prop::collection::vec(op(), 1..60)) {
+    fn a_pack_matches_a_list_of_strings(ops in prop::collection::vec(op(), 1..60)) {
         let (mut buffer, mut model) = (vec![], vec![]);
         for op in ops {
             apply(op, &mut buffer, &mut model);
@@ -209,7 +209,7 @@ proptest! {
     }
 
     #[test]
-    fn splicing_bytes_is_vec_s_own_splice(
+    fn splicing_bytes_matches_vec_splice(
         old in prop::collection::vec(any::<u8>(), 0..30),
         with in prop::collection::vec(any::<u8>(), 0..30),
         ends in any::<(usize, usize)>(),

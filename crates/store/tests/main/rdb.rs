@@ -1,13 +1,13 @@
 //! The saved form: round trips, damage, and, in [`interop`], a real Redis.
 
 mod batches;
-mod bent;
 mod collections;
-mod damage;
+mod corruption;
+mod mutated_payloads;
 mod newer;
 mod old;
-mod passing;
 mod streams;
+mod unsupported_types;
 
 use crate::support::rdb::{
     ALL, Model, contents, items, keyspace, load, noise, place, save, save_with,
@@ -44,7 +44,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn what_is_saved_comes_back_however_it_is_cut(
+    fn an_rdb_round_trips_with_any_read_size(
         model in model(),
         slotted in any::<bool>(),
         compress in any::<bool>(),

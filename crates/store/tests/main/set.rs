@@ -37,7 +37,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_form_behaves_alike(
+    fn every_encoding_matches_the_model(
         steps in prop::collection::vec(
             (0u8..7, prop::collection::vec(-40i16..400, 1..6), any::<bool>()), 1..200),
         (integers, entries, longest) in thresholds(),
@@ -105,7 +105,7 @@ proptest! {
 }
 
 #[test]
-fn forms_are_those_of_redis() {
+fn encodings_match_redis() {
     let mut store = Store::new(false);
     let encoding = |store: &mut Store, key: &str| {
         let reply = store.say(&format!("OBJECT ENCODING {key}"));
@@ -131,7 +131,7 @@ fn forms_are_those_of_redis() {
 }
 
 #[test]
-fn what_changes_nothing_is_no_change() {
+fn a_no_op_is_not_counted_as_a_change() {
     let mut store = Store::new(false);
     store.thresholds.set_entries = 0;
     store.line("SADD s a b");

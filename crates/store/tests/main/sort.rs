@@ -42,7 +42,7 @@ fn filled(slotted: bool) -> Store {
 }
 
 #[test]
-fn complaints() {
+fn invalid_arguments_return_errors() {
     let store = &mut filled(false);
     let (syntax, integer) = ("-ERR syntax error", "-ERR value is not an integer or out of range");
     check(
@@ -74,7 +74,7 @@ fn complaints() {
 }
 
 #[test]
-fn elements_by_themselves() {
+fn elements_are_sorted_by_value() {
     sorts(
         &mut filled(false),
         &[
@@ -96,7 +96,7 @@ fn elements_by_themselves() {
 }
 
 #[test]
-fn elements_as_they_are() {
+fn elements_can_be_left_unsorted() {
     sorts(
         &mut filled(false),
         &[
@@ -114,7 +114,7 @@ fn elements_as_they_are() {
 }
 
 #[test]
-fn other_keys_give_the_order_and_the_result() {
+fn by_and_get_read_other_keys() {
     let store = &mut filled(false);
     for line in
         ["mset w_1 5 w_2 -1e3 w_10 0x10 n_1 one n_2 two", "hset o_1 f x g 2", "hset o_3 g 1"]
@@ -160,7 +160,7 @@ fn numbers_are_read_as_in_c() {
 }
 
 #[test]
-fn results_are_kept() {
+fn store_saves_the_result() {
     let store = &mut filled(false);
     let line = store.line("sort l store d");
     assert_eq!((&*line.reply, line.changes), (&b":4\r\n"[..], 4));
@@ -181,7 +181,7 @@ fn results_are_kept() {
 }
 
 #[test]
-fn what_has_expired_is_not_there() {
+fn expired_keys_are_treated_as_missing() {
     let store = &mut filled(false);
     store.line("set n_1 one px 1");
     store.now += 10;
@@ -194,7 +194,7 @@ fn what_has_expired_is_not_there() {
 }
 
 #[test]
-fn many_are_sorted_in_part() {
+fn limit_sorts_a_large_input_partially() {
     let store = &mut Store::new(false);
     let numbers: Vec<String> = (0..3000).map(|n| (n * 7919 % 3000).to_string()).collect();
     let mut line = vec![&b"rpush"[..], b"l"];
@@ -208,7 +208,7 @@ fn many_are_sorted_in_part() {
 }
 
 #[test]
-fn with_slots_no_key_comes_of_the_data() {
+fn key_patterns_are_rejected_in_cluster_mode() {
     let store = &mut filled(true);
     check(
         store,

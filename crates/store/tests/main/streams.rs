@@ -38,7 +38,7 @@ fn replies_are_those_of_a_naive_model() {
 }
 
 #[test]
-fn a_replica_with_another_clock_and_other_nodes_has_the_same() {
+fn a_replica_with_another_clock_and_node_size_has_the_same_stream() {
     for seed in 0..30 {
         let (mut primary, mut replica) = (used(seed, 0), Store::new(false));
         (replica.now, replica.expired) = (primary.now + 99_000, Expired::Ignore);
@@ -76,7 +76,7 @@ fn a_copy_stays_what_it_was_and_memory_is_accounted_for() {
 }
 
 #[test]
-fn a_change_beside_a_snapshot_copies_a_few_kib() {
+fn a_write_during_a_snapshot_copies_a_few_kib() {
     let mut stream = Stream::default();
     let limits = NodeLimits::of(&Thresholds::default());
     (1..=999_950).for_each(|ms| stream.log.push(Id { ms, seq: 0 }, &[b"field", b"value"], limits));
@@ -123,7 +123,7 @@ fn a_long_stream_is_written_in_pieces_in_both_forms() {
 }
 
 #[test]
-fn only_a_change_of_entries_is_one_for_watchers() {
+fn only_entry_changes_trigger_watch() {
     let mut store = Store::new(false);
     store.line("xadd s 1 a b");
     store.keyspace.watch(0, b"s");

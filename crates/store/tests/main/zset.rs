@@ -8,7 +8,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn effects_make_the_same_of_another_store(script in prop::collection::vec(line(), 1..120)) {
+    fn replaying_effects_reproduces_the_sorted_sets(script in prop::collection::vec(line(), 1..120)) {
         let (mut one, mut other) = (Store::new(false), Store::new(false));
         other.thresholds.zset_entries = 4;
         for line in &script {
@@ -41,7 +41,7 @@ fn ranks_come_with_scores_when_asked_for() {
 }
 
 #[test]
-fn adding_to_a_score_answers_nothing_when_an_option_forbids_it() {
+fn zadd_incr_returns_nil_when_an_option_prevents_the_update() {
     let mut store = Store::new(false);
     let nothing = "$-1\r\n";
     assert_eq!(store.say("zadd a xx incr 1 x"), nothing);
@@ -54,7 +54,7 @@ fn adding_to_a_score_answers_nothing_when_an_option_forbids_it() {
 }
 
 #[test]
-fn scores_are_spelled_with_as_few_digits_as_say_the_same() {
+fn scores_use_the_shortest_round_trip_format() {
     let mut store = Store::new(false);
     for (score, spelled) in [("0.1", "0.1"), ("3.0", "3"), ("1e20", "1e+20"), ("-inf", "-inf")] {
         store.line(&format!("zadd a {score} x"));

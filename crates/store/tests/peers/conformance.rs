@@ -91,7 +91,7 @@ fn replies_about_sorted_sets_equal_those_of_redis() {
 }
 
 #[test]
-fn lists_equal_those_of_redis_whatever_their_form() {
+fn lists_match_redis_in_every_encoding() {
     for list_size in [-2, 1, 3] {
         let lines = prop_oneof![4 => crate::support::lists::line(), 1 => line()];
         alike(150, lines, &Thresholds { list_size, ..Thresholds::default() });

@@ -11,7 +11,7 @@ fn ask(peer: &mut Peer, line: &str) -> Vec<u8> {
 }
 
 #[test]
-fn redis_replies_the_same_and_takes_and_gives_the_same_streams() {
+fn stream_replies_and_payloads_match_redis() {
     let mut peer = Peer::start();
     ask(&mut peer, "config set stream-node-max-entries 7 stream-node-max-bytes 200");
     ask(&mut peer, "config set sanitize-dump-payload yes");

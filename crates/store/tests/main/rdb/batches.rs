@@ -1,7 +1,7 @@
 //! What is read in batches is what is read step by step.
 
-use crate::rdb::bent::{bodies, tiny};
-use crate::rdb::damage::file;
+use crate::rdb::corruption::file;
+use crate::rdb::mutated_payloads::{bodies, tiny};
 use crate::support::rdb::settings;
 use std::collections::BTreeMap;
 use store::digest::Digest;
@@ -74,7 +74,7 @@ fn around(body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn batches_hold_what_steps_read() {
+fn batched_and_stepwise_reads_load_the_same_data() {
     for thresholds in [Thresholds::default(), tiny()] {
         let settings = Settings { thresholds, ..settings() };
         for (line, body) in bodies() {
@@ -89,7 +89,7 @@ fn batches_hold_what_steps_read() {
 }
 
 #[test]
-fn batches_find_the_same_faults() {
+fn batched_reads_find_the_same_errors() {
     let mut faults = 0;
     let settings = settings();
     for (line, body) in bodies() {

@@ -12,7 +12,7 @@ use store::thresholds::Thresholds;
 use store::value::{Large, NewEntryValue, View};
 
 #[test]
-fn what_is_saved_comes_back_in_the_same_form_however_it_is_cut() {
+fn encodings_round_trip_with_any_read_size() {
     let mut store = filled();
     let digest = Digest::of_all(&store.keyspace);
     let file = save(&mut store.keyspace, ALL);
@@ -25,7 +25,7 @@ fn what_is_saved_comes_back_in_the_same_form_however_it_is_cut() {
 }
 
 #[test]
-fn dump_and_restore_carry_every_form() {
+fn dump_and_restore_support_every_encoding() {
     let mut store = filled();
     let digest = Digest::of_all(&store.keyspace);
     let before = encodings(&store.keyspace);
@@ -46,7 +46,7 @@ fn dump_and_restore_carry_every_form() {
 }
 
 #[test]
-fn settings_at_the_time_of_reading_choose_the_form() {
+fn the_config_at_load_time_chooses_the_encoding() {
     let mut store = filled();
     let digest = Digest::of_all(&store.keyspace);
     let file = save(&mut store.keyspace, ALL);
@@ -150,7 +150,7 @@ fn a_large_hash_is_encoded_in_pieces_while_it_changes() {
 }
 
 #[test]
-fn what_is_empty_is_left_out_of_a_file_and_refused_in_a_payload() {
+fn empty_collections_are_skipped_in_an_rdb_and_rejected_in_a_payload() {
     let bodies: [&[u8]; 9] = [
         &[1, 1, b'k', 0],
         &[2, 1, b'k', 0],
@@ -163,10 +163,10 @@ fn what_is_empty_is_left_out_of_a_file_and_refused_in_a_payload() {
         &[18, 1, b'k', 1, 2, 7, 7, 0, 0, 0, 0, 0, 255],
     ];
     for body in bodies {
-        let file = crate::rdb::damage::file(10, &[body, &[0, 1, b's', 1, b'v']].concat());
+        let file = crate::rdb::corruption::file(10, &[body, &[0, 1, b's', 1, b'v']].concat());
         let (loaded, loader) = load(&file, &[3], LoadOptions::default());
         assert_eq!((loader.keys_loaded(), loader.keys_empty(), loaded.len(0)), (1, 1, 1));
-        let payload = crate::rdb::damage::sealed(&[&body[..1], &body[3..]].concat());
+        let payload = crate::rdb::corruption::sealed(&[&body[..1], &body[3..]].concat());
         let error = payload::decode(&payload, &settings()).expect_err("it is empty").to_string();
         assert!(error.contains("the collection is empty"), "{error}");
         let mut items = vec![];

@@ -1,6 +1,6 @@
 //! What newer makes write and 7.0 does not.
 
-use crate::rdb::damage::file;
+use crate::rdb::corruption::file;
 use crate::support::rdb::{ALL, items, load, save};
 use store::pack::{Pack, PackMut, write_listpack};
 use store::rdb::{ErrorKind, Item, LoadOptions, payload};
@@ -15,7 +15,7 @@ fn hash(texts: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn version_12_is_read_but_for_fields_that_expire() {
+fn version_12_is_read_except_for_hash_field_expiry() {
     let string = [0, 1, b's', 1, b'v'];
     let lasting = hash(&["f", "1", "0", "g", "text", "0"]);
     let (loaded, _) =
@@ -42,7 +42,7 @@ fn version_12_is_read_but_for_fields_that_expire() {
 
 /// Valkey 9 writes it while it imports slots.
 #[test]
-fn an_import_of_slots_is_passed_over() {
+fn a_slot_import_record_is_skipped() {
     let ranges = [&[243, 40][..], &[b'a'; 40], &[2, 0, 5, 0x41, 0, 0x41, 9]].concat();
     for none in [false, true] {
         let import = if none { [&ranges[..42], &[0]].concat() } else { ranges.clone() };

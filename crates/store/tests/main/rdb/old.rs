@@ -1,6 +1,6 @@
 //! Encodings that nobody writes any more, made by hand: of all versions since 1.
 
-use crate::rdb::damage::{file, sealed};
+use crate::rdb::corruption::{file, sealed};
 use crate::support::rdb::settings;
 use store::keyspace::{DbSlot, Keyspace};
 use store::pack::{Element, Pack, PackMut, write_listpack};
@@ -166,7 +166,7 @@ fn many_elements_of_an_old_encoding_become_a_large_value() {
 }
 
 #[test]
-fn what_is_wrong_with_a_collection_is_said() {
+fn corrupt_collections_are_reported() {
     let cases: [(u8, Vec<u8>, CollectionError); 17] = [
         (2, [vec![2], texts(&["a", "a"])].concat(), CollectionError::Duplicate),
         (2, [vec![2], texts(&["1", "1"])].concat(), CollectionError::Duplicate),

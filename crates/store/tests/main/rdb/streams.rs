@@ -64,7 +64,7 @@ fn load(file: &[u8], cut: usize) -> Result<Store, ErrorKind> {
 }
 
 #[test]
-fn each_form_is_read_however_it_is_cut() {
+fn each_format_is_read_with_any_read_size() {
     for (code, deleted, added, active) in [(15, 0, 2, 200), (19, 5, 3, 200), (21, 5, 3, 150)] {
         let read = added - 1;
         let whole = format!(
@@ -83,7 +83,7 @@ fn each_form_is_read_however_it_is_cut() {
 }
 
 #[test]
-fn what_is_saved_is_loaded() {
+fn a_saved_stream_is_loaded() {
     for seed in 0..20 {
         let mut store = used(seed, 1000);
         let mut loaded = load(&save(&mut store.keyspace, ALL), 1 + seed as usize).expect("sound");
@@ -125,7 +125,7 @@ fn a_malformed_stream_is_refused() {
 }
 
 #[test]
-fn what_is_taken_of_a_bent_file_can_be_used_and_saved() {
+fn a_stream_loaded_from_a_mutated_file_can_be_used_and_saved() {
     let sound = file(SOUND);
     for (at, bit) in (12..sound.len()).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
         let mut bent = sound.clone();

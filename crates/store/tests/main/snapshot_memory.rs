@@ -50,7 +50,7 @@ fn write(keyspace: &mut Keyspace) {
 }
 
 #[test]
-fn copies_count_from_the_walk_to_the_writing() {
+fn copies_are_counted_from_traversal_until_written() {
     let (mut keyspace, footprint) = keyspace();
     change_all(&mut keyspace);
     assert_eq!(keyspace.held_for_snapshot(), 0, "nobody shares anything");
@@ -82,7 +82,7 @@ fn a_deleted_collection_counts_as_held_until_it_is_written() {
 }
 
 #[test]
-fn a_moved_collection_is_not_held_and_a_given_up_one_not_dropped() {
+fn a_moved_collection_is_not_held_and_a_discarded_one_not_dropped() {
     let (mut keyspace, _) = keyspace();
     keyspace.start_snapshot();
     let (from, to) = (keyspace.hash(b"h"), keyspace.hash(b"new"));

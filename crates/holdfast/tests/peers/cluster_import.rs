@@ -73,7 +73,7 @@ fn work(mut client: Client, stop: &AtomicBool) -> i64 {
 }
 
 #[test]
-fn a_pool_moves_under_check_and_nothing_is_lost() {
+fn a_pool_is_imported_under_load_without_data_loss() {
     let (up, servers) = (Up::with_node_timeout(15_000), servers());
     let lines = format!("cluster: 127.0.0.1:{}\n  redis_db: 3", up.port);
     let ports = servers.each_ref().map(|server| server.port);
@@ -130,7 +130,7 @@ fn a_pool_moves_under_check_and_nothing_is_lost() {
 
 /// As with Codis: another proxy knows where keys are, and ours stands in front of it.
 #[test]
-fn groups_behind_another_proxy_move_once_nothing_is_in_the_way() {
+fn groups_behind_another_proxy_are_imported_once_conflicts_are_resolved() {
     let (up, servers) = (Up::with_node_timeout(15_000), servers());
     let other = pool(&servers.each_ref().map(|server| server.port), "");
     let groups = addresses(&servers);

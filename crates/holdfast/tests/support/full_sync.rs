@@ -1,4 +1,4 @@
-//! Fixtures for the tests in the modules named `syncs`.
+//! Fixtures for the tests in the modules named `full_sync`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;

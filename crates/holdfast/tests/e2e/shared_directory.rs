@@ -53,7 +53,7 @@ fn answers(port: u16, process: &mut Process) -> Client {
 }
 
 #[test]
-fn each_port_has_its_own_data_whoever_starts_first() {
+fn each_port_keeps_its_data_in_any_start_order() {
     for more in [&[][..], AOF] {
         let mut folder = Folder::new(more);
         for number in 0..3 {
@@ -87,7 +87,7 @@ fn each_port_has_its_own_data_whoever_starts_first() {
 }
 
 #[test]
-fn all_at_once_each_has_names_of_its_own() {
+fn servers_started_concurrently_use_distinct_file_names() {
     let mut folder = Folder::new(AOF);
     for round in 0..2 {
         let ports = folder.first..folder.first + 6;
@@ -118,7 +118,7 @@ fn a_server_alone_finds_its_data_at_another_port() {
 }
 
 #[test]
-fn who_was_tried_alone_without_keys_has_lost_nothing() {
+fn starting_one_empty_server_alone_loses_no_data() {
     for more in [&[][..], AOF] {
         let mut folder = Folder::new(more);
         for number in [0, 1] {
@@ -132,7 +132,7 @@ fn who_was_tried_alone_without_keys_has_lost_nothing() {
 }
 
 #[test]
-fn the_end_of_the_server_before_is_waited_for() {
+fn startup_waits_for_the_previous_server_to_exit() {
     for next in [0, 1] {
         let mut folder = Folder::new(&["--rdb-key-save-delay", "20000"]);
         let mut client = folder.start(0);
@@ -151,7 +151,7 @@ fn the_end_of_the_server_before_is_waited_for() {
 }
 
 #[test]
-fn no_start_is_empty_while_another_server_has_the_data() {
+fn a_server_does_not_start_empty_while_another_holds_its_data() {
     let mut folder = Folder::new(&["--shutdown-timeout", "0"]);
     folder.start(0).line("SET key x");
     folder.stop(Signal::TERM);
@@ -169,7 +169,7 @@ fn no_start_is_empty_while_another_server_has_the_data() {
 }
 
 #[test]
-fn a_settings_file_is_not_told_the_names_that_the_port_chose() {
+fn file_names_derived_from_the_port_stay_out_of_the_config_file() {
     let mut folder = Folder::new(AOF);
     folder.start(0);
     let port = folder.first + 1;

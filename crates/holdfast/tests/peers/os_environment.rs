@@ -6,7 +6,7 @@ use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, TestDir, holdfast};
 
 #[test]
-fn there_are_as_many_clients_as_files_allow() {
+fn maxclients_is_limited_by_the_open_file_limit() {
     let [ours, theirs] = ["\"$0\" server \"$@\"", "redis-server \"$@\""].map(|program| {
         let script = format!("ulimit -n 200; exec {program}");
         let server = Server::run(TestDir::new(), |dir, port| {
@@ -43,7 +43,7 @@ fn the_first_16_kilobytes_of_a_reply_are_within_any_limit() {
 }
 
 #[test]
-fn the_title_can_be_changed() {
+fn the_process_title_can_be_changed() {
     let servers = [Program::Holdfast, Program::Redis].map(|program| {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let set = ["CONFIG", "SET", "proc-title-template"];
@@ -82,7 +82,7 @@ os.execv(sys.argv[1], sys.argv[1:])
 "#;
 
 #[test]
-fn a_service_may_forbid_what_is_only_courtesy() {
+fn a_server_runs_under_the_syscall_filter_of_the_systemd_unit() {
     let filter = ["/usr/bin/python3", "-c", FILTER];
     let mut server = ServerOptions::new(Program::Holdfast).wrapper(&filter).start();
     let seccomp = server.proc("status").lines().any(|line| line == "Seccomp:\t2");

@@ -39,7 +39,7 @@ fn assert_refused(dir: &TestDir, bytes: &[u8], what: &str) {
 }
 
 #[test]
-fn a_damaged_file_is_neither_loaded_nor_touched() {
+fn a_corrupt_rdb_is_neither_loaded_nor_modified() {
     let dir = saved();
     let whole = fs::read(dir.file("dump.rdb")).expect("a file");
     for (what, bytes) in [
@@ -65,7 +65,7 @@ fn a_damaged_file_is_neither_loaded_nor_touched() {
 }
 
 #[test]
-fn a_full_disk_stops_writes_and_reads_go_on() {
+fn a_full_disk_stops_writes_but_not_reads() {
     // 128 blocks are 64 KiB.
     let arguments = ["--save", "3600 1", "--rdbcompression", "no"];
     let server = ServerOptions::new(Program::Holdfast).ulimit("-f 128").args(&arguments).start();
@@ -176,7 +176,7 @@ fn keys(dir: TestDir) -> String {
 }
 
 #[test]
-fn a_damaged_base_needs_another_copy() {
+fn a_corrupt_base_file_requires_a_backup() {
     let dir = log_of(&[requests(["SET a 1"])]);
     let base = part(&dir, "1.base.rdb");
     let whole = fs::read(&base).expect("a base");
@@ -191,7 +191,7 @@ fn a_damaged_base_needs_another_copy() {
 }
 
 #[test]
-fn damage_before_other_files_is_mended_without_them() {
+fn repairing_an_earlier_aof_file_drops_the_later_ones() {
     let torn = [&requests(["SET a 1"])[..], b"*3\r\n$3\r\nSET\r\n$1"].concat();
     let broken = [&torn[..], b"!", &requests(["SET b 1"])].concat();
     for text in [torn, broken] {
@@ -208,7 +208,7 @@ fn damage_before_other_files_is_mended_without_them() {
 }
 
 #[test]
-fn a_command_that_nobody_knows_is_named_with_its_place() {
+fn an_unknown_command_in_the_aof_is_reported_with_its_location() {
     for (lines, name) in [
         (&["SET a 1", "FROB b", "SET c 1"][..], "FROB"),
         (&["SET a 1", "PFADD b element", "SET c 1"], "PFADD"),
@@ -225,13 +225,13 @@ fn a_command_that_nobody_knows_is_named_with_its_place() {
 }
 
 #[test]
-fn what_a_newer_primary_has_said_is_loaded_again() {
+fn commands_from_a_newer_primary_are_reloaded() {
     let dir = log_of(&[requests(["MSETEX 2 a 1 b 2 EX 1000", "SET a 3 IFEQ 1"])]);
     assert_eq!(keys(dir), "[1 3 2 (null)]");
 }
 
 #[test]
-fn data_of_more_databases_says_how_many_it_needs() {
+fn too_few_databases_reports_the_number_needed() {
     let advice = "Set 'databases' to 4 or more.";
     let dir = log_of(&[requests(["SELECT 3", "SET a 1"])]);
     let said = refusal(&dir, &[&LOG[..], &["--databases", "2"]].concat());
@@ -247,7 +247,7 @@ fn data_of_more_databases_says_how_many_it_needs() {
 }
 
 #[test]
-fn a_manifest_that_is_none_can_be_written_anew() {
+fn an_invalid_manifest_can_be_recreated() {
     for (text, why) in [
         (&b""[..], "Found an empty AOF manifest"),
         (b"file appendonly.aof.1.base.rdb seq 1 type b\n\0\xff\x1b[2J\n", "line 2"),
@@ -266,7 +266,7 @@ fn a_manifest_that_is_none_can_be_written_anew() {
 }
 
 #[test]
-fn parts_that_a_manifest_does_not_name_are_kept() {
+fn aof_files_missing_from_the_manifest_are_kept() {
     let increment = requests(["SET a 1"]);
     let dir = log_of(std::slice::from_ref(&increment));
     fs::write(part(&dir, "manifest"), "# nothing\n").expect("a manifest");

@@ -39,23 +39,23 @@ impl Metrics {
 }
 
 #[test]
-fn programs_with_redis_py_go_on_when_a_primary_is_killed() {
+fn redis_py_applications_survive_a_failover() {
     go_on_when_a_primary_is_killed(python);
 }
 
 #[test]
-fn programs_with_ioredis_go_on_when_a_primary_is_killed() {
+fn ioredis_applications_survive_a_failover() {
     let modules = modules(IOREDIS);
     go_on_when_a_primary_is_killed(|name| node(&modules, name));
 }
 
 #[test]
-fn subscribers_by_redis_py_hear_again_when_their_server_is_back() {
+fn redis_py_resubscribes_when_its_server_returns() {
     hear_again_when_a_primary_is_killed(python("subscribers"));
 }
 
 #[test]
-fn subscribers_by_ioredis_hear_again_from_another_server() {
+fn ioredis_resubscribes_on_another_server() {
     hear_again_when_a_primary_is_killed(node(&modules(IOREDIS), "subscribers"));
 }
 
@@ -77,7 +77,7 @@ fn a_cache_of_node_redis_is_never_stale() {
 }
 
 #[test]
-fn a_lock_of_redlock_is_nobody_elses() {
+fn redlock_locks_are_mutually_exclusive() {
     let metrics = work_on_one_server("locks", &[]);
     metrics.none(&["shared", "expired"]);
     metrics.many("taken", 400);
@@ -92,7 +92,7 @@ fn jobs_of_bull_are_done_once_and_in_time() {
 }
 
 #[test]
-fn as_many_pass_as_rate_limiter_flexible_lets_through() {
+fn rate_limiter_flexible_enforces_its_limit() {
     let metrics = work_on_one_server("limits", &["flexible"]);
     metrics.none(&["failed", "excess", "short", "late"]);
     metrics.many("passed", 1000);

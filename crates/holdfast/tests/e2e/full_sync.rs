@@ -1,13 +1,13 @@
 //! All ways that a snapshot can take, between servers of either kind.
 
+use crate::support::full_sync::sync;
 use crate::support::replication::count;
-use crate::support::syncs::sync;
 use std::io::{BufRead, Read, Write};
 use std::net::TcpStream;
 use testkit::{Server, until};
 
 #[test]
-fn who_says_sync_gets_a_snapshot_with_its_length_and_then_the_stream() {
+fn sync_returns_a_length_prefixed_rdb_and_then_the_replication_stream() {
     let server = Server::start();
     let mut client = server.client();
     assert_eq!(client.line("SET before 1"), "+OK");
@@ -35,7 +35,7 @@ fn who_says_sync_gets_a_snapshot_with_its_length_and_then_the_stream() {
 }
 
 #[test]
-fn the_stream_alone_follows_a_snapshot_without_keys() {
+fn the_replication_stream_follows_a_snapshot_without_keys() {
     let server = Server::start();
     let mut client = server.client();
     assert_eq!(client.line("SET before 1"), "+OK");

@@ -7,7 +7,7 @@ use testkit::Program;
 const LOG: [&str; 2] = ["--appendonly", "yes"];
 
 #[test]
-fn replicas_tell_of_their_disks_who_can_hear_it() {
+fn replicas_report_fsynced_offsets_compatibly_with_redis_7_0() {
     for (ours, theirs) in PAIRS {
         let (primary, replica) = (start(ours, &LOG), start(theirs, &LOG));
         follow(&replica, primary.port);

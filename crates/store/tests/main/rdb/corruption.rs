@@ -104,7 +104,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_survived(
+    fn arbitrary_bytes_cause_no_panic(
         body in prop::collection::vec(telling_byte(), 0..400),
         version in 1u32..13,
         cut in 1usize..100,
@@ -156,7 +156,7 @@ fn versions() {
 }
 
 #[test]
-fn a_file_of_valkey_holds_strings_and_names_what_is_not_read() {
+fn a_valkey_rdb_loads_strings_and_reports_unsupported_data() {
     let file = |body: &[u8]| [b"VALKEY080", body, b"\xFF", &[0; 8]].concat();
     let items = outcome(&file(&[254, 1, 0, 1, b'k', 2, b'v', b'w'])).unwrap();
     assert!(matches!(items[0], Item::Header { version: 80 }));
@@ -169,7 +169,7 @@ fn a_file_of_valkey_holds_strings_and_names_what_is_not_read() {
 }
 
 #[test]
-fn all_that_may_stand_before_a_key() {
+fn every_opcode_before_a_key_is_read() {
     let mut body = vec![254, 3, 251, 0x40, 200, 2];
     // A module's data: an unsigned 2 before, then each kind once.
     body.extend([247, 0x81, 1, 2, 3, 4, 5, 6, 7, 8, 2, 1]);
@@ -207,7 +207,7 @@ fn all_that_may_stand_before_a_key() {
 }
 
 #[test]
-fn faults_say_what_they_are() {
+fn errors_name_their_cause() {
     let cases: [(&[u8], ErrorKind); 9] = [
         (
             &[7, 1, b's'],
@@ -245,7 +245,7 @@ fn faults_say_what_they_are() {
 }
 
 #[test]
-fn what_does_not_fit_the_keyspace_is_refused() {
+fn data_that_does_not_fit_the_keyspace_is_rejected() {
     let mut keyspace = Keyspace::new(2, false, [1; 16]);
     let mut loader = Loader::new(LoadOptions::default());
     let mut result = Ok(());
@@ -263,7 +263,7 @@ fn what_does_not_fit_the_keyspace_is_refused() {
 }
 
 #[test]
-fn payloads_come_back_and_damage_is_noticed() {
+fn payloads_round_trip_and_corruption_is_detected() {
     let long = crate::support::rdb::noise(5, 300_000);
     let packed = b"ab".repeat(400);
     let mut compressor = lzf::Compressor::new();

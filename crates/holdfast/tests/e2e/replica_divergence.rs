@@ -58,7 +58,7 @@ fn await_line(heard: &Receiver<String>, wanted: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_is_not_level_is_never_confirmed() {
+fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("its address").port();
     let (streams, incoming) = channel();

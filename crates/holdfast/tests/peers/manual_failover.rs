@@ -24,7 +24,7 @@ fn over(server: &Server) {
 }
 
 #[test]
-fn a_role_is_handed_over_under_writes() {
+fn failover_swaps_roles_under_writes() {
     for (of_primary, of_replica) in PAIRS {
         let (primary, replica) = (start(of_primary, &QUIET), start(of_replica, &QUIET));
         let third = start(Program::Holdfast, &QUIET);
@@ -58,7 +58,7 @@ fn a_role_is_handed_over_under_writes() {
 }
 
 #[test]
-fn a_chain_goes_through_cuts_and_a_promotion_in_its_middle() {
+fn chained_replication_survives_disconnects_and_a_promotion_in_the_middle() {
     let [ours, redis] = [Program::Holdfast, Program::Redis];
     for [of_top, of_middle, of_leaf] in [
         [ours, ours, ours],

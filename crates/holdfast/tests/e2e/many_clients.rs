@@ -48,7 +48,7 @@ fn ten_thousand_idle_clients_cost_little() {
 }
 
 #[test]
-fn one_client_too_many_is_told_so() {
+fn a_client_over_maxclients_gets_an_error() {
     let server = Server::with(&["--save", "", "--maxclients", "3"]);
     // The connections that found the server ready are gone only when it has seen them close.
     let mut clients: Vec<Client> = Vec::new();
@@ -77,7 +77,7 @@ fn ids(list: &str) -> Vec<u64> {
 }
 
 #[test]
-fn a_long_list_is_whole_and_holds_up_only_who_asks() {
+fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     raise_open_files(5_000);
     let server = Server::with(&["--save", "", "--tcp-backlog", "4096"]);
     let mut first = server.client();

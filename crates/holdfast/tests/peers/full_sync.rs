@@ -1,14 +1,14 @@
 //! All ways that a snapshot can take, between servers of either kind.
 
 use crate::replication::{PAIRS, assert_equal, under_writes};
+use crate::support::full_sync::sync;
 use crate::support::replication::{count, follow, linked, start};
-use crate::support::syncs::sync;
 use std::io::Read;
 use std::process::Command;
 use testkit::{Program, Server, TestDir, until};
 
 #[test]
-fn every_way_out_and_every_way_in() {
+fn full_sync_works_with_every_send_and_load_mode() {
     for (of_primary, of_replica) in PAIRS {
         for straight in ["yes", "no"] {
             let primary = start(of_primary, &["--repl-diskless-sync", straight]);
@@ -49,7 +49,7 @@ fn a_tool_fetches_a_file_that_redis_loads() {
 }
 
 #[test]
-fn who_has_replies_to_come_gets_no_snapshot_among_them() {
+fn a_client_with_pending_replies_gets_no_snapshot_among_them() {
     let answers = |program: Program| {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let answer = |request: &[u8]| {
@@ -79,7 +79,7 @@ fn the_heartbeat_is_that_of_redis_byte_for_byte() {
 }
 
 #[test]
-fn who_wants_no_keys_gets_none() {
+fn a_sync_that_filters_out_keys_gets_none() {
     for program in [Program::Holdfast, Program::Redis] {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();

@@ -83,7 +83,7 @@ fn sockets_are_closed_before_memory_is_freed() {
 }
 
 #[test]
-fn who_writes_files_holds_no_socket() {
+fn the_thread_that_writes_files_holds_no_socket() {
     // The system ends that thread only when the disk has answered.
     let server = Server::start();
     let _client = server.client();
@@ -110,7 +110,7 @@ fn who_writes_files_holds_no_socket() {
 }
 
 #[test]
-fn an_orderly_end_leaves_nothing() {
+fn a_clean_shutdown_leaves_no_process() {
     for line in ["SHUTDOWN", ""] {
         let (mut server, keeper) = large();
         match line {
@@ -124,7 +124,7 @@ fn an_orderly_end_leaves_nothing() {
 }
 
 #[test]
-fn sockets_of_others_outlive_the_server() {
+fn inherited_sockets_outlive_the_server() {
     let (mut ours, mut theirs) = UnixStream::pair().expect("a pair");
     let port = ports::reserve();
     let mut command = Command::new("sh");

@@ -4,7 +4,7 @@ use std::fs;
 use testkit::{Program, Server, TestDir};
 
 #[test]
-fn a_file_that_cannot_be_made_is_not_turned_on() {
+fn appendonly_stays_off_if_the_aof_cannot_be_created() {
     for program in [Program::Holdfast, Program::Redis] {
         let server = Server::of(program, TestDir::new(), &["--save", ""]);
         let mut client = server.client();

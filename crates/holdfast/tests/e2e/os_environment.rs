@@ -8,7 +8,7 @@ use std::net::TcpStream;
 use testkit::{Program, Server, TestDir, ports, until};
 
 #[test]
-fn a_closed_terminal_ends_no_server() {
+fn a_closed_terminal_does_not_stop_a_server() {
     let server = Server::start();
     server.process.signal(Signal::HUP);
     assert_eq!(server.client().line("PING"), "+PONG");
@@ -17,7 +17,7 @@ fn a_closed_terminal_ends_no_server() {
 
 /// Its nodes are servers, which no closed terminal ends.
 #[test]
-fn a_closed_terminal_ends_up_and_its_nodes() {
+fn a_closed_terminal_stops_holdfast_up_and_its_nodes() {
     let up = Up::start();
     let nodes: Vec<String> =
         (0..6).map(|index| format!("/proc/{}", up.pid(index).as_raw_nonzero())).collect();
@@ -34,7 +34,7 @@ fn a_closed_terminal_ends_up_and_its_nodes() {
 }
 
 #[test]
-fn a_unix_socket_belongs_to_who_answers_there() {
+fn a_unix_socket_is_replaced_only_if_stale() {
     let dir = TestDir::new();
     let path = dir.path("server.sock");
     let name = path.to_str().expect("a path in text");
@@ -59,7 +59,7 @@ fn a_unix_socket_belongs_to_who_answers_there() {
 }
 
 #[test]
-fn a_log_that_was_moved_away_is_begun_anew() {
+fn a_rotated_log_file_is_recreated() {
     let server = Server::with(&["--logfile", "server.log"]);
     let (log, moved) = (server.dir.file("server.log"), server.dir.file("server.log.1"));
     fs::rename(&log, &moved).expect("the log is moved");
@@ -71,7 +71,7 @@ fn a_log_that_was_moved_away_is_begun_anew() {
 }
 
 #[test]
-fn requests_behind_an_urgent_byte_are_read() {
+fn requests_after_tcp_urgent_data_are_read() {
     let server = Server::start();
     let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
     let mut client = server.client();
@@ -90,7 +90,7 @@ fn requests_behind_an_urgent_byte_are_read() {
 }
 
 #[test]
-fn the_bus_listens_wherever_clients_do() {
+fn the_bus_listens_on_every_bind_address() {
     let server = Server::run(TestDir::new(), |dir, port| {
         let mut command = Program::Holdfast.command();
         command.args(["--port", &port.to_string(), "--cluster-enabled", "yes"]);
@@ -106,7 +106,7 @@ fn the_bus_listens_wherever_clients_do() {
 }
 
 #[test]
-fn new_connections_are_probed_as_the_settings_say() {
+fn tcp_keepalive_applies_to_new_connections() {
     let server = Server::with(&["--save", "", "--tcp-keepalive", "0"]);
     // The system lists which timer a socket has: 02 is that of keepalive.
     let is_probed = |stream: &TcpStream| {

@@ -21,7 +21,7 @@ fn fields(client: &mut Client, line: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_field_of_redis_is_there() {
+fn info_has_every_field_of_redis() {
     for mode in ["no", "yes"] {
         let start = |program| {
             Server::of(program, TestDir::new(), &["--save", "", "--cluster-enabled", mode])
@@ -45,7 +45,7 @@ fn every_field_of_redis_is_there() {
 }
 
 #[test]
-fn what_they_say_is_true() {
+fn monitored_fields_have_correct_values() {
     let primary = Server::run(TestDir::new(), |dir, port| {
         let file = dir.path("server.conf");
         fs::write(&file, format!("port {port}\nsave \"\"\nhz 50\n")).expect("a file");

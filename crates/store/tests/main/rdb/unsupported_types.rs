@@ -37,7 +37,7 @@ fn read(mut reader: Reader, file: &[u8], cut: usize) -> (String, Reader) {
 }
 
 #[test]
-fn a_check_reads_to_the_end_however_it_is_cut() {
+fn a_check_reads_to_the_end_with_any_read_size() {
     let file = file();
     for cut in 1..=file.len() {
         let (found, reader) = read(Reader::checking(settings()), &file, cut);
@@ -52,7 +52,7 @@ fn a_check_reads_to_the_end_however_it_is_cut() {
 }
 
 #[test]
-fn a_reader_knows_what_it_was_about() {
+fn a_reader_reports_what_it_was_reading() {
     let file = file();
     let key = file.windows(3).position(|part| part == [7, 1, b'm']).expect("it is there");
     for (length, doing, code, name, offset) in [

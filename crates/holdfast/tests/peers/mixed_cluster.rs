@@ -226,7 +226,7 @@ fn a_fast_failover_does_not_overtake_a_redis_replica_with_more_data() {
 }
 
 #[test]
-fn roles_and_slots_go_from_make_to_make_and_back() {
+fn roles_and_slots_move_between_redis_and_holdfast() {
     let mixed = Mixed::start(LONG_NODE_TIMEOUT_MS);
     let load = mixed.load(4);
     mixed.reshard(0, 1);

@@ -179,7 +179,7 @@ fn every_hash_and_distribution_finds_the_keys_of_nutcracker() {
 }
 
 #[test]
-fn keys_of_a_server_that_is_left_out_go_where_nutcracker_sends_them() {
+fn keys_of_an_ejected_server_go_where_nutcracker_sends_them() {
     let dir = TestDir::new();
     let missing = dir.path("missing.sock");
     let servers = format!(

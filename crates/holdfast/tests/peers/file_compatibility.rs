@@ -12,7 +12,7 @@ fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
 }
 
 #[test]
-fn functions_go_through_files_and_syncs() {
+fn functions_survive_rdb_files_and_full_syncs() {
     let library = "#!lua name=shop\nredis.register_function('price', function() return 7 end)";
     let first = Server::of(Program::Redis, TestDir::new(), &["--save", "900 1"]);
     assert_eq!(first.client().call(&["FUNCTION", "LOAD", library]), "shop");
@@ -65,7 +65,7 @@ fn redis_starts_on_our_nodes_conf() {
 }
 
 #[test]
-fn redis_starts_on_a_file_that_we_rewrote() {
+fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
     let ours = Server::run(TestDir::new(), |dir, port| {
         let file = dir.path("server.conf");
         let lines = "server-cpulist 0-1\nbio-cpulist 0\nbgsave-cpulist 0\naof-rewrite-cpulist 0";

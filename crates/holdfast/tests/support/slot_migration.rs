@@ -1,4 +1,4 @@
-//! Fixtures for the tests in the modules named `moving`.
+//! Fixtures for the tests in the modules named `slot_migration`.
 
 use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, until};

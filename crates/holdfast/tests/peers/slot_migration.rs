@@ -1,6 +1,6 @@
 //! Slots and their keys move between our nodes and those of `redis-server`, both ways.
 
-use crate::support::moving::Pair;
+use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -127,7 +127,7 @@ const PAIRS: [[Program; 2]; 3] = [
 
 /// Slot 5061, by hand, with what clients are told at every step.
 #[test]
-fn a_slot_moves_by_hand() {
+fn a_slot_is_migrated_manually() {
     for programs in PAIRS {
         let pair = Pair::start(programs);
         let (from, to) = (&pair.names[0], &pair.names[1]);
@@ -191,7 +191,7 @@ fn slots_are_resharded_under_writes() {
 
 /// A move that stopped half-way is mended by `redis-cli --cluster fix`.
 #[test]
-fn a_slot_left_open_is_mended() {
+fn cluster_fix_repairs_an_open_slot() {
     for programs in PAIRS {
         let pair = Pair::start(programs);
         for words in ["SET bar 1", "SET x{bar} 2", "SET y{bar} 3"] {
@@ -367,7 +367,7 @@ fn replies_are_those_of_redis() {
 
 /// What one program wrote of open slots the other reads.
 #[test]
-fn open_slots_outlive_the_process() {
+fn open_slots_survive_a_restart() {
     for programs in [[Program::Redis, Program::Holdfast], [Program::Holdfast, Program::Redis]] {
         let dir = TestDir::new();
         let arguments = ["--cluster-enabled", "yes", "--save", ""];

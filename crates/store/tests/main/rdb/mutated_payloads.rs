@@ -1,7 +1,7 @@
 //! Payloads of collections that are cut, or of which single bits are others: an error comes of
 //! them, or a value that can be used.
 
-use crate::rdb::damage::sealed;
+use crate::rdb::corruption::sealed;
 use crate::support::harness::Store;
 use crate::support::rdb::settings;
 use store::digest::Digest;
@@ -82,7 +82,7 @@ fn use_it(body: &[u8], settings: &Settings, keyspace: &mut Keyspace) -> Option<E
 }
 
 #[test]
-fn bent_collections_are_refused_or_usable() {
+fn mutated_collections_are_rejected_or_usable() {
     let limits = Limits { string: 1 << 20 };
     let (mut refused, mut taken) = (0, 0);
     for thresholds in [Thresholds::default(), tiny()] {
@@ -111,7 +111,7 @@ fn bent_collections_are_refused_or_usable() {
 }
 
 #[test]
-fn a_wrong_checksum_passes_only_where_none_is_looked_at() {
+fn a_wrong_checksum_passes_only_if_verification_is_off() {
     let mut payload = sealed(&[0, 1, b'a']);
     let mut settings = settings();
     assert!(payload::decode(&payload, &settings).is_ok());
