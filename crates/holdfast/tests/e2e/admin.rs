@@ -1,4 +1,4 @@
-//! The operators' tools for clusters, on nodes of Redis and on ours.
+//! The cluster administration tools, on Holdfast nodes.
 
 use crate::support::admin::{Nodes, interrupted};
 use testkit::Program;

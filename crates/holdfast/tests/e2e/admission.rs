@@ -26,7 +26,7 @@ struct Guard {
     settings: &'static str,
     /// CONFIG SET can turn it on.
     is_mutable: bool,
-    /// Ports that it does not concern.
+    /// Ports that the guard does not apply to.
     except: &'static [Kind],
     check: fn(&Port),
 }

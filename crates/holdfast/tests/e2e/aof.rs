@@ -1,5 +1,4 @@
-//! The append-only file of real processes, which are killed and whose files are exchanged with
-//! Redis's.
+//! The AOF of real processes: kills, rewrites, write errors and older formats.
 
 use crate::support::aof::{LOG, check, part, rewrite, start, write};
 use rustix::process::Signal;
@@ -68,7 +67,7 @@ fn a_dump_becomes_the_base() {
     check(&mut server.client(), 1);
     write(&mut server.client(), 2);
     let dir = server.stop(Signal::KILL).1;
-    // The dump is not looked at any more.
+    // The dump is no longer read.
     fs::remove_file(dir.file("dump.rdb")).expect("it is there");
     check(&mut start(dir, &[]).client(), 2);
 }
@@ -151,7 +150,7 @@ fn appendonly_can_be_toggled_at_runtime() {
     let server = start(server.stop(Signal::KILL).1, &[]);
     check(&mut server.client(), 3);
     let dir = server.stop(Signal::TERM).1;
-    // Files of earlier times make room for those of other data, and none is left over.
+    // Files from earlier runs are replaced by those of the new data, and none is left over.
     let server = Server::of(Program::Holdfast, dir, &["--save", ""]);
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("CONFIG SET appendonly yes"), "+OK");
@@ -171,7 +170,7 @@ fn an_aof_write_error_rejects_writes_until_a_rewrite() {
     let mut client = server.client();
     let value = "v".repeat(3000);
     let refused = (0..100).find_map(|_| {
-        // Who cannot know what became of a write is hung up on.
+        // A client whose write has an unknown outcome is disconnected.
         let mut client = server.client();
         client.send(&requests([format!("SET key {value}").as_str()]));
         let reply = client.try_read().map_or(String::new(), |reply| testkit::client::show(&reply));
@@ -249,7 +248,7 @@ fn a_valkey_base_file_is_loaded() {
     write(&mut server.client(), 1);
     assert_eq!(server.client().line("SAVE"), "+OK");
     let mut base = fs::read(server.into_dir().file("dump.rdb")).expect("a dump");
-    // Valkey's differ in what they call themselves, as long as they hold nothing of its own.
+    // Valkey's files differ only in their magic string, unless they hold Valkey-specific data.
     base[..9].copy_from_slice(b"VALKEY080");
     let dir = TestDir::new();
     fs::create_dir(dir.file("appendonlydir")).expect("a folder");

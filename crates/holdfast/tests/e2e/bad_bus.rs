@@ -1,5 +1,5 @@
-//! Bytes on the bus port that are no packets, or not of a member: the link ends at most, the log
-//! says why, and the cluster serves on.
+//! Invalid bytes on the cluster bus port, or packets from an unknown node: at worst the link is
+//! closed. The log gives the reason, and the cluster keeps serving.
 
 use crate::support::cluster::Up;
 use std::fs;
@@ -11,7 +11,7 @@ const PING: u16 = 0;
 const FAIL: u16 = 3;
 const UPDATE: u16 = 7;
 
-/// A packet of a stranger: a header that says this, and as many bytes as asked for.
+/// A packet from an unknown node, with these header fields and the requested size.
 fn packet(length: u32, version: u16, kind: u16, count: u16, bytes: usize) -> Vec<u8> {
     let mut packet = vec![0; bytes.max(HEADER)];
     packet[..4].copy_from_slice(b"RCmb");
@@ -35,14 +35,14 @@ fn noise(seed: u64, len: usize) -> Vec<u8> {
     (0..len).map(|_| next()).collect()
 }
 
-/// The log of the first node from a place on.
+/// The log of the first node, starting at offset `from`.
 fn log(up: &Up, from: usize) -> String {
     let path = up.dir.file(&format!("{}/node.log", up.port));
     let bytes = fs::read(path).expect("a log");
     String::from_utf8_lossy(&bytes[from..]).into_owned()
 }
 
-/// Sends bytes to the first node's bus port; the log must come to say this.
+/// Sends bytes to the first node's bus port, and waits until the log contains `why`.
 fn says(up: &Up, bytes: &[u8], why: &str) -> Client {
     let from = log(up, 0).len();
     let mut client = Client::connect(up.port + 10_000);
@@ -69,7 +69,7 @@ fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
         (packet(u32::MAX, 1, PING, 0, 16), "bad length 4294967295"),
         (packet(65 << 20, 1, PING, 0, HEADER), "bad length 68157440"),
     ] {
-        // The link is ended: nothing after such bytes can be read.
+        // The link is closed: nothing after such bytes can be parsed.
         assert_eq!(says(&up, &bytes, &format!("{FRAMING}{why}")).rest(), "");
     }
 
@@ -82,7 +82,7 @@ fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
         (packet(header + 1, 1, FAIL, 0, HEADER + 1), "length 2257 does not fit type 3"),
         (packet(header, 1, UPDATE, 0, HEADER), "length 2256 does not fit type 7"),
     ] {
-        // It is skipped, and what follows is read: the same again is told again.
+        // The packet is skipped and the next one is read: a repeat is logged again.
         let twice = [&bytes[..], &packet(0, 1, PING, 0, HEADER)].concat();
         says(&up, &twice, &format!("{PACKET}{why}"));
         says(&up, &twice, &format!("{FRAMING}bad length 0"));
@@ -105,8 +105,8 @@ fn invalid_packets_are_logged_and_the_cluster_keeps_serving() {
     drop(silent);
 }
 
-/// Packets cut short: those whose senders then close, and those that stay and are silent, which it
-/// returns; and noise, with and without a good beginning.
+/// Sends truncated packets, and random bytes with and without a valid prefix. Some senders close;
+/// the others stay connected and idle, and are returned.
 fn half_sent(up: &Up, whole: &[u8]) -> Vec<Client> {
     let silent = [1, 4, 7, 100, HEADER - 1]
         .iter()

@@ -1,4 +1,4 @@
-//! Bytes that are not the protocol. Where Redis's answer is defined, ours is the same.
+//! Protocol errors and random bytes from clients.
 
 use testkit::Server;
 use testkit::client::{Client, requests, show};

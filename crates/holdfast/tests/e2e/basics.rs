@@ -1,4 +1,4 @@
-//! Keys and values, in all the ways requests are written.
+//! Basic key commands, with every way of framing a request.
 
 use testkit::Server;
 use testkit::client::{request, requests, show};
@@ -74,7 +74,7 @@ fn set_accepts_its_options_and_rejects_conflicting_ones() {
         assert_eq!(client.line(line), reply, "{line}");
     }
     assert!(client.call(&["INFO", "keyspace"]).contains("db0:keys=3,expires=2,"));
-    // The time to live ends in real time: what is set for a millisecond is soon gone.
+    // The TTL runs in real time: a key set for a millisecond soon expires.
     assert_eq!(client.line("SET short v PX 1"), "+OK");
     testkit::until("a key expires", || (client.line("GET short") == "(null)").then_some(()));
 }

@@ -1,4 +1,4 @@
-//! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
+//! `holdfast bench`: options, redis-benchmark's output formats, and errors.
 
 use crate::support::bench::{bench, good};
 use testkit::{Program, Server, TestDir};

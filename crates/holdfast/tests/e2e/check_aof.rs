@@ -1,5 +1,4 @@
-//! The same files for Debian's redis-check-aof and for ours: what they say, and what becomes of
-//! the files.
+//! Holdfast's `redis-check-aof`: its output, and its changes to the files.
 
 use crate::support::check_aof::{Files, commands, ours, run};
 use std::fs::{self, OpenOptions};
@@ -7,7 +6,7 @@ use std::io::{Read, Write};
 use std::process::Stdio;
 use testkit::TestDir;
 
-/// Here Redis's program crashes, or spoils or refuses what is sound.
+/// On these files Redis's tool crashes, or corrupts or rejects valid data.
 #[test]
 fn files_that_redis_check_aof_mishandles_are_checked() {
     let check = |files: &Files<'_>, args: &[&str]| run(ours(), files, args, "y\n");
@@ -18,15 +17,15 @@ fn files_that_redis_check_aof_mishandles_are_checked() {
     let place = format!("{:x}: ", endless.len() - 3);
     let said = "Expected to read 9223372036854775807 bytes, got 3 bytes";
     assert!(lines[1].ends_with(&(place + said)), "{lines:?}");
-    // A transaction is cut off as a whole.
+    // A transaction is truncated as a whole.
     let inside = commands(&["SET a b", "MULTI", "SET a c", "#TS:2", "SET a d", "EXEC"]);
     let args = ["--truncate-to-timestamp", "1", "a.aof"];
     let (code, _, files) = check(&[("a.aof", inside)], &args);
     assert_eq!((code, &files[0]), (Some(0), &early.escape_ascii().to_string()));
-    // A value is no manifest.
+    // A value is not mistaken for a manifest.
     let value = commands(&["SET a \nfile"]);
     assert_eq!(check(&[("a.aof", value)], &["a.aof"]).0, Some(0));
-    // What an editor has saved.
+    // A file saved by a text editor.
     let edited = "\u{feff}FILE a.aof SEQ 1 TYPE b";
     let files = [("a.manifest", edited.into()), ("a.aof", early)];
     let (code, lines, _) = check(&files, &["a.manifest"]);

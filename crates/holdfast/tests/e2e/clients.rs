@@ -65,7 +65,7 @@ fn clients_are_killed() {
     gone(&mut one);
     gone(&mut two);
     assert_eq!(client.line("PING"), "+PONG");
-    // It gets its answer, and nothing after it.
+    // The client gets its reply, and nothing after it.
     client.send(&requests(["CLIENT KILL TYPE normal SKIPME no", "PING"]));
     assert_eq!(client.rest(), r":1\r\n");
 }
@@ -85,7 +85,7 @@ fn client_pause_delays_requests_and_expiry() {
     assert_eq!(queued.line("EXEC"), "[1]");
     assert_eq!(reader.line("GET k"), "1");
     until("it has expired", || (reader.integer("EXISTS short") == 0).then_some(()));
-    // It is hidden, not removed: removing would go to replicas.
+    // The key is hidden, not deleted: a deletion would be replicated.
     assert_eq!(reader.info("expired_keys"), "0");
     // A longer pause is not cut short.
     assert_eq!(admin.line("CLIENT PAUSE 1 WRITE"), "+OK");
@@ -96,7 +96,7 @@ fn client_pause_delays_requests_and_expiry() {
     let rest: Vec<String> = (0..5).map(|_| show(&writer.read())).collect();
     assert_eq!(rest, ["+OK", "2", "+OK", "+QUEUED", "[:3]"]);
     until("it is removed", || (reader.info("expired_keys") == "1").then_some(()));
-    // Of everything, for a time.
+    // A pause of all commands, with a timeout.
     assert_eq!(admin.line("CLIENT PAUSE 150"), "+OK");
     assert!(reader.ping().as_millis() >= 100);
     assert_eq!(reader.line("GET k"), "3");

@@ -1,4 +1,4 @@
-//! A local cluster under `holdfast up`, and what becomes of it when a primary dies.
+//! A local cluster under `holdfast up`, including the failure of a primary.
 
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, Up, metric, stop_check, wait_for_increments};
 use rustix::process::{Signal, kill_process};
@@ -23,7 +23,7 @@ fn a_killed_primary_is_replaced_and_nothing_acknowledged_is_lost() {
     up.wait("a new primary", |up| up.query(replica, &["role"]).starts_with("master"));
     wait_for_increments(up.port + replica, 1000);
     stop_check(check, Signal::TERM);
-    // The old primary was started again without data, and follows the new one.
+    // The old primary was restarted without data, and replicates from the new one.
     up.wait("the old primary back as a replica", |up| {
         up.query(0, &["info", "replication"]).contains("master_link_status:up")
     });
@@ -45,7 +45,7 @@ fn a_looping_benchmark_survives_the_loss_of_its_seed_node() {
     assert_eq!(bench.exit_status(), None);
 }
 
-/// A server of a cluster listens when it knows who it is.
+/// A cluster node starts listening only once it knows its identity.
 #[test]
 fn the_first_client_after_startup_is_answered() {
     for _ in 0..5 {
@@ -71,7 +71,7 @@ fn announced_addresses_are_shown_immediately() {
     assert_eq!(client.line("EXEC"), "[+OK]");
 }
 
-/// What cannot be saved is tried again and logged; the client does not wait for it.
+/// A failed save is retried and logged; the client does not wait for it.
 #[test]
 fn the_bus_uses_the_latest_configured_source_address() {
     let node = |more: &[&str]| {
@@ -82,7 +82,7 @@ fn the_bus_uses_the_latest_configured_source_address() {
     let (mut client, mut caller) = (one.client(), other.client());
     assert_eq!(caller.line("CONFIG SET bind-source-addr 127.0.0.2"), "+OK");
     assert_eq!(caller.line(&format!("CLUSTER MEET 127.0.0.1 {}", one.port)), "+OK");
-    // Who does not announce an address is known by the one it calls from.
+    // A node that announces no address is known by the source address of its connection.
     let address = format!(" 127.0.0.2:{}@", other.port);
     until("it is known there", || client.line("CLUSTER NODES").contains(&address).then_some(()));
 }
@@ -105,7 +105,7 @@ fn setting_an_announced_address_does_not_wait_for_the_disk() {
     });
 }
 
-/// As tests of failures want it: here the MEET, and with it the link if that is wanted, too.
+/// Failure tests need this. It drops the MEET, and optionally closes the link too.
 #[test]
 fn debug_drops_packets_of_the_bus() {
     let options = "--cluster-enabled yes --cluster-node-timeout 1000 --enable-debug-command yes";
@@ -131,7 +131,7 @@ fn debug_drops_packets_of_the_bus() {
     meet("it is heard", &mut || at_deaf.line("CLUSTER NODES").lines().count() == 2);
 }
 
-/// With less than two rounds of PINGs a lease does not last.
+/// A lease needs at least two rounds of PINGs within the node timeout.
 #[test]
 fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
     let server = Server::with(&["--cluster-enabled", "yes", "--cluster-node-timeout", "150"]);
@@ -141,7 +141,7 @@ fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
         server.dir.log().contains(&text)
     };
     until("a warning at the start", || warned(150).then_some(()));
-    // Settings are obeyed in order: after the last one all warnings are there.
+    // Directives are applied in order: after the last one, all warnings have been logged.
     for timeout in [200, 150, 199] {
         assert_eq!(client.line(&format!("CONFIG SET cluster-node-timeout {timeout}")), "+OK");
     }
@@ -149,7 +149,7 @@ fn a_node_timeout_too_short_for_a_lease_is_warned_of() {
     assert!(!warned(200));
 }
 
-/// A node that left the cluster, and still answers, is no guide to it.
+/// A node that has left the cluster but still replies cannot provide the topology.
 #[test]
 fn check_queries_other_nodes_when_one_has_left_the_cluster() {
     let up = Up::start();
@@ -164,11 +164,11 @@ fn check_queries_other_nodes_when_one_has_left_the_cluster() {
     assert_eq!(metric(&output, "write_errors"), 0.0);
 }
 
-/// There and back, three times in every shard: no client sees an error.
+/// Fails over and back, three times in every shard: no client sees an error.
 #[test]
 fn manual_failovers_cause_no_client_errors() {
     let up = Up::with_node_timeout(15_000);
-    // Each role is saved four times on its way; a busy disk must not look like an error.
+    // Each role change is saved four times; a busy disk must not look like an error.
     let check = check(&up, "12", &["--timeout-ms", "10000"]);
     up.wait("writes", |up| up.query(0, &["dbsize"]).trim() != "0");
     let replicas: Vec<u16> = (0..3).map(|shard| up.replica_of(shard)).collect();
@@ -192,7 +192,7 @@ fn manual_failovers_cause_no_client_errors() {
     }
 }
 
-/// Its data is its former primary's: otherwise no cluster would take it in again.
+/// Its data belongs to its former primary, and no cluster would accept a node that has keys.
 #[test]
 fn a_replica_that_leaves_the_cluster_drops_its_keys() {
     let up = Up::start();
@@ -206,7 +206,7 @@ fn a_replica_that_leaves_the_cluster_drops_its_keys() {
     assert_eq!(up.query(0, &["get", "hello"]).trim(), "1");
 }
 
-/// Whoever has its first snapshot to load answers clients with an error.
+/// A replica that is loading its first snapshot replies to clients with an error.
 #[test]
 fn clients_are_not_sent_to_a_loading_replica() {
     let up = Up::start();
@@ -304,7 +304,7 @@ fn a_transaction_stays_in_one_slot_of_its_node() {
     };
     let lines = ["MULTI".into(), format!("SET {one} 1"), format!("GET {one}"), "EXEC".into()];
     assert_eq!(run(&mut client, &lines), ["+OK", "+QUEUED", "+QUEUED", "[+OK 1]"]);
-    // Refused when it is queued: it spoils the transaction.
+    // A command that is rejected when queued aborts the transaction.
     let lines = ["MULTI".into(), format!("SET {elsewhere} 1"), "EXEC".into(), "EXEC".into()];
     let replies = run(&mut client, &lines);
     assert!(replies[1].starts_with(&format!("-MOVED {slot} 127.0.0.1:")), "{replies:?}");
@@ -313,7 +313,7 @@ fn a_transaction_stays_in_one_slot_of_its_node() {
     let lines = ["MULTI".into(), format!("MSET {one} 1 {two} 2"), "EXEC".into()];
     let crossing = "-CROSSSLOT Keys in request don't hash to the same slot";
     assert_eq!(run(&mut client, &lines), ["+OK", crossing, aborted]);
-    // Each of them is right, all together are not.
+    // Each command is valid alone, but not in one transaction with the others.
     let lines = [
         "MULTI".into(),
         format!("SET {one} 2"),
@@ -324,7 +324,7 @@ fn a_transaction_stays_in_one_slot_of_its_node() {
     ];
     let replies = run(&mut client, &lines);
     assert_eq!(replies[3..], [crossing, "-ERR EXEC without MULTI", "1"]);
-    // The control plane cannot answer in time for its place among the replies.
+    // The control plane cannot reply in time to keep the order of the replies.
     let lines = ["MULTI", "CLUSTER BUMPEPOCH", "CLUSTER MYID", "EXEC"];
     let replies: Vec<String> = lines.iter().map(|line| client.line(line)).collect();
     assert!(replies[3].starts_with("[-ERR Command not allowed inside a transaction "));

@@ -1,4 +1,4 @@
-//! `redis-cli --cluster` beside Debian's, and what a move of slots costs the nodes.
+//! `redis-cli --cluster`: passwords, and how often a slot migration saves nodes.conf.
 
 use crate::support::admin::Nodes;
 use crate::support::cluster_tool::output;
@@ -16,13 +16,13 @@ struct Saves(OwnedFd);
 impl Saves {
     fn of(folder: &Path) -> Self {
         let watch = inotify::init(inotify::CreateFlags::NONBLOCK).expect("inotify");
-        // The system tells of two equal events only once, unless there is another between them.
+        // inotify merges two identical events unless another one comes between them.
         let moves = inotify::WatchFlags::MOVED_FROM | inotify::WatchFlags::MOVED_TO;
         inotify::add_watch(&watch, folder, moves).expect("a folder");
         Saves(watch)
     }
 
-    /// Since this was last asked.
+    /// The number of saves since the last call.
     fn count(&self) -> usize {
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&self.0, &mut buffer);
@@ -45,7 +45,7 @@ fn slot_migration_saves_nodes_conf_rarely() {
         client.send(&requests(lines.collect::<Vec<_>>().iter().map(String::as_str)));
         slots.map(|_| show(&client.read())).collect()
     };
-    // Each is answered in its place: slots up to 5460 are the first one's.
+    // The replies come in order: slots up to 5460 belong to the first node.
     let replies = all(&mut first, 5440..5525, &format!("IMPORTING {b}"));
     let refused = replies.iter().take_while(|reply| reply.contains("already the owner")).count();
     assert_eq!((refused, replies.iter().filter(|reply| *reply == "+OK").count()), (21, 64));
@@ -60,7 +60,7 @@ fn slot_migration_saves_nodes_conf_rarely() {
     assert!(file.contains(" 0-5524"), "what was acknowledged is there: {file}");
     all(&mut second, 5461..5525, &format!("NODE {a}"));
 
-    // The tool moves slots without keys side by side, and those with keys by themselves.
+    // The tool migrates empty slots concurrently, and slots with keys one at a time.
     nodes.fill(300);
     let keys = nodes.keys(&[0, 1, 2]);
     saves.count();

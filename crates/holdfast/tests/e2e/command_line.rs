@@ -1,4 +1,4 @@
-//! The command line: what is accepted, what is refused, and in which words.
+//! The command line: accepted and rejected arguments, and the error messages.
 
 use crate::support::command_line::texts;
 use std::fs;
@@ -133,7 +133,7 @@ fn a_server_that_cannot_listen_does_not_report_ready() {
     assert!(!out.contains("Ready"), "{out}");
 }
 
-/// The port of the bus is ten thousand higher, unless it is given.
+/// The bus port is the client port plus 10000, unless it is configured.
 #[test]
 fn startup_fails_if_the_bus_port_is_out_of_range() {
     let dir = TestDir::new();
@@ -222,12 +222,12 @@ fn the_cli_handles_binary_input_and_limits_redirections() {
         assert!(texts(&output).1.contains("DB index is out of range"), "{output:?}");
     }
 
-    // A line of any bytes, and the next one.
+    // A line of arbitrary bytes, then another line.
     let mut command = Command::new(holdfast());
     let output = run_with_input(command.args(["cli", "-p", &port]), b"set a \xff\xfe\nstrlen a\n");
     assert_eq!(texts(&output).0, "OK\n2\n");
 
-    // A node that always names itself.
+    // A node that always redirects to itself.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let liar = listener.local_addr().expect("its address").port();
     let asked = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));

@@ -1,4 +1,4 @@
-//! Directives: the table beside Redis's own, what is refused, and CONFIG REWRITE.
+//! Directives: accepted and rejected values, CONFIG SET and CONFIG REWRITE.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Files that are damaged or cannot be written.
+//! RDB and AOF files that are corrupt or cannot be written.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
@@ -12,7 +12,7 @@ const MISCONF: &str = "-MISCONF Redis is configured to save RDB snapshots, but i
     (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
     error.";
 
-/// A folder with a saved file of some size.
+/// A directory with an RDB file of moderate size.
 fn saved() -> TestDir {
     let server = Server::start();
     let mut client = server.client();
@@ -23,7 +23,7 @@ fn saved() -> TestDir {
     server.into_dir()
 }
 
-/// Starts a server with a damaged file: it must say so, end and leave the file as it is.
+/// Starts a server with a corrupt file: it must report that, exit, and leave the file unchanged.
 fn assert_refused(dir: &TestDir, bytes: &[u8], what: &str) {
     fs::write(dir.file("dump.rdb"), bytes).expect("a file");
     let before = dir.log().len();
@@ -79,7 +79,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.line("SET a 2"), MISCONF);
     assert_eq!(client.line("DEL a"), MISCONF);
     assert_eq!(client.line("GET a"), "1");
-    // Health checks see it; a replica comes all the same.
+    // Health checks see the error; a replica can still sync.
     assert_eq!(client.line("PING"), MISCONF);
     let primary = ["--replicaof", "127.0.0.1", &server.port.to_string()];
     let replica = Server::with(&primary);
@@ -90,7 +90,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
     assert_eq!(client.line("SET a 3"), "+OK");
     assert_eq!(client.line("CONFIG SET stop-writes-on-bgsave-error yes"), "+OK");
     assert_eq!(client.line("SET a 4"), MISCONF);
-    // Without save points nobody relies on saving.
+    // Without save points, nothing depends on saving.
     assert_eq!(client.call(&["CONFIG", "SET", "save", ""]), "+OK");
     assert_eq!(client.line("SET a 5"), "+OK");
     assert_eq!(client.call(&["CONFIG", "SET", "save", "3600 1"]), "+OK");
@@ -103,13 +103,13 @@ fn a_full_disk_stops_writes_but_not_reads() {
     });
     assert!(server.dir.log().contains("Background saving error: "));
 
-    // What cannot be saved does not end by a polite request either.
+    // A server that cannot save also refuses a graceful shutdown.
     client.send(&request(&["SHUTDOWN"]));
     let error = "-ERR Errors trying to SHUTDOWN. Check logs.";
     assert_eq!(client.rest_or_reply(), error);
     assert_eq!(client.line("GET a"), "5");
 
-    // With room again, a save that succeeds opens the way.
+    // Once there is space again, a successful save re-enables writes.
     assert_eq!(client.line("CONFIG SET stop-writes-on-bgsave-error no"), "+OK");
     assert_eq!(client.line("DEL large"), ":1");
     assert_eq!(client.line("CONFIG SET stop-writes-on-bgsave-error yes"), "+OK");
@@ -119,7 +119,7 @@ fn a_full_disk_stops_writes_but_not_reads() {
 
 const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
 
-/// An append-only file of a base with key `base`, and of increments with these texts.
+/// An AOF whose base file has the key `base`, and whose incremental files have these contents.
 fn log_of(increments: &[Vec<u8>]) -> TestDir {
     let server = Server::start();
     assert_eq!(server.client().line("SET base 1"), "+OK");
@@ -140,7 +140,7 @@ fn part(dir: &TestDir, name: &str) -> std::path::PathBuf {
     dir.file("appendonlydir").join(format!("appendonly.aof.{name}"))
 }
 
-/// What a server says that cannot start there. It must leave all files as they are.
+/// The output of a server that fails to start in `dir`. It must leave all files unchanged.
 fn refusal(dir: &TestDir, arguments: &[&str]) -> String {
     let files = || -> Vec<_> {
         let entries = fs::read_dir(dir.file("appendonlydir")).into_iter().flatten().flatten();
@@ -160,7 +160,7 @@ fn refusal(dir: &TestDir, arguments: &[&str]) -> String {
     dir.log()[printed..].to_owned()
 }
 
-/// Does what a refusal ends with.
+/// Applies the fix suggested at the end of a startup error.
 fn obey(dir: &TestDir, said: &str) {
     let advice = said.lines().find_map(|line| line.split_once("then run: ")).expect("a command").1;
     let advice = advice.replace("holdfast ", &format!("{} ", holdfast()));
@@ -169,7 +169,7 @@ fn obey(dir: &TestDir, said: &str) {
     assert!(run_with_input(&mut shell, "y\n").status.success(), "{advice}");
 }
 
-/// The keys that a server finds there.
+/// The keys that a server loads from `dir`.
 fn keys(dir: TestDir) -> String {
     let server = Server::of(Program::Holdfast, dir, &LOG);
     server.client().line("MGET base a b c")

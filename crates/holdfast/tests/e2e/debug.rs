@@ -1,4 +1,4 @@
-//! DEBUG, LATENCY and what a crash leaves behind.
+//! DEBUG, LATENCY and crash reports.
 
 use crate::support::debug::OPEN;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Clients that know nothing of us go on when a primary of a cluster is killed.
+//! Cluster clients keep working when a primary is killed.
 
 use crate::support::cluster::Up;
 use crate::support::failover::{benchmark, total};

@@ -1,4 +1,4 @@
-//! All ways that a snapshot can take, between servers of either kind.
+//! SYNC: the snapshot, and the replication stream after it.
 
 use crate::support::full_sync::sync;
 use crate::support::replication::count;
@@ -24,7 +24,7 @@ fn sync_returns_a_length_prefixed_rdb_and_then_the_replication_stream() {
     assert_eq!(stream.matches("FLUSHALL").count(), 2, "{stream}");
     assert!(stream.starts_with("*2\r\n$6\r\nSELECT"), "{stream}");
     assert!(client.info("slave0").contains("state=online"));
-    // What it says now would be answered into the stream.
+    // A reply to anything that it sends now would end up in the replication stream.
     reader.get_mut().write_all(b"PING\r\n").expect("a request");
     let mut rest = Vec::new();
     let _ = reader.read_to_end(&mut rest);

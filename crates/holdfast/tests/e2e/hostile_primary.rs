@@ -1,4 +1,4 @@
-//! A primary that does not keep to the protocol: the link is tried again, the data is kept.
+//! A primary that violates the protocol: the replica reconnects and keeps its data.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,14 +11,14 @@ use testkit::{Server, TIMEOUT, until};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
-/// What the primary says once it was asked for the stream, or instead of all replies.
+/// What the mock primary sends after PSYNC, or instead of all replies.
 struct Manner {
     name: &'static str,
     instead: Option<Vec<u8>>,
     answer: Vec<u8>,
 }
 
-/// A whole snapshot of one key, as we write it.
+/// A complete snapshot with one key, as Holdfast writes it.
 fn snapshot() -> Vec<u8> {
     let server = Server::start();
     let mut client = server.client();
@@ -27,7 +27,7 @@ fn snapshot() -> Vec<u8> {
     std::fs::read(server.dir.file("dump.rdb")).expect("a file")
 }
 
-/// A snapshot without keys, of a stream in a database that there is not.
+/// An empty snapshot whose replication stream is in a database that does not exist.
 fn elsewhere() -> Vec<u8> {
     let mut rdb = b"REDIS0010\xfa\x0erepl-stream-db\x0599999".to_vec();
     rdb.push(0xff);
@@ -81,15 +81,15 @@ fn manners(rdb: &[u8]) -> Vec<Manner> {
     ]
 }
 
-/// Serves one connection after another in this manner, each until the replica leaves or what there
-/// is to say is said; counts them.
+/// Serves and counts connections one at a time, each until the replica disconnects or everything in
+/// `manner` is sent.
 fn serve(manner: Manner, served: Arc<AtomicUsize>) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("its address").port();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             served.fetch_add(1, Relaxed);
-            // The replica may leave at any time.
+            // The replica may disconnect at any time.
             let _ = speak(&stream, &manner);
         }
     });
@@ -146,7 +146,7 @@ fn survives(rdb: &[u8], load: &str) {
         let port = serve(manner, Arc::clone(&served));
         assert_eq!(client.line(&format!("REPLICAOF 127.0.0.1 {port}")), "+OK");
         until(name, || (served.load(Relaxed) >= 2).then_some(()));
-        // What is half read is given up.
+        // Partially read data is discarded.
         until(name, || (client.info("loading") == "0").then_some(()));
         assert_eq!(client.line("PING"), "+PONG", "{name}");
         if takes {

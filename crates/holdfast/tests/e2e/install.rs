@@ -1,4 +1,4 @@
-//! `holdfast install`: the names and files that readers of the tutorials look for.
+//! `holdfast install`: the program names and files that Redis tutorials expect.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use testkit::{TestDir, holdfast};
 fn install_creates_the_links_and_files() {
     let dir = TestDir::new();
     let prefix = dir.path("prefix");
-    // Twice: over an older one as well, and files that were edited stay.
+    // Twice: it also works over an earlier installation, and keeps edited files.
     for _ in 0..2 {
         let output = Command::new(holdfast()).args(["install", "--prefix"]).arg(&prefix).output();
         assert!(output.expect("it runs").status.success());
@@ -47,7 +47,7 @@ fn install_creates_the_links_and_files() {
     for line in ["daemonize no", "# cluster-enabled yes", "port 6379"] {
         assert!(text.lines().any(|other| other == line), "{line}");
     }
-    // With another port by sed, no file of data has the same name.
+    // After sed changes the port, no data file has the same name.
     for name in ["dbfilename", "appendfilename", "appenddirname", "pidfile"] {
         let line = text.lines().find(|line| line.starts_with(name)).expect("a line");
         assert!(line.contains("6379"), "{line}");

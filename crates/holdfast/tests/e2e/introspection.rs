@@ -1,4 +1,4 @@
-//! What a server says about itself, and how it is configured while it runs.
+//! COMMAND, INFO, SLOWLOG, and CONFIG at runtime.
 
 use testkit::client::show;
 use testkit::{Server, until};
@@ -112,7 +112,7 @@ fn unknown_commands_and_wrong_arity_return_errors() {
     let cut = "x".repeat(128);
     let text = format!("-ERR unknown command '{cut}', with args beginning with: '{cut}' ");
     assert_eq!(client.call(&[&long, &long, &long]), text);
-    // What was sent cannot end the line of the error.
+    // Client input cannot terminate the error line.
     let text = "-ERR unknown command 'a  b', with args beginning with: ' +OK  ' ";
     assert_eq!(client.call(&["a\r\nb", "\n+OK\r\n"]), text);
     assert_eq!(client.line("PING"), "+PONG");

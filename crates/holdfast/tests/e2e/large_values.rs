@@ -5,7 +5,7 @@ use testkit::client::{Client, request, requests, show};
 use testkit::{Server, until};
 use wire::value::Value;
 
-/// Bytes without a pattern that a wrong offset would keep.
+/// Bytes without a repeating pattern, so that a wrong offset is detected.
 fn value(len: usize, seed: u64) -> Vec<u8> {
     let mut state = seed | 1;
     let mut bytes = Vec::with_capacity(len + 8);
@@ -44,7 +44,7 @@ fn large_values_may_come_in_pieces() {
     let mut client = server.client();
     let value = value(1 << 20, 7);
     let bytes = [request(&[&b"SET"[..], b"k", &value]), request(&["GET", "k"])].concat();
-    // Cut within the header, at its end, within the body and within the end of line after it.
+    // Split inside the header, at its end, inside the body, and inside the final CRLF.
     let header = bytes.len() - value.len() - 2 - request(&["GET", "k"]).len();
     let end = header + value.len();
     let mut from = 0;

@@ -1,4 +1,4 @@
-//! A cluster in the background of a folder, and the tools that are pointed at it.
+//! `holdfast local`: a background cluster in a directory, and the tools that connect to it.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use testkit::client::Client;
 use testkit::{holdfast, ports, until};
 
-/// The servers of a folder; they end with the test.
+/// The servers of a directory, which stop when the test ends.
 struct Folder {
     folder: TempDir,
     port: u16,
@@ -123,7 +123,7 @@ fn local_servers_start_stop_and_clean_up() {
     }
 }
 
-/// What a cluster is needed for.
+/// The checks that need a running cluster.
 fn example_and_others(folder: &Folder) {
     let seed = format!("127.0.0.1:{}", folder.port);
     let numbers = |from: u32| (from..from + 5).map(|n| format!("{n}\n")).collect::<String>();

@@ -7,7 +7,7 @@ use wire::value::Value;
 
 const CROWD: usize = 9_500;
 
-/// Lets this process have that many files open, or as many as it may.
+/// Raises this process's open file limit to `wanted`, or as far as allowed.
 fn raise_open_files(wanted: u64) {
     let limit = getrlimit(Resource::Nofile);
     let enough = limit.current.is_none_or(|current| current >= wanted);
@@ -22,7 +22,7 @@ fn raise_open_files(wanted: u64) {
 fn ten_thousand_idle_clients_cost_little() {
     raise_open_files(CROWD as u64 + 2_000);
     let server = Server::with(&["--save", "", "--tcp-backlog", "4096"]);
-    // The system does not have to make room while clients wait to be let in.
+    // The kernel then need not grow its tables while clients wait to be accepted.
     let status = server.proc("status");
     let room = status.lines().find_map(|line| line.strip_prefix("FDSize:")).expect("FDSize");
     assert!(room.trim().parse::<usize>().expect("a number") >= CROWD, "{room}");
@@ -37,7 +37,7 @@ fn ten_thousand_idle_clients_cost_little() {
     until("all are accepted", || (witness.info("connected_clients") == all).then_some(()));
     let each = server.resident().saturating_sub(before) / CROWD as u64;
     assert!(each < 4 << 10, "an idle client costs {each} bytes");
-    // What was said once is not kept.
+    // The memory of an earlier request is not retained.
     for client in &mut crowd {
         assert_eq!(client.line("SET a 1"), "+OK");
     }
@@ -50,7 +50,7 @@ fn ten_thousand_idle_clients_cost_little() {
 #[test]
 fn a_client_over_maxclients_gets_an_error() {
     let server = Server::with(&["--save", "", "--maxclients", "3"]);
-    // The connections that found the server ready are gone only when it has seen them close.
+    // The connections of the readiness check count until the server has seen them close.
     let mut clients: Vec<Client> = Vec::new();
     until("three clients are in", || {
         let mut client = server.client();
@@ -70,7 +70,7 @@ fn a_client_over_maxclients_gets_an_error() {
     });
 }
 
-/// The ids of a list of clients, in its order.
+/// The IDs in a CLIENT LIST reply, in order.
 fn ids(list: &str) -> Vec<u64> {
     let id = |line: &str| line.strip_prefix("id=")?.split(' ').next()?.parse().ok();
     list.lines().map(|line| id(line).unwrap_or_else(|| panic!("no id: {line}"))).collect()
@@ -100,7 +100,7 @@ fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     assert_eq!(first.line("CLIENT LIST TYPE replica"), "");
     let some = format!("CLIENT LIST ID {mine} {} {mine}", found[0]);
     assert_eq!(ids(&first.line(&some)), [mine, found[0], mine]);
-    // A transaction is answered at once, and an unwanted answer not at all.
+    // In a transaction the reply is immediate, and a suppressed reply is never sent.
     first.send(&requests(["MULTI", "CLIENT LIST", "EXEC"]));
     (0..2).for_each(|_| drop(first.read()));
     let Value::Array(replies) = first.read() else { panic!("no array") };
@@ -110,7 +110,7 @@ fn a_long_client_list_is_complete_and_delays_only_its_caller() {
     let Value::Map(_) = first.ask(&["HELLO", "3"]) else { panic!("no map") };
     assert_eq!(ids(&first.line("CLIENT LIST")), found);
 
-    // Who leaves before the answer comes leaves nothing behind.
+    // A client that disconnects before the reply leaks nothing.
     let mut leaving = crowd.pop().expect("a client");
     leaving.send(&requests(["CLIENT LIST"; 50]));
     drop(leaving);

@@ -1,4 +1,4 @@
-//! A limit on memory in a real process, and beside Redis.
+//! `maxmemory` and memory reporting in a real process.
 
 use testkit::client::{Client, requests};
 use testkit::{Server, ports, until};
@@ -10,7 +10,7 @@ fn number(client: &mut Client, field: &str) -> u64 {
     number
 }
 
-/// Fields of INFO as of one moment.
+/// Fields from a single INFO reply.
 fn numbers<const N: usize>(client: &mut Client, fields: [&str; N]) -> [u64; N] {
     client.infos(fields).map(|value| value.parse().expect("a number"))
 }
@@ -27,14 +27,14 @@ fn fill(client: &mut Client, keys: std::ops::Range<u32>, expiry: &str) {
     }
 }
 
-/// Writes many times as much as a limit lets in, and sees that it is kept all the time.
+/// Writes many times the limit, and checks that the limit holds throughout.
 fn press(client: &mut Client, limit: u64, mut midway: impl FnMut()) {
     let mut before = 0;
     for round in 1..=6 {
         fill(client, round * 20_000..(round + 1) * 20_000, "");
         let fields = ["used_memory", "mem_not_counted_for_evict", "evicted_keys"];
         let [used, free, evicted] = numbers(client, fields);
-        // What the connection itself takes is not known before its request is there.
+        // The connection's own memory is unknown until its request arrives.
         assert!(used.saturating_sub(free) < limit + MIB / 4, "{used} of {limit}, {free} apart");
         assert!(used > limit - 2 * MIB, "{used} of {limit}");
         assert!(evicted > before, "{evicted} after {before}");
@@ -52,7 +52,7 @@ fn assert_same_keys(client: &mut Client, other: &mut Client) {
         let at = other.info("slave_repl_offset") == client.info("master_repl_offset");
         (up && at).then_some(())
     });
-    // The replies to come take memory, too.
+    // Pending replies use memory too.
     client.line("CONFIG SET maxmemory 0");
     assert_eq!(client.line("DBSIZE"), other.line("DBSIZE"));
     let keys = |client: &mut Client| {
@@ -63,7 +63,7 @@ fn assert_same_keys(client: &mut Client, other: &mut Client) {
     };
     let all = keys(client);
     assert!(all == keys(other));
-    // The old ones are gone, but for few.
+    // Nearly all of the old keys have been evicted.
     let old = all.iter().filter(|key| key.len() <= "key:99999".len()).count();
     assert!(old < 1500, "{old} of the oldest are still there");
     assert_eq!(other.info("evicted_keys"), "0");
@@ -79,7 +79,7 @@ fn maxmemory_holds_under_writes_and_the_replica_matches() {
     client.line(&format!("CONFIG SET maxmemory {limit}"));
     client.line("CONFIG SET maxmemory-policy allkeys-lru");
     press(&mut client, limit, || {
-        // It has to take a snapshot while keys go.
+        // The primary must take a snapshot while it evicts keys.
         other.line(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
     });
     assert_same_keys(&mut client, &mut other);
@@ -147,7 +147,7 @@ fn maxmemory_clients_can_be_a_percentage() {
         greedy.send(&requests(lines));
         greedy
     };
-    // Without a limit there is no part of it.
+    // Without `maxmemory`, a percentage of it is no limit.
     let patient = greedy(&server);
     until("its replies wait", || (client.line("CLIENT LIST").contains("oll=")).then_some(()));
     assert_eq!(client.info("evicted_clients"), "0");
@@ -170,8 +170,8 @@ fn snapshot_memory_causes_no_eviction() {
         }
     };
     write(&mut client, "a");
-    // What other threads have allocated is known a fifth of a second later; a busy machine gets far
-    // in that time, but not as far as the snapshot will hold.
+    // Allocations by other threads are counted up to 200 ms late. A busy machine allocates a lot in
+    // that time, but less than the snapshot will hold.
     let limit = number(&mut client, "used_memory") + 6 * MIB;
     client.line(&format!("CONFIG SET maxmemory-policy allkeys-random maxmemory {limit}"));
     // A replica that reads nothing.
@@ -179,14 +179,14 @@ fn snapshot_memory_causes_no_eviction() {
     assert_eq!(replica.line("REPLCONF capa eof capa psync2"), "+OK");
     replica.send(&requests(["PSYNC ? -1"]));
     until("a snapshot runs", || (client.info("rdb_bgsave_in_progress") == "1").then_some(()));
-    // Every bucket is taken before it changes, and stays with the snapshot.
+    // The snapshot copies every bucket before it changes, and holds the copy.
     write(&mut client, "b");
     let fields = ["used_memory", "mem_not_counted_for_evict", "current_cow_size"];
     let [used, free, held] = numbers(&mut client, fields);
     assert!(held > 10 * MIB, "{held}");
     assert!(free >= held, "{free}");
     assert!(used > limit, "{used}");
-    // What is queued for the replica is left out once: all of the data still counts.
+    // Data queued for the replica is subtracted only once: the whole data set still counts.
     assert!(used - free > 8000 * 4000, "{used}, {free} apart");
     assert_eq!(client.info("evicted_keys"), "0");
     drop(replica);
@@ -202,7 +202,8 @@ fn snapshot_data_queued_for_replicas_causes_no_eviction() {
     fill(&mut client, 0..16_000, "");
     let limit = number(&mut client, "used_memory") + 3 * MIB;
     client.line(&format!("CONFIG SET maxmemory-policy allkeys-random maxmemory {limit}"));
-    // Together they take less than what is sent ahead, so the snapshot ends before they read it.
+    // Together they are smaller than the send-ahead window, so the snapshot ends before they read
+    // it.
     let replicas = [(), ()].map(|()| {
         let mut replica = server.client();
         assert_eq!(replica.line("REPLCONF capa eof capa psync2"), "+OK");

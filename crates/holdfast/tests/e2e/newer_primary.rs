@@ -1,4 +1,4 @@
-//! What a primary newer than Redis 7.0 sends, played by a primary made of its words alone.
+//! The replication stream of a primary newer than Redis 7.0, sent by a mock primary.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +10,7 @@ const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// An empty snapshot in Valkey 9's version.
 const SNAPSHOT: &[u8] = b"VALKEY080\xff\0\0\0\0\0\0\0\0";
 
-/// Answers one replica and then says its stream.
+/// Completes the handshake with one replica, then sends the replication stream.
 fn speak(mut stream: &TcpStream, said: &[u8]) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
     let mut line = String::new();
@@ -21,7 +21,7 @@ fn speak(mut stream: &TcpStream, said: &[u8]) -> std::io::Result<()> {
             "psync" => {
                 let header = format!("+FULLRESYNC {ID} 0\r\n${}\r\n", SNAPSHOT.len());
                 stream.write_all(&[header.as_bytes(), SNAPSHOT, said].concat())?;
-                // It is told how far the replica is, and does not answer.
+                // The replica sends its offset, which gets no reply.
                 std::io::copy(&mut reader, &mut std::io::sink())?;
             }
             _ => {}
@@ -64,7 +64,7 @@ fn the_replication_stream_of_a_newer_primary_is_applied() {
     let port = listener.local_addr().expect("its address").port();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // The replica may leave at any time.
+            // The replica may disconnect at any time.
             let _ = speak(&stream, &said);
         }
     });

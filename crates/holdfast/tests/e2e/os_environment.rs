@@ -1,4 +1,4 @@
-//! What a server meets on real machines: few files, closed terminals, rotated logs, filters.
+//! The operating system environment: closed terminals, rotated logs, Unix sockets and TCP options.
 
 use crate::support::cluster::Up;
 use rustix::net::{SendFlags, send};
@@ -15,7 +15,7 @@ fn a_closed_terminal_does_not_stop_a_server() {
     assert_eq!(server.stop(Signal::TERM).0.code(), Some(0));
 }
 
-/// Its nodes are servers, which no closed terminal ends.
+/// Its nodes are ordinary servers, which do not exit when the terminal closes.
 #[test]
 fn a_closed_terminal_stops_holdfast_up_and_its_nodes() {
     let up = Up::start();
@@ -26,7 +26,7 @@ fn a_closed_terminal_stops_holdfast_up_and_its_nodes() {
     let parent = Pid::from_raw(parent.expect("a parent")).expect("a pid");
     kill_process(parent, Signal::HUP).expect("it runs");
     for node in nodes {
-        // Whoever looks after the process may take its time.
+        // The parent may be slow to reap the process.
         let runs =
             || fs::read_to_string(format!("{node}/cmdline")).is_ok_and(|line| !line.is_empty());
         until("the node ends", || (!runs()).then_some(()));
@@ -50,7 +50,7 @@ fn a_unix_socket_is_replaced_only_if_stale() {
         "{said}"
     );
     assert!(std::os::unix::net::UnixStream::connect(&path).is_ok());
-    // What a killed server leaves behind is in nobody's use.
+    // The socket file of a killed server is stale.
     first.stop(Signal::KILL);
     assert!(path.exists());
     let next = Server::with(&["--save", "", "--unixsocket", name]);
@@ -76,7 +76,7 @@ fn requests_after_tcp_urgent_data_are_read() {
     let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
     let mut client = server.client();
     client.line("PING");
-    // All of it is there when the server looks.
+    // All bytes have arrived by the time the server reads.
     server.process.signal(Signal::STOP);
     for (bytes, flags) in [
         (&b"SET a 1\r\n"[..], SendFlags::empty()),
@@ -108,7 +108,7 @@ fn the_bus_listens_on_every_bind_address() {
 #[test]
 fn tcp_keepalive_applies_to_new_connections() {
     let server = Server::with(&["--save", "", "--tcp-keepalive", "0"]);
-    // The system lists which timer a socket has: 02 is that of keepalive.
+    // The kernel lists the active timer of each socket: 02 is keepalive.
     let is_probed = |stream: &TcpStream| {
         let port = |port: u16| format!(":{port:04X}");
         let (own, peer) = (port(server.port), port(stream.local_addr().expect("a port").port()));
@@ -122,7 +122,7 @@ fn tcp_keepalive_applies_to_new_connections() {
     };
     let connect = || {
         let stream = TcpStream::connect(("127.0.0.1", server.port)).expect("a connection");
-        // Who is answered on a later connection knows that this one was accepted.
+        // A reply on a later connection proves that this one was accepted.
         assert_eq!(server.client().line("PING"), "+PONG");
         stream
     };

@@ -80,7 +80,7 @@ fn a_second_server_on_the_same_data_is_refused() {
 
 #[test]
 fn remote_clients_are_denied_in_protected_mode() {
-    // No packet leaves: it only asks which address this host would use.
+    // This sends no packet: it only finds the source address that this host would use.
     let socket = UdpSocket::bind("0.0.0.0:0").expect("a socket");
     let own = socket.connect("192.0.2.1:9").and_then(|()| socket.local_addr());
     let Ok(own) = own.map(|address| address.ip()) else { return };
@@ -92,7 +92,7 @@ fn remote_clients_are_denied_in_protected_mode() {
         let mut stream = TcpStream::connect((own, server.port)).expect("a connection");
         let mut text = String::new();
         std::io::Write::write_all(&mut stream, b"PING\r\nQUIT\r\n").expect("a request");
-        // It may be reset behind the reply: the request is never read.
+        // The connection may be reset after the reply, because the request is never read.
         let _ = stream.read_to_string(&mut text);
         text
     };

@@ -1,4 +1,5 @@
-//! The end of a server that holds much: peers hear of it at once, and nothing is left.
+//! The exit of a server with a lot of memory: its sockets close immediately, and no process is
+//! left.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -16,7 +17,7 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// That of a server, once it has one.
+    /// Waits until the server has a keeper process, and returns it.
     fn of(pid: u32) -> Self {
         until("there is a keeper", || {
             // Whatever runs the machine starts it: the first thread.
@@ -26,7 +27,7 @@ impl Keeper {
         })
     }
 
-    /// The threads that it has: the first is over, but the system lists it until the last is.
+    /// Its threads. The first has exited, but the kernel lists it until the last one exits.
     fn threads(&self) -> Vec<PathBuf> {
         let threads = fs::read_dir(format!("/proc/{}/task", self.id)).into_iter().flatten();
         let threads = threads.flatten().map(|thread| thread.path());
@@ -40,7 +41,7 @@ impl Keeper {
 
 impl Drop for Keeper {
     fn drop(&mut self) {
-        // A test that fails leaves no process that stands still.
+        // A failing test must not leave a stopped process behind.
         if !self.threads().is_empty() {
             self.signal(Signal::KILL);
         }
@@ -51,7 +52,7 @@ impl Drop for Keeper {
 fn large() -> (Server, Keeper) {
     let server = Server::start();
     let mut client = server.client();
-    // Of zeros the system may take the memory back.
+    // The kernel may reclaim pages that hold only zeros.
     let value = "x".repeat(10 << 20);
     for key in 0..16 {
         client.send(&request(&["SET", &key.to_string(), &value]));
@@ -67,7 +68,7 @@ fn sockets_are_closed_before_memory_is_freed() {
     let [thread] = &keeper.threads()[..] else { panic!("not one thread") };
     let files = fs::read_dir(thread.join("fd")).expect("its files").count();
     assert_eq!(files, 1, "it holds no socket");
-    // Who ends a service sends this to all of its processes.
+    // A service manager sends this signal to all processes of a service that it stops.
     keeper.signal(Signal::TERM);
     keeper.signal(Signal::STOP);
     let mut client = server.client();
@@ -84,7 +85,7 @@ fn sockets_are_closed_before_memory_is_freed() {
 
 #[test]
 fn the_thread_that_writes_files_holds_no_socket() {
-    // The system ends that thread only when the disk has answered.
+    // The kernel ends that thread only when its disk I/O completes.
     let server = Server::start();
     let _client = server.client();
     let tasks = PathBuf::from(format!("/proc/{}/task", server.process.id()));
@@ -118,7 +119,7 @@ fn a_clean_shutdown_leaves_no_process() {
             line => server.client().send(format!("{line}\r\n").as_bytes()),
         }
         assert_eq!(server.process.wait().code(), Some(0));
-        // Not even as a process that its new parent must look after.
+        // Not even a zombie that its new parent must reap.
         assert!(!PathBuf::from(format!("/proc/{}", keeper.id)).exists(), "{line}");
     }
 }
@@ -128,7 +129,7 @@ fn inherited_sockets_outlive_the_server() {
     let (mut ours, mut theirs) = UnixStream::pair().expect("a pair");
     let port = ports::reserve();
     let mut command = Command::new("sh");
-    // As a careless parent does: the server has it open and knows nothing of it.
+    // Like a careless parent process: the server inherits the socket without knowing about it.
     command.args(["-c", "exec 9<&0; exec \"$0\" server \"$@\" </dev/null", holdfast()]);
     command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""]);
     command.stdin(OwnedFd::from(theirs.try_clone().expect("the socket again")));

@@ -1,5 +1,4 @@
-//! `holdfast proxy`: clients that know one address, in front of a cluster, of a pool, and of
-//! Sentinels.
+//! `holdfast proxy`: one address for clients, in front of a cluster, a pool or Sentinels.
 
 use crate::support::cluster::Up;
 use crate::support::proxy::{proxy, start_pool};
@@ -38,7 +37,7 @@ fn a_primary_dies_behind_a_proxy() {
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
     killed.send(()).expect("the writer runs");
     let (sure, errors) = counted.join().expect("all is answered");
-    // Only what was under way may be in doubt, and nobody is sent elsewhere.
+    // Only in-flight requests may have an unknown outcome, and no client is redirected.
     assert!(errors.len() <= 1, "{errors:?}");
     assert!(errors.iter().all(|error| error.contains("may have been done")), "{errors:?}");
     for (key, sure) in sure.into_iter().enumerate() {
@@ -54,7 +53,7 @@ fn every_node_can_serve_a_proxy_port() {
         Server::with(&["--cluster-enabled", "yes", "--cluster-proxy-port", &port.to_string()]);
     let mut client = Client::connect(port);
     assert_eq!(node.client().line("CLUSTER ADDSLOTSRANGE 0 16383"), "+OK");
-    // It waits until there is an owner, and until that may write.
+    // The proxy waits until the slot has an owner that accepts writes.
     assert_eq!(client.line("MSET a a b b c c"), "+OK");
     assert_eq!(client.line("MGET a b c"), "[a b c]");
     assert!(node.client().line("MGET a b").starts_with("-CROSSSLOT"));
@@ -63,7 +62,7 @@ fn every_node_can_serve_a_proxy_port() {
 #[test]
 fn a_pool_is_one_server_to_its_clients() {
     let servers = [(); 3].map(|()| Server::start());
-    // By their names it is decided where keys are.
+    // The server names determine the key distribution.
     let line = |(server, name): (&Server, &str)| {
         let port = server.port;
         format!(
@@ -102,14 +101,14 @@ fn a_pool_is_one_server_to_its_clients() {
 #[test]
 fn the_primary_of_sentinels_has_one_address() {
     let watched = SentinelGroup::start([Program::Holdfast; 3], 60_000);
-    // The first of them is nobody.
+    // Nothing listens at the first address.
     let sentinels = [ports::reserve(), watched.sentinels[1].port];
     let sentinels = sentinels.map(|port| format!("127.0.0.1:{port}")).join(",");
     let proxy = proxy(&["--sentinel", &sentinels, "--master", "db"]);
     assert_eq!(proxy.client().line("SET a 1"), "+OK");
     let new = watched.fail_over(0);
     until("clients reach the new primary", || {
-        // Who comes just before the proxy hears of it is disconnected.
+        // A client that connects just before the proxy learns of the failover is disconnected.
         let mut client = proxy.client();
         client.send(&requests(["ROLE", "SET a 2"]));
         (client.rest_or_reply().starts_with("[master") && client.rest_or_reply() == "+OK")
@@ -135,7 +134,7 @@ fn a_sentinel_that_names_a_replica_or_a_dead_server_is_ignored() {
     }
 }
 
-/// The settings of a pool of one server.
+/// The configuration of a pool of one server.
 fn settings_of(server: &Server, port: u16) -> String {
     let server = server.port;
     let listen = format!("pool:\n  listen: 127.0.0.1:{port}\n  redis: true\n");

@@ -1,6 +1,4 @@
-//! The files of a proxy: its settings, its log and its pid file.
-//!
-//! Settings are right or wrong as they are for nutcracker, but for cases that are listed.
+//! The files of a proxy: its configuration file, its log and its pid file.
 
 use rustix::process::{Pid, Signal};
 use std::fs;
@@ -18,7 +16,7 @@ fn write_pools(dir: &TestDir, listen: &str) {
     fs::write(dir.path("pools.yml"), text).expect("a file");
 }
 
-/// Ours by the other name, with its stats at a port and its files in a home.
+/// Holdfast invoked as `nutcracker`, with its stats on `port` and its files in `dir`.
 fn nutcracker(dir: &TestDir, port: u16) -> Command {
     write_pools(dir, &dir.path("alpha.sock").to_string_lossy());
     let mut command = Command::new(holdfast());

@@ -1,4 +1,4 @@
-//! `redis-cli` as people type it: ours beside the one of the system.
+//! Holdfast's `redis-cli`: reconnects, the interactive prompt, output errors and backups.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::{fs, thread};
 use testkit::{Pty, Server, TestDir, holdfast, until};
 
-/// Ours, at a server.
+/// Holdfast's CLI, pointed at `server`.
 fn ours(server: &Server) -> Command {
     let mut command = Command::new(holdfast());
     command.args(["cli", "-h", "127.0.0.1", "-p", &server.port.to_string()]);
@@ -43,10 +43,10 @@ fn a_reconnect_restores_the_connection_state() {
         .expect("it runs");
     child.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("it reads");
     let output = child.wait_with_output().expect("it ends");
-    // One command is lost with the connection; the next finds user, database and protocol.
+    // One command is lost with the connection; the next has the same user, database and protocol.
     let printed = text(&output.stdout);
     assert!(printed.ends_with("\n\"5\"\n(empty hash)\n"), "{printed}");
-    // Which of the two it is depends on whether the next command left before the end was noticed.
+    // The result depends on whether the next command was sent before the disconnect was noticed.
     let said = text(&output.stderr);
     let ends = ["Server closed the connection", "Connection reset by peer"];
     assert!(ends.iter().any(|end| said == format!("Error: {end}\n")), "{said}");
@@ -128,7 +128,7 @@ fn a_backup_replaces_the_previous_one_atomically() {
         command.args(["cli", "-p", &port.to_string(), "--rdb"]).arg(&link);
         command.output().expect("it runs").status.success()
     };
-    // A server that promises more than it sends.
+    // A server that announces more bytes than it sends.
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = listener.local_addr().expect("its address").port();
     let broken = thread::spawn(move || {

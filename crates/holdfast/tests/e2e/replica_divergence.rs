@@ -1,5 +1,5 @@
-//! A replica that could not apply a part of its primary's stream: the primary is played, and keeps
-//! what the replica says.
+//! A replica that fails to apply part of the replication stream. A mock primary records what the
+//! replica sends.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,7 +12,8 @@ const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 /// A snapshot with one key, and without a checksum.
 const SNAPSHOT: &[u8] = b"REDIS0010\0\x01s\x01v\xff\0\0\0\0\0\0\0\0";
 
-/// What the replica says in one connection: PSYNC's words, then each position it confirms.
+/// Reports what the replica sends on one connection: PSYNC's arguments, then each acknowledged
+/// offset.
 fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
     let mut reader = BufReader::new(&stream);
     let (mut line, mut words) = (String::new(), Vec::new());
@@ -34,7 +35,7 @@ fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
             ["replconf", "ack", position] => {
                 let _ = heard.send(format!("ack {position}"));
             }
-            // Names and values of what it introduces itself with.
+            // The option names and values of its handshake.
             ["replconf", "capa" | "listening-port" | "version", _] => {
                 (&stream).write_all(b"+OK\r\n")?;
             }
@@ -44,10 +45,10 @@ fn listen(stream: TcpStream, heard: &Sender<String>) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Takes what is heard up to this.
+/// Consumes received lines up to `wanted`.
 fn await_line(heard: &Receiver<String>, wanted: &str) -> Vec<String> {
     let mut all = Vec::new();
-    // It confirms its position every second, if nothing else.
+    // The replica acknowledges its offset at least once a second.
     while all.len() < 30 {
         all.push(heard.recv_timeout(TIMEOUT).expect("the replica goes on"));
         if all.last().is_some_and(|line| line == wanted) {
@@ -81,7 +82,7 @@ fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
         primary.write_all(&bytes).expect("it listens");
         bytes.len()
     };
-    // All of this is understood, whatever it is about.
+    // The replica can apply all of these commands.
     let sure = query(
         &mut primary,
         &[
@@ -95,7 +96,7 @@ fn a_replica_never_acks_an_offset_that_it_failed_to_apply() {
     );
     await_line(&hears, &format!("ack {sure}"));
     query(&mut primary, &["MULTI", "SET a 2", "NOSUCH a", "EXEC"]);
-    // It confirms nothing more, and asks for a full resync by itself.
+    // The replica acknowledges nothing more, and requests a full resync by itself.
     let said = await_line(&hears, "psync ? -1");
     assert!(said.iter().all(|line| *line == format!("ack {sure}") || line.starts_with("psync")));
     let again = await_line(&hears, "ack 0");

@@ -1,4 +1,4 @@
-//! Replication between real processes: ours with ours, and both ways with redis-server.
+//! Replication between Holdfast processes.
 
 use crate::support::replication::{count, follow, linked};
 use testkit::client::requests;

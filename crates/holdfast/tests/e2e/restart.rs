@@ -1,4 +1,4 @@
-//! Restarts: partial resyncs from files, whatever is at the other end, and the restart policy.
+//! Restarts of a primary, and the restart policy.
 
 use std::fs;
 use testkit::client::Client;
@@ -111,7 +111,7 @@ fn a_replica_that_missed_flushall_is_emptied_after_a_crash_of_the_primary() {
     let mut primary = Installed::new(&["--repl-ping-replica-period", "3600"]);
     let mut replica = Installed::replica_of(&primary);
     primary.replicate("old");
-    // WAIT has put a request for acknowledgements behind the write.
+    // WAIT has added a REPLCONF GETACK after the write.
     replica.wait("master_repl_offset", &primary.client().info("master_repl_offset"));
     replica.shut_down("SHUTDOWN SAVE");
     assert_eq!(primary.client().line("FLUSHALL"), "+OK");

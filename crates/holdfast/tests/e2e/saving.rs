@@ -1,4 +1,4 @@
-//! Snapshots: written, read again, exchanged with redis-server, and failing.
+//! RDB snapshots: saving, loading, shutdown and failures.
 
 use crate::support::replication::Stop;
 use crate::support::saving::{assert_stored, store};
@@ -89,8 +89,8 @@ fn write_on(writer: &mut Client, count: usize, stop: &AtomicBool, rounds: &Atomi
     }
 }
 
-/// The writer adds a key, then deletes the one it belongs to: at any moment, exactly one of each
-/// pair exists, but for the pair at hand.
+/// The writer adds a key, then deletes its counterpart: at any moment exactly one key of each pair
+/// exists, except for the current pair.
 fn assert_one_moment(server: &Server, count: usize) {
     let mut client = server.client();
     let (mut kept, mut added, mut both) = (0, 0, 0);
@@ -155,7 +155,7 @@ fn a_client_that_leaves_while_its_save_runs_leaves_no_reply_behind() {
         until("the save runs", || (witness.info("rdb_bgsave_in_progress") == "1").then_some(()));
         drop(gone);
         until("it has left", || (witness.info("connected_clients") == "1").then_some(()));
-        // One of these has the number of the one that left.
+        // One of these reuses the connection number of the client that disconnected.
         let mut others: Vec<Client> = (0..4).map(|_| server.client()).collect();
         others.iter_mut().for_each(|client| assert_eq!(client.line("ECHO first"), "first"));
         let in_time = witness.info("rdb_bgsave_in_progress") == "1";
@@ -313,7 +313,7 @@ fn a_save_takes_the_time_that_rdb_key_save_delay_asks_for() {
     until("the first keys are taken", || {
         (client.info("current_save_keys_processed") != "0").then_some(())
     });
-    // Twenty keys take half an hour: it has not ended, and has not taken all.
+    // Twenty keys take half an hour, so the save is still running and incomplete.
     assert_eq!(client.info("rdb_bgsave_in_progress"), "1");
     assert_eq!(client.info("current_save_keys_total"), "20");
     assert_ne!(client.info("current_save_keys_processed"), "20");

@@ -1,4 +1,4 @@
-//! Scripts in a cluster, and what of them is left after a restart.
+//! Scripts in a cluster, and their writes after a restart.
 
 use crate::support::scripts::{cluster, eval};
 use rustix::process::Signal;
@@ -13,7 +13,7 @@ fn a_script_with_a_shebang_is_limited_to_one_slot() {
     assert!(eval(&mut client, &format!("#!lua\n{two}"), &[]).starts_with(error));
     let allowed = format!("#!lua flags=allow-cross-slot-keys\n{two}");
     assert_eq!(eval(&mut client, &allowed, &[]), "done");
-    // What it was given counts, too.
+    // The declared keys count too.
     let one = "#!lua\nreturn redis.call('set', 'foo', 'bar')";
     assert!(eval(&mut client, one, &["bar"]).starts_with(error));
     assert_eq!(eval(&mut client, one, &["foo"]), "+OK");

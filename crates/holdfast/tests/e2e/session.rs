@@ -1,4 +1,4 @@
-//! What belongs to one connection: its password, protocol, name and end.
+//! Connection state: authentication, protocol version, name and QUIT.
 
 use testkit::client::{request, requests, show};
 use testkit::{Server, until};
@@ -27,14 +27,14 @@ fn a_password_is_asked_for_before_anything_else() {
     assert_eq!(client.call(&["AUTH", "default", "pass word"]), "+OK");
     assert_eq!(client.line("GET a"), "1");
 
-    // A changed password is for new connections; this one stays what it is.
+    // A new password applies to new connections; this one stays authenticated.
     assert_eq!(client.line("CONFIG SET requirepass other"), "+OK");
     assert_eq!(client.line("GET a"), "1");
     let mut second = server.client();
     assert_eq!(second.call(&["AUTH", "pass word"]), WRONGPASS);
     assert!(second.line("HELLO 3 AUTH default other").contains("proto: :3"));
     assert_eq!(second.line("GET a"), "1");
-    // A login in the middle of a pipeline counts for what follows it.
+    // AUTH in the middle of a pipeline applies to the commands after it.
     let mut third = server.client();
     third.send(&requests(["GET a", "AUTH other", "GET a"]));
     let replies: Vec<String> = (0..3).map(|_| show(&third.read())).collect();

@@ -1,4 +1,5 @@
-//! Several servers in one folder, as copies of one file start them: each has its own data.
+//! Several servers in one directory, as started from copies of one configuration file: each has its
+//! own data.
 
 use rustix::process::Signal;
 use std::fs;
@@ -7,7 +8,7 @@ use testkit::{Process, Program, ServerOptions, TestDir, ports, until};
 
 const AOF: &[&str] = &["--appendonly", "yes"];
 
-/// Servers of ports in a row, all with the same folder and directives.
+/// Servers on consecutive ports, all with the same directory and directives.
 struct Folder {
     dir: TestDir,
     first: u16,
@@ -35,7 +36,7 @@ impl Folder {
         client
     }
 
-    /// Ends all.
+    /// Stops all servers.
     fn stop(&mut self, signal: Signal) {
         self.running.iter().for_each(|(_, process)| process.signal(signal));
         for (_, mut process) in self.running.drain(..) {
@@ -76,7 +77,8 @@ fn each_port_keeps_its_data_in_any_start_order() {
             }
             folder.stop(Signal::KILL);
         }
-        // The one with the plain names is gone: who is new does not get them, whoever else runs.
+        // The server with the default file names has stopped: a new server does not get those
+        // names, whichever others are running.
         for beside in [None, Some(1)] {
             beside.map(|number| folder.start(number));
             assert_eq!(folder.start(3).line("DBSIZE"), ":0", "{beside:?} {more:?}");

@@ -1,4 +1,4 @@
-//! Scripts that take long, or never end: what others get meanwhile, and what is left of them.
+//! Slow and endless scripts: the replies that other clients get, and the effects that persist.
 
 use crate::support::cluster::Up;
 use crate::support::slow_scripts::{ENDLESS, begin};
@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use testkit::client::{Client, request};
 use testkit::{Program, Server, until};
 
-/// A node as another one sees it, in the words of CLUSTER NODES.
+/// The fields of a node's line in another node's CLUSTER NODES.
 fn seen(client: &mut Client, id: &str) -> Vec<String> {
     let nodes = client.line("CLUSTER NODES");
     let line = nodes.lines().find(|line| line.starts_with(id)).expect("it is known");
@@ -18,7 +18,7 @@ fn a_primary_keeps_its_role_during_an_endless_script() {
     const TIMEOUT: u64 = 2000;
     let up = Up::start();
     let [mut busy, mut other] = [0, 1].map(|index| Client::connect(up.port + index));
-    // As soon as its data plane is silent, so is the node.
+    // The node stops its heartbeats as soon as its data plane stalls.
     assert_eq!(busy.line(&format!("CONFIG SET cluster-busy-timeout {TIMEOUT}")), "+OK");
     let id = busy.line("CLUSTER MYID");
     let epoch = |client: &mut Client| {
@@ -33,7 +33,7 @@ fn a_primary_keeps_its_role_during_an_endless_script() {
         let now = seen(&mut other, &id);
         (answered(&now) > answered(&before) + 4 * TIMEOUT).then_some(now)
     });
-    // Its flags, whom it follows, its epoch and its slots.
+    // Its flags, its primary, its epoch and its slots.
     for part in [2, 3, 6, 8] {
         assert_eq!(after[part], before[part], "{after:?}");
     }
@@ -90,7 +90,7 @@ fn other_clients_get_pong_and_then_busy() {
     assert_eq!(third.line("PING"), "+PONG");
 }
 
-/// It pauses between its writes, and says whether the file was being rewritten at its begin and at
+/// Pauses between its writes, and returns whether an AOF rewrite was running at its start and at
 /// its end.
 const WRITES: &str = "
     local function is_rewritten()

@@ -1,4 +1,4 @@
-//! Streams between our servers and redis-server: in files, to replicas, in slots that move.
+//! Streams in a cluster: slot migration and movable keys.
 
 use crate::support::slot_migration::Pair;
 use testkit::client::{Client, requests, show};

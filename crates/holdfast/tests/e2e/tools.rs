@@ -1,4 +1,4 @@
-//! Redis's own tools work on our server as they are.
+//! The CLI over a Unix socket.
 
 use std::process::Command;
 use testkit::{Program, Server, TestDir, holdfast, until};

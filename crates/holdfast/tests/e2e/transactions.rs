@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
+//! MULTI, EXEC and WATCH.
 
 use testkit::client::Client;
 use testkit::{Server, until};
@@ -89,7 +89,7 @@ fn watch_detects_changes_by_restore_and_by_the_primary() {
     let (mut client, mut reader) = (replica.client(), replica.client());
     let run =
         |client: &mut Client| (client.line("MULTI"), client.line("GET k"), client.line("EXEC")).2;
-    // The primary's data takes the place of what was there, which was nothing.
+    // The primary's data replaces the replica's, which was empty.
     assert_eq!(client.line("WATCH k"), "+OK");
     let follow = format!("REPLICAOF 127.0.0.1 {}", primary.port);
     assert_eq!(reader.line(&follow), "+OK");
@@ -101,7 +101,7 @@ fn watch_detects_changes_by_restore_and_by_the_primary() {
     assert_eq!(other.line("SET k 2"), "+OK");
     until("the change is there", || (reader.line("GET k") == "2").then_some(()));
     assert_eq!(run(&mut client), "(null)");
-    // All of a transaction arrives, or nothing; a failed part of it changes nothing.
+    // A transaction is replicated completely or not at all; a failed command in it changes nothing.
     assert_eq!(other.line("MULTI"), "+OK");
     for line in ["SET k x", "INCR k", "SET last 1"] {
         assert_eq!(other.line(line), "+QUEUED");

@@ -1,4 +1,4 @@
-//! What `holdfast up` finds before it starts: nodes left over, another shape, ports taken.
+//! The startup checks of `holdfast up`: orphaned nodes, a different topology, ports in use.
 
 use crate::support::cluster::Up;
 use rustix::process::{Pid, Signal, kill_process};
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use testkit::{Server, TestDir, holdfast, ports, until};
 
-/// Runs `up` where it must refuse; what it says.
+/// Runs `up`, expects it to fail, and returns its message.
 fn refused(dir: &Path, args: &[&str]) -> String {
     let mut command = Command::new(holdfast());
     command.args(["up", "--dir"]).arg(dir).args(args);
@@ -16,13 +16,13 @@ fn refused(dir: &Path, args: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Nodes that nobody ends any more; here they end with the test.
+/// Orphaned nodes, which are stopped when the test ends.
 struct LeftOver(Vec<Pid>);
 
 impl Drop for LeftOver {
     fn drop(&mut self) {
         for pid in &self.0 {
-            // As a rule they have ended.
+            // Usually they have exited already.
             let name = format!("/proc/{}/cmdline", pid.as_raw_nonzero());
             if std::fs::read(name).is_ok_and(|line| line.starts_with(holdfast().as_bytes())) {
                 let _ = kill_process(*pid, Signal::KILL);
@@ -42,7 +42,7 @@ fn orphaned_nodes_are_reported() {
         assert!(said.contains(&pid.as_raw_nonzero().to_string()), "{pid:?} is not in: {said}");
     }
     assert!(said.contains("still run in") && said.contains(": kill "), "{said}");
-    // As told.
+    // As the message instructs.
     for pid in &left.0 {
         let pid = *pid;
         kill_process(pid, Signal::TERM).expect("it runs");
@@ -65,7 +65,7 @@ fn a_taken_bus_port_is_tried_again() {
     let taken = TcpListener::bind(("127.0.0.1", port + 10_002)).expect("a port");
     let said = refused(dir.path(), &["--port", &port.to_string()]);
     assert!(said.contains(&format!("port {} cannot be used", port + 10_002)), "{said}");
-    // Another takes the port for a moment only.
+    // Another socket holds the port only briefly.
     let mut up = Up::spawn(TestDir::new(), port, &[]);
     let line = up.process.wait_for_log("is in use; retrying").expect("a retry");
     assert!(line.contains(&(port + 10_002).to_string()), "{line}");
@@ -87,7 +87,7 @@ fn existing_data_is_never_modified() {
     std::fs::write(place.join("dump.rdb"), &saved).expect("a dump");
     let said = refused(folder.path(), &["--port", &port.to_string()]);
     assert!(said.contains("is not empty"), "{said}");
-    // Its nodes saved again when they were ended, so the bytes may differ.
+    // The nodes saved again at shutdown, so the bytes may differ.
     let server = Server::with(&["--dir", place.to_str().expect("a plain name")]);
     assert_eq!(server.client().line("GET kept"), "yes");
 }

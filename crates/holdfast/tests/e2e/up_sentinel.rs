@@ -1,4 +1,4 @@
-//! `holdfast up --sentinel`, and `holdfast check --sentinel` through the death of a primary.
+//! `holdfast up --sentinel`, and `holdfast check --sentinel` during the failure of a primary.
 
 use crate::support::cluster::{Up, cli, metric, stop_check};
 use rustix::net;
@@ -39,7 +39,7 @@ impl Up {
         agreed.then_some(port)
     }
 
-    /// Kills a primary until another has taken over: one that is back before remains the primary.
+    /// Kills a primary until another has taken over: one that restarts sooner remains the primary.
     fn replace(&self, old: u16) -> u16 {
         until("another is the primary", || {
             let new = self.primary()?;
@@ -49,7 +49,7 @@ impl Up {
             let info = cli(old, &["info", "server"]);
             let pid = info.lines().find_map(|line| line.strip_prefix("process_id:"))?;
             let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("not zero");
-            // It may be ending already.
+            // It may be exiting already.
             let _ = kill_process(pid, Signal::KILL);
             None
         })
@@ -73,7 +73,7 @@ fn a_killed_primary_is_replaced_under_writes_and_the_group_restarts() {
     let line = format!("holdfast check --sentinel {}", sentinels.join(","));
     assert!(group.process.log().contains(&line), "{}", group.process.log());
 
-    // It learns of the other Sentinels from the one that it is told.
+    // The check discovers the other Sentinels from the one that it is given.
     let process = Process::capture(&mut check(&sentinels[0], &[]));
     until("it writes", || (Client::connect(old).integer("DBSIZE") > 0).then_some(()));
     let new = group.replace(old);
@@ -86,7 +86,7 @@ fn a_killed_primary_is_replaced_under_writes_and_the_group_restarts() {
     let output = stop_check(process, Signal::INT);
     assert!(metric(&output, "longest_unavailability_s") > 0.0, "{output:?}");
 
-    // The old one comes back as a replica. Then all of it stops, and goes on as it was.
+    // The old primary returns as a replica. Then the whole group restarts in the same state.
     until("it follows", || cli(old, &["role"]).starts_with("slave").then_some(()));
     assert_eq!(Client::connect(new).line("SET kept yes"), "+OK");
     let Up { process, dir, .. } = group;
@@ -146,7 +146,7 @@ fn the_password_is_not_on_the_command_line_of_any_server() {
     }
 }
 
-/// An address where nobody listens, for as long as the socket is held.
+/// An address that refuses connections for as long as the socket is held.
 fn deaf_address() -> (OwnedFd, String) {
     let socket = net::socket(net::AddressFamily::INET, net::SocketType::STREAM, None);
     let socket = socket.expect("a socket");
@@ -155,7 +155,7 @@ fn deaf_address() -> (OwnedFd, String) {
     (socket, address.expect("of the internet").to_string())
 }
 
-/// What goes wrong before a check begins.
+/// Errors that occur before a check starts.
 fn bad_input_is_explained(group: &Up, sentinel: &str) {
     let server = format!("127.0.0.1:{}", group.port);
     let (_held, nobody) = deaf_address();
@@ -185,7 +185,7 @@ fn bad_input_is_explained(group: &Up, sentinel: &str) {
     assert!(output.status.success(), "{output:?}");
 }
 
-/// Runs `up` where it must refuse; what it says.
+/// Runs `up`, expects it to fail, and returns its message.
 fn refused(dir: &Path, port: u16, more: &[&str]) -> String {
     let mut command = Command::new(holdfast());
     command.args(["up", "--sentinel", "--port", &port.to_string(), "--dir"]).arg(dir).args(more);
@@ -203,7 +203,7 @@ fn conflicts_are_reported_before_anything_starts() {
     let said = refused(dir.path(), port, &[]);
     assert!(said.contains(&format!("port {taken} cannot be used by a Sentinel")), "{said}");
     drop(held);
-    // A replica would drop it for its primary's.
+    // A replica would discard this data for its primary's.
     let replica = dir.path().join((port + 1).to_string());
     fs::create_dir_all(&replica).expect("a folder");
     fs::write(replica.join("dump.rdb"), "data").expect("a file");

@@ -1,4 +1,4 @@
-//! The operators' tools for clusters, on nodes of Redis and on ours.
+//! The cluster administration tools, on Redis nodes.
 
 use crate::support::admin::{Nodes, interrupted};
 use std::fs;
@@ -39,10 +39,10 @@ fn slots_migrate_and_nodes_are_added_and_removed() {
     assert_eq!(nodes.query(3, "GET a"), "-CLUSTERDOWN Hash slot not served");
     assert_eq!(nodes.keys(&[0, 1, 2]), 300);
 
-    // At once, although everybody was told to forget it.
+    // Immediately, although all nodes got CLUSTER FORGET for it.
     let add = format!("add-node --slave {} {seed}", nodes.at(3));
     let (code, said) = nodes.tool(&add);
-    // What it had as a replica is its own until then.
+    // It keeps the data that it had as a replica until then.
     if code != 0 {
         assert!(said.contains("is not empty."), "{said}");
         nodes.query(3, "FLUSHALL");
@@ -82,7 +82,7 @@ fn a_failed_create_leaves_the_nodes_unchanged() {
     everywhere(&nodes);
 }
 
-/// Answers that make no sense are asked for again.
+/// An invalid answer repeats the prompt.
 fn questions(nodes: &Nodes) {
     let (seed, a, b) = (nodes.at(0), nodes.id(0), nodes.id(1));
     let answers = format!("0\n16385\nx\n10\nnobody\n{a}\nnobody\n{a}\n{b}\ndone\nno\n");
@@ -118,7 +118,7 @@ fn questions(nodes: &Nodes) {
     }
 }
 
-/// What goes to every node.
+/// Subcommands that act on every node.
 fn everywhere(nodes: &Nodes) {
     let seed = nodes.at(2);
     nodes.fill(50);
@@ -133,7 +133,7 @@ fn everywhere(nodes: &Nodes) {
         .collect();
     assert_eq!(names.iter().filter(|name| name.ends_with(".rdb")).count(), 3, "{names:?}");
     assert!(names.contains(&String::from("nodes.json")), "{names:?}");
-    // One server's keys into the cluster.
+    // Imports one server's keys into the cluster.
     let single = Server::of(Program::Redis, TestDir::new(), &["--save", ""]);
     single.client().line("SET alone 1");
     single.client().line("SET {foo}too 2");

@@ -1,5 +1,4 @@
-//! The append-only file of real processes, which are killed and whose files are exchanged with
-//! Redis's.
+//! AOF files exchanged with Redis.
 
 use crate::support::aof::{LOG, check, part, rewrite, start, write};
 use rustix::process::Signal;

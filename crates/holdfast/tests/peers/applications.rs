@@ -1,6 +1,6 @@
-//! Programs as people write them, in Python with redis-py and in JavaScript with ioredis, go on
-//! when a primary of their cluster is killed and comes back, and what each relies on holds.
-//! `cargo systest interop/applications` plays more of them.
+//! Typical applications, in Python with redis-py and in JavaScript with ioredis, keep working when
+//! a primary of their cluster is killed and restarts, and their invariants hold. `cargo systest
+//! interop/applications` runs more of them.
 
 use crate::support::cluster::Up;
 use rustix::process::{Signal, kill_process};
@@ -15,7 +15,7 @@ pub(crate) const NODE_REDIS: &str = "redis@6.4.0";
 const WITH_SCRIPTS: [&str; 4] =
     [IOREDIS, "redlock@4.2.0", "bull@4.16.5", "rate-limiter-flexible@11.6.2"];
 
-/// What a program found: whole numbers by name.
+/// A program's results: named integers.
 pub(crate) struct Metrics(pub(crate) String);
 
 impl Metrics {
@@ -25,14 +25,14 @@ impl Metrics {
         metrics[name].as_i64().unwrap_or_else(|| panic!("no {name} in {}", self.0))
     }
 
-    /// These must be nought.
+    /// Asserts that these metrics are zero.
     pub(crate) fn none(&self, names: &[&str]) {
         for name in names {
             assert_eq!(self.get(name), 0, "{name} in {}", self.0);
         }
     }
 
-    /// There must be as many or more.
+    /// Asserts that this metric is at least `least`.
     fn many(&self, name: &str, least: i64) {
         assert!(self.get(name) >= least, "{name} in {}", self.0);
     }
@@ -98,7 +98,7 @@ fn rate_limiter_flexible_enforces_its_limit() {
     metrics.many("passed", 1000);
 }
 
-/// What a program with scripts finds on a server that lives: it is told of no death, only to go on.
+/// The results of a program with scripts on a server that is never killed.
 fn work_on_one_server(name: &str, more: &[&str]) -> Metrics {
     let server = Server::start();
     let mut command = with_scripts(name);
@@ -118,7 +118,7 @@ fn with_scripts(name: &str) -> Command {
 
 pub(crate) fn python(name: &str) -> Command {
     let mut command = Command::new("/usr/bin/python3");
-    // Nothing is left beside the scripts.
+    // Nothing is left except the scripts.
     command.args(["-B", &format!("{PROGRAMS}/{name}.py")]);
     command
 }
@@ -129,12 +129,12 @@ pub(crate) fn node(modules: &Path, name: &str) -> Command {
     command
 }
 
-/// The folder to find this package in.
+/// The directory that contains this package.
 pub(crate) fn modules(package: &str) -> PathBuf {
     npm::modules(Path::new(env!("CARGO_TARGET_TMPDIR")), &[package]).expect("a package")
 }
 
-/// `program` gives the command of a program, which is told the cluster's first port.
+/// `program` returns the command of a program, which is given the cluster's first port.
 fn go_on_when_a_primary_is_killed(program: impl Fn(&str) -> Command) {
     let up = Up::start();
     let names = ["work_queue", "leader_board", "sessions", "rate_limiter"];
@@ -176,7 +176,7 @@ fn hear_again_when_a_primary_is_killed(command: Command) {
     metrics.many("got", 2000);
 }
 
-/// What a program finds that works with a cluster while a primary is killed and comes back.
+/// The results of a program that uses a cluster while a primary is killed and restarts.
 fn work_on_when_a_primary_is_killed(mut command: Command, more: &[&str]) -> Metrics {
     let up = Up::start();
     command.args([&up.port.to_string(), "cluster"]).args(more);

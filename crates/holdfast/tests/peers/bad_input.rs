@@ -1,9 +1,9 @@
-//! Bytes that are not the protocol. Where Redis's answer is defined, ours is the same.
+//! Protocol errors. Where Redis's reply is defined, Holdfast's is the same.
 
 use testkit::client::{request, requests};
 use testkit::{Program, Server, TestDir};
 
-/// All that a server answers to these bytes, and that it then closes.
+/// Returns all that a server replies to these bytes, and checks that it then closes the connection.
 fn answer(server: &Server, bytes: &[u8]) -> String {
     let mut client = server.client();
     // The server may close before it has read everything.
@@ -18,7 +18,7 @@ fn peers(arguments: &[&str]) -> (Server, Server) {
     (ours, theirs)
 }
 
-/// Sends everything to both; what follows an error of framing must not be run by either.
+/// Sends each input to both servers; neither may run anything after a framing error.
 fn assert_same(ours: &Server, theirs: &Server, inputs: &[Vec<u8>]) {
     for input in inputs {
         let shown = input[..input.len().min(100)].escape_ascii().to_string();

@@ -1,4 +1,4 @@
-//! `holdfast bench` on our server and on a real one, in redis-benchmark's forms.
+//! `holdfast bench` against Holdfast and Redis, with redis-benchmark's tests.
 
 use crate::support::bench::good;
 use testkit::{Program, Server, TestDir};

@@ -1,5 +1,5 @@
-//! The same lines for Debian's redis-benchmark and for ours: what is printed, but for the figures,
-//! what becomes of the data, and how they end.
+//! Runs Debian's redis-benchmark and Holdfast's with the same arguments, and compares the output
+//! (without the measurements), the resulting data and the exit status.
 
 use crate::support::cluster::Up;
 use rustix::process::Signal;
@@ -11,7 +11,7 @@ use testkit::client::{Client, request};
 use testkit::{Process, Program, Server, TestDir, holdfast, run_with_input, until};
 use wire::value::Value;
 
-/// Debian's program, then ours. Whoever runs the tests may have them ignore interrupts.
+/// Debian's program, then Holdfast's. The test runner may have set SIGINT to be ignored.
 fn programs() -> [Command; 2] {
     let programs: [&[&str]; 2] = [&["redis-benchmark"], &[holdfast(), "bench"]];
     programs.map(|words| {
@@ -21,7 +21,7 @@ fn programs() -> [Command; 2] {
     })
 }
 
-/// What a run said and how it ended.
+/// The output and exit status of a run.
 #[derive(PartialEq, Eq, Debug)]
 struct Told {
     status: Option<i32>,
@@ -35,8 +35,8 @@ fn tell(mut command: Command, input: &[u8]) -> Told {
     Told { status: output.status.code(), out: lines(&output.stdout), errors: lines(&output.stderr) }
 }
 
-/// The lines without what differs from run to run: how it went meanwhile, and of the distribution
-/// all but its ends.
+/// The lines without what varies between runs: progress lines, and all but the ends of the latency
+/// distribution.
 fn lines(text: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(text).replace('\r', "\n");
     let told = |line: &&str| {
@@ -49,7 +49,7 @@ fn lines(text: &[u8]) -> Vec<String> {
     lines
 }
 
-/// Puts `#` for numbers with a point, and for the blanks before them. A run may take no time.
+/// Replaces decimal numbers, and the spaces before them, with `#`. A run may take zero time.
 fn without_figures(line: &str) -> String {
     let metric = |word: &str| {
         let word = word.trim_matches('"').trim_start_matches("p50=");
@@ -59,7 +59,7 @@ fn without_figures(line: &str) -> String {
     words.map(|word| if metric(word) { "#" } else { word }).collect::<Vec<_>>().join(" ")
 }
 
-/// A client, once the server has noticed that others have gone.
+/// Returns a client once the server has noticed that the others have disconnected.
 fn client_of(server: &Server) -> Client {
     until("there is room for one more", || {
         let mut client = server.client();
@@ -74,7 +74,7 @@ fn state(server: &Server) -> Vec<String> {
     let mut client = client_of(server);
     let calls = client.call(&["INFO", "commandstats"]);
     let calls = calls.lines().filter_map(|line| line.split_once(",usec="));
-    // What connections begin with does not count: there may be more of them than have work.
+    // Connection setup commands are ignored: there may be more connections than have work.
     let ours = ["info", "auth", "client|tracking", "config", "flushall", "hello", "select"];
     let mut state: Vec<String> = calls
         .map(|(calls, _)| calls.to_string())
@@ -99,7 +99,7 @@ fn compare(server: &Server, arguments: &[&OsStr], input: &[u8]) -> Told {
         client.line("CONFIG RESETSTAT");
         command.args(["-h", "127.0.0.1", "-p", &server.port.to_string()]).args(arguments);
         let told = tell(command, input);
-        // How far one comes that fails is chance.
+        // How far a failing run gets is random.
         let state = if told.status == Some(0) { state(server) } else { Vec::new() };
         (told, state)
     });
@@ -146,7 +146,7 @@ fn arguments_may_be_any_bytes() {
     let last = [&start[..], &words("-q -x SET own")].concat();
     let long = [&b"\xff\r\n"[..], &[b'x'; 100_000]].concat();
     assert_eq!(compare(&server, &last, &long).status, Some(0));
-    // Theirs ends a value before a byte of nought.
+    // Redis's program truncates a value at a NUL byte.
     let [_, mut ours] = programs();
     ours.args(["-p", &server.port.to_string()]).args(last);
     assert_eq!(tell(ours, b"a\0b").status, Some(0));
@@ -179,13 +179,13 @@ fn errors_match_redis_benchmark() {
         let told = compare(&server, &words(line), b"");
         assert_eq!(told.status, Some(1), "{line}: {told:?}");
     }
-    // Whether the server can do that or not.
+    // Whether or not the server supports it.
     compare(&server, &words("-a secret -q -n 10 --enable-tracking -t set"), b"");
     for line in ["--nosuch", "-q -n", "-u", "-r -x 1"] {
         let [theirs, ours] = programs().map(|mut command| {
             command.args(words(line));
             let told = tell(command, b"");
-            // The options themselves are told in words of our own.
+            // Holdfast describes the options in its own words.
             (told.status, told.errors, told.out[0].clone())
         });
         assert_eq!(ours, theirs, "{line}");

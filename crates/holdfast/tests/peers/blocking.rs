@@ -1,8 +1,8 @@
-//! Clients that wait for elements: who is served, in which order, and how a wait ends.
+//! Blocking commands: which client is served, in which order, and how blocking ends.
 //!
-//! Each story is told to our server and to `redis-server`: what is heard must be equal. When one
-//! transaction brings elements for several keys of a client, we do as Redis since 7.2 and serve it
-//! from the first key it named, not from the one that was written first; no story has that.
+//! Each scenario runs against Holdfast and `redis-server`, and the replies must be equal. When one
+//! transaction pushes to several keys of a blocked client, Holdfast, like Redis since 7.2, serves
+//! it from the first key that it named, not from the first one written. No scenario covers that.
 
 use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use testkit::client::{Client, request};
 use testkit::{Program, Server, TestDir, until};
 use wire::slot::slot;
 
-/// A server and what its clients have heard so far.
+/// A server, and the replies that its clients have received so far.
 struct Stage {
     server: Server,
     teller: Client,
@@ -19,7 +19,7 @@ struct Stage {
 }
 
 impl Stage {
-    /// The same story at both; what is heard at ours.
+    /// Runs a scenario against both servers, and returns Holdfast's replies.
     fn both(story: impl Fn(&mut Stage)) -> Vec<String> {
         let [ours, theirs] = [Program::Holdfast, Program::Redis].map(|program| {
             let server = Server::of(program, TestDir::new(), &["--save", ""]);
@@ -35,21 +35,21 @@ impl Stage {
         ours
     }
 
-    /// A new client that waits by this command.
+    /// A new client that blocks on this command.
     fn wait(&mut self, words: &str) -> Client {
         let mut client = self.server.client();
         self.wait_on(&mut client, words);
         client
     }
 
-    /// This client waits by this command.
+    /// Blocks `client` on this command.
     fn wait_on(&mut self, client: &mut Client, words: &str) {
         client.send(&request(&words.split(' ').collect::<Vec<_>>()));
         self.waiting += 1;
         self.settle();
     }
 
-    /// Until as many clients wait as should.
+    /// Waits until the expected number of clients are blocked.
     fn settle(&mut self) {
         let (teller, waiting) = (&mut self.teller, self.waiting.to_string());
         until("so many wait", || (teller.info("blocked_clients") == waiting).then_some(()));
@@ -63,7 +63,7 @@ impl Stage {
         }
     }
 
-    /// What a client that waited is told.
+    /// Reads the reply of a blocked client.
     fn hear(&mut self, client: &mut Client) -> String {
         let reply = client.rest_or_reply();
         self.waiting -= 1;
@@ -83,12 +83,12 @@ fn blocked_clients_are_served_in_fifo_order() {
         assert_eq!(stage.hear(&mut first), "[two a]");
         stage.query(&["RPUSH one b c"]);
         assert_eq!(stage.hear(&mut second), "[one c]");
-        // What is moved serves the next one at once.
+        // A moved element immediately serves the next client.
         assert_eq!(stage.hear(&mut third), "b");
         assert_eq!(stage.hear(&mut fourth), "[three [b]]");
         stage.query(&["EXISTS one two three"]);
 
-        // A transaction is over before anybody is served.
+        // A transaction completes before any blocked client is served.
         let mut other = stage.wait("BLPOP two one 0");
         let mut one = stage.wait("BLPOP one two 0");
         stage.query(&["MULTI", "RPUSH two d", "DEL two", "SET one x", "EXEC"]);
@@ -96,7 +96,7 @@ fn blocked_clients_are_served_in_fifo_order() {
         assert_eq!(stage.hear(&mut other), "[two f]");
         assert_eq!(stage.hear(&mut one), "[two e]");
 
-        // The other type passes by.
+        // A key of another type does not unblock the client.
         let mut least = stage.wait("BZPOPMIN key 0");
         let mut left = stage.wait("BLPOP key 0");
         let mut most = stage.wait("BZMPOP 0 2 other key MAX");
@@ -132,7 +132,7 @@ fn any_command_that_creates_the_key_unblocks_clients() {
     });
 }
 
-/// What somebody waited with is shown when it came, not once more when it is served.
+/// MONITOR shows a blocking command when it arrives, and not again when it is served.
 #[test]
 fn monitor_shows_a_blocking_command_once() {
     Stage::both(|stage| {
@@ -183,7 +183,7 @@ fn blocking_ends_on_timeout_unblock_or_disconnect() {
             assert_eq!(client.line("PING"), "+PONG");
         }
 
-        // One closes, one will send no more, one is killed; the last has sent more already.
+        // One client closes, one half-closes, one is killed; the last has pipelined more commands.
         let gone = stage.wait("BLPOP k 0");
         let mut ending = stage.wait("BLPOP k 0");
         let mut killed = stage.server.client();
@@ -218,7 +218,7 @@ fn becoming_a_replica_unblocks_clients() {
     });
 }
 
-/// A replica of Redis's make has what is left, and nothing more.
+/// A Redis replica has the remaining elements, and nothing more.
 #[test]
 fn pops_by_blocked_clients_are_replicated() {
     let ours = Server::start();
@@ -256,7 +256,7 @@ fn redis_cli_runs_a_blocking_command() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "two\nx\n");
 }
 
-/// One that waits at a key's old place is told the new one when it has moved, not before.
+/// A client blocked on the source node is redirected once the key has migrated, not before.
 #[test]
 fn a_blocked_client_is_redirected_when_its_slot_migrates() {
     let story = |program| {
@@ -275,7 +275,7 @@ fn a_blocked_client_is_redirected_when_its_slot_migrates() {
         waiting(old, "1");
         query(new, format!("CLUSTER SETSLOT {at} IMPORTING {}", pair.names[0]));
         query(old, format!("CLUSTER SETSLOT {at} MIGRATING {}", pair.names[1]));
-        // Who asks at the new place may wait there, whatever else happens in the cluster.
+        // A client may block on the target node, whatever else happens in the cluster.
         waiters[1].send(b"ASKING\r\nBLPOP bar 0\r\n");
         assert_eq!(waiters[1].rest_or_reply(), "+OK");
         waiting(new, "1");

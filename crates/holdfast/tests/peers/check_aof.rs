@@ -1,12 +1,12 @@
-//! The same files for Debian's redis-check-aof and for ours: what they say, and what becomes of
-//! the files.
+//! Runs Debian's redis-check-aof and Holdfast's on the same files, and compares the output and the
+//! resulting files.
 
 use crate::check_rdb::saved;
 use crate::support::check_aof::{Ended, Files, commands, ours, run};
 use std::process::Command;
 use testkit::Program;
 
-/// Runs both programs, which must agree; what ours did.
+/// Runs both programs, which must agree, and returns Holdfast's result.
 fn both(files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
     let theirs = run(Command::new("redis-check-aof"), files, args, answer);
     let ours = run(ours(), files, args, answer);
@@ -15,7 +15,7 @@ fn both(files: &Files<'_>, args: &[&str], answer: &str) -> Ended {
     ours
 }
 
-/// Runs both programs on a single file in every way; the exit codes.
+/// Runs both programs on a single file in every mode, and returns the exit codes.
 fn every_way(file: &[u8]) -> Vec<Option<i32>> {
     let ways: [(&[&str], &str); 3] = [
         (&["a.aof"], ""),
@@ -25,7 +25,7 @@ fn every_way(file: &[u8]) -> Vec<Option<i32>> {
     ways.map(|(args, answer)| both(&[("a.aof", file.to_vec())], args, answer).0).to_vec()
 }
 
-/// A small file of everything.
+/// A small file with every kind of entry.
 fn small() -> Vec<u8> {
     commands(&[
         "PING",
@@ -49,7 +49,7 @@ fn complete_files_are_valid() {
     assert_eq!(every_way(&[dump, small()].concat()), [sound; 3]);
     let large = commands(&["SET a b", &format!("SET b {}", "x".repeat(300_000)), "GET b"]);
     assert_eq!(every_way(&large), [sound; 3]);
-    // Nothing is there before that time.
+    // The file has no entries before that timestamp.
     let late = commands(&["#TS:1700000002", "SET a b"]);
     assert_eq!(every_way(&late), [sound, sound, Some(1)]);
 }
@@ -136,7 +136,7 @@ fn all_files_of_a_manifest_are_checked() {
     assert_eq!(parts(MANIFEST, &early, b"", &early), [sound; 4]);
     assert_eq!(parts(MANIFEST, b"", &early, b""), [sound; 4]);
     assert_eq!(parts(MANIFEST, &dump, &early, torn), [failed, sound, sound, failed]);
-    // Only the last one may be shortened.
+    // Only the last file may be truncated.
     assert_eq!(parts(MANIFEST, &dump, torn, &early), [failed; 4]);
     assert_eq!(parts(MANIFEST, torn, &early, &early), [failed; 4]);
     assert_eq!(parts(MANIFEST, &dump[..50], &early, &early), [failed; 4]);

@@ -1,11 +1,12 @@
-//! The same files for Debian's redis-check-rdb and for ours: whole, cut at every byte, and damaged.
+//! Runs Debian's redis-check-rdb and Holdfast's on the same files: valid, truncated at every byte,
+//! and corrupt.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 use testkit::{Program, Server, TestDir, holdfast};
 
-/// What Debian's program says of a file, then ours.
+/// The output of Debian's program for a file, then that of Holdfast's.
 fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
     let mut ours = Command::new(holdfast());
     ours.arg("check-rdb");
@@ -17,8 +18,8 @@ fn both(path: &Path) -> [(Option<i32>, Vec<String>); 2] {
     })
 }
 
-/// A line without what only Redis's source gives a meaning: where in it something was noticed, and
-/// that a stream has no name in its list.
+/// Strips Redis's implementation details from a line: source locations, and the missing name of the
+/// stream type.
 fn alike(line: &str) -> String {
     let stream = line.replace("19 (unknown)", "19 (stream-v2)");
     match stream.split_once("Internal error in RDB reading") {
@@ -76,7 +77,7 @@ fn complete_files_are_valid() {
         assert_eq!(ours, theirs);
         assert_eq!(ours.0, Some(0));
         assert!(ours.1.contains(&format!("[offset {length}] \\o/ RDB looks OK! \\o/")), "{ours:?}");
-        // Without a checksum, and with something behind the end.
+        // Without a checksum, and with trailing bytes.
         bytes[length - 8..].fill(0);
         bytes.extend_from_slice(b"more");
         fs::write(&path, &bytes).expect("a file");
@@ -94,7 +95,7 @@ fn truncation_is_reported_at_the_same_offset() {
     for length in 0..bytes.len() {
         fs::write(&path, &bytes[..length]).expect("a file");
         let [theirs, ours] = both(&path).map(|(status, mut lines)| {
-            // Redis has a sentence for each part of a stream that may be missing.
+            // Redis has a separate message for each part of a stream that may be missing.
             let stream = lines.iter().any(|line| line.contains("(stream-v2)"));
             let reason = lines.iter_mut().skip_while(|line| !line.contains("ERROR")).nth(1);
             if let Some(reason) = reason.filter(|_| stream) {

@@ -3,7 +3,7 @@
 use testkit::client::{requests, show};
 use testkit::{Program, Server, TestDir};
 
-/// Requests whose answers are the same as at `redis-server`, each on a connection of its own.
+/// Requests that must get the same replies as from `redis-server`, each on its own connection.
 const SAME: &[&str] = &[
     "CLIENT PAUSE x",
     "CLIENT PAUSE -1",

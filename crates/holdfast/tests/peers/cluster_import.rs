@@ -22,7 +22,7 @@ fn pool(servers: &[u16], lines: &str) -> Server {
     })
 }
 
-/// One of each make, and one that sends its snapshot from a file.
+/// A Redis server, a Holdfast server, and one that sends its snapshot from a file.
 fn servers() -> [Server; 3] {
     [(Program::Redis, "yes"), (Program::Redis, "no"), (Program::Holdfast, "yes")].map(
         |(program, diskless)| {
@@ -58,7 +58,7 @@ fn import_with(
     if output.status.success() { Ok(said) } else { Err(said) }
 }
 
-/// Changes of several kinds, each of which depends on all before it; how many rounds there were.
+/// Sends writes of several kinds, each depending on all earlier ones; returns the number of rounds.
 fn work(mut client: Client, stop: &AtomicBool) -> i64 {
     let mut round = 0;
     while !stop.load(Relaxed) {
@@ -110,7 +110,7 @@ fn a_pool_is_imported_under_load_without_data_loss() {
     });
     assert!(said.contains("Left behind: 2 keys"), "{said}");
     drop(servers);
-    // The check reads a counter before it raises it.
+    // The check reads a counter before it increments it.
     let counters = (0..1000).map(|n| format!("GET key_{n}"));
     for (before, counter) in counters.map(|line| (client.line(&line), line)).collect::<Vec<_>>() {
         until("it is checked", || (client.line(&counter) != before).then_some(()));
@@ -118,17 +118,17 @@ fn a_pool_is_imported_under_load_without_data_loss() {
     check.signal(Signal::TERM);
     assert!(check.wait().success(), "{}", dir.log());
     assert!(dir.log().contains(r#""lost":0,"#), "{}", dir.log());
-    // One that starts with the same file finds out.
+    // A proxy that starts with the same file discovers the move.
     let later = pool(&ports, &lines);
     let mut client = later.client();
     assert_eq!(client.integer("LLEN log"), rounds);
     assert_eq!([client.line("GET twice"), client.line("HGET user2999 name")], ["fresh", "2999"]);
     assert!(client.integer("TTL twice") > 0 && client.integer("TTL session") > 0);
-    // With the worker's four, and the key that says that the pool has moved.
+    // Including the worker's four keys, and the key that marks the pool as moved.
     assert_eq!(client.integer("DBSIZE"), 4001 + 4 + 1);
 }
 
-/// As with Codis: another proxy knows where keys are, and ours stands in front of it.
+/// As with Codis: another proxy knows the key distribution, and Holdfast's proxy is in front of it.
 #[test]
 fn groups_behind_another_proxy_are_imported_once_conflicts_are_resolved() {
     let (up, servers) = (Up::with_node_timeout(15_000), servers());

@@ -1,4 +1,4 @@
-//! `redis-cli --cluster` beside Debian's, and what a move of slots costs the nodes.
+//! Holdfast's `redis-cli --cluster` compared with Debian's.
 
 use crate::support::admin::Nodes;
 use crate::support::cluster_tool::output;

@@ -1,4 +1,4 @@
-//! Lists, sets, hashes and sorted sets on their ways between processes, compared by their digests.
+//! Lists, sets, hashes and sorted sets transferred between processes, compared by their digests.
 
 use crate::replication::PAIRS;
 use crate::support::replication::{Stop, follow, linked, start, start_in};
@@ -8,7 +8,7 @@ use std::thread;
 use testkit::client::{Client, request, show};
 use testkit::{Program, Server, until};
 
-/// Makes values of every form: small, at a border, and large.
+/// Creates values of every encoding: small, at a threshold, and large.
 fn fill(client: &mut Client) {
     for (size, count) in [("small", 3), ("border", 128), ("middle", 513), ("large", 20_000)] {
         let numbers = || (0..count).map(|n| (n * 7919).to_string());

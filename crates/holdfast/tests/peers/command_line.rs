@@ -1,4 +1,4 @@
-//! The command line: what is accepted, what is refused, and in which words.
+//! Command-line errors, compared with Redis.
 
 use crate::support::command_line::texts;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Directives: the table beside Redis's own, what is refused, and CONFIG REWRITE.
+//! Directives, their defaults and CONFIG SET, compared with Redis.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,7 @@ use testkit::client::{Client, show};
 use testkit::{Program, Server, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
-/// In 7.2 and not in 7.0, or ours.
+/// Directives that Redis 7.0 lacks: new in 7.2, or specific to Holdfast.
 const MORE: &[&str] = &[
     "aof-rewrite-cpulist",
     "bgsave-cpulist",
@@ -92,7 +92,7 @@ fn config_set_accepts_and_rejects_the_same_values_as_redis() {
     ] {
         let call = [&["CONFIG", "SET"], words].concat();
         assert_eq!(ours.call(&call), theirs.call(&call), "{words:?}");
-        // Each has a folder of its own.
+        // Each server has its own directory.
         let set = Some(words[0]).filter(|name| *name != "dir");
         let others = ["timeout", "client-output-buffer-limit", "notify-keyspace-events"];
         for name in others.into_iter().chain(set) {
@@ -116,7 +116,7 @@ fn a_password_may_be_any_bytes() {
         fs::write(dir.file("part.conf"), "maxmemory 64mb\n").expect("a file");
         Server::run(dir, move |dir, port| {
             let mut command = program.command();
-            // What a file includes is looked for where the server was started.
+            // An `include` path is relative to the directory that the server was started in.
             command.current_dir(dir.data()).arg(&file).args(["--port", &port.to_string()]);
             command.args(["--masterauth", "pw", "--save", "", "--bind", "127.0.0.1"]);
             command

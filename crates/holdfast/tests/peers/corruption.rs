@@ -1,4 +1,4 @@
-//! Files that are damaged or cannot be written.
+//! An AOF that cannot be created.
 
 use std::fs;
 use testkit::{Program, Server, TestDir};

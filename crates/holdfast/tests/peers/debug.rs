@@ -1,4 +1,4 @@
-//! DEBUG, LATENCY and what a crash leaves behind.
+//! DEBUG, compared with Redis.
 
 use crate::support::debug::OPEN;
 use testkit::client::Client;

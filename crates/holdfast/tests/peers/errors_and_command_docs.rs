@@ -1,11 +1,11 @@
-//! What clients are told in words, beside Redis: errors in a cluster, the arguments of commands.
+//! Cluster error messages and the arguments in COMMAND DOCS, compared with Redis.
 
 use testkit::client::Client;
 use testkit::{Program, Server, TestDir, until};
 use wire::command;
 use wire::value::Value;
 
-/// Where nobody has a slot, where all are served, and where a number is none.
+/// Commands that fail with unassigned slots, with all slots served, and with invalid numbers.
 const WRONG: &str = "\
 CLUSTER GETKEYSINSLOT 1 x
 CLUSTER GETKEYSINSLOT x 1
@@ -76,7 +76,7 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
 fn arguments_of_commands_are_those_of_redis() {
     let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
-    // 7.2 has given these more.
+    // Redis 7.2 added arguments to these commands.
     let newer = ["zrank", "zrevrank"];
     let mut some = 0;
     for row in command::all().iter().filter(|row| row.implemented) {

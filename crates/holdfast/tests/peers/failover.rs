@@ -1,4 +1,4 @@
-//! Clients that know nothing of us go on when a primary of a cluster is killed.
+//! Unmodified Redis clients keep working when a primary of a cluster is killed.
 //!
 //! With [`LONG_NODE_TIMEOUT_MS`], a client recovers only if no step waits for the node timeout.
 
@@ -26,7 +26,7 @@ fn redis_py_survives_a_failover() {
     let metrics = client.line("figures").expect("it ends");
     let words: Vec<f64> =
         metrics.split(' ').skip(1).map(|word| word.parse().expect("a number")).collect();
-    // Whether it noticed anything depends on when it was in whose slots.
+    // Whether the client saw an error depends on which node's slots it was using at the time.
     assert!(words[0] >= 400.0, "{metrics}");
     assert!(client.process.wait().success());
 }
@@ -41,7 +41,7 @@ fn redis_cli_survives_a_failover() {
     cli.send_line("set hello 1").expect("it reads");
     assert_eq!(cli.next(TIMEOUT).as_deref(), Some("OK"));
     kill_process(up.pid(0), Signal::KILL).expect("it runs");
-    // What it cannot send it tells on its standard error; no line of output answers then.
+    // It reports a command that it cannot send on standard error, and prints no reply line for it.
     until("redis-cli writes again", || {
         cli.send_line("set hello 2").expect("it reads");
         cli.next(Duration::from_millis(200)).filter(|line| line == "OK")

@@ -1,11 +1,11 @@
-//! What Holdfast leaves behind, given to redis-server 7.0, and the other way round.
+//! Files written by Holdfast and loaded by redis-server 7.0, and the reverse.
 
 use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use testkit::{Program, Server, TestDir, holdfast, until};
 
-/// A server of one program after the other in the same folder.
+/// Replaces a server with one of `program` in the same directory.
 fn then(server: Server, program: Program, arguments: &[&str]) -> Server {
     let (_, dir) = server.stop(Signal::TERM);
     Server::of(program, dir, arguments)
@@ -18,7 +18,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     assert_eq!(first.client().call(&["FUNCTION", "LOAD", library]), "shop");
     assert_eq!(first.client().line("SET a 1"), "+OK");
 
-    // By a file of theirs, to a replica of theirs, and by a file of ours.
+    // Through a Redis RDB file, to a Redis replica, and through a Holdfast RDB file.
     let ours = then(first, Program::Holdfast, &["--save", "900 1"]);
     assert_eq!(ours.client().line("SET a 2"), "+OK");
     let port = ours.port.to_string();
@@ -29,7 +29,7 @@ fn functions_survive_rdb_files_and_full_syncs() {
     let last = then(ours, Program::Redis, &["--save", ""]);
     assert_eq!(last.client().call(&["FCALL", "price", "0"]), ":7");
 
-    // By a full sync from them, and one from us.
+    // Through a full sync from Redis, and one from Holdfast.
     let port = last.port.to_string();
     let middle = Server::with(&["--replicaof", "127.0.0.1", &port]);
     until("ours has it", || (middle.client().line("GET a") == "2").then_some(()));
@@ -76,7 +76,8 @@ fn redis_starts_with_a_config_file_rewritten_by_holdfast() {
         command
     });
     let mut client = ours.client();
-    // Redis is built without this one; these are newer than 7.0, or ours alone.
+    // Redis is built without this directive; the others are newer than 7.0, or specific to
+    // Holdfast.
     let other = ["activedefrag", "set-max-", "replica-accept-empty", "cluster-busy", "-fast-"];
     let own = ["port", "maxmemory", "maxclients", "timeout", "cluster-port", "loglevel"];
     let all = client.line("CONFIG GET *");

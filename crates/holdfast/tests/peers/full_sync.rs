@@ -1,4 +1,4 @@
-//! All ways that a snapshot can take, between servers of either kind.
+//! Every mode of full sync, between Redis and Holdfast servers.
 
 use crate::replication::{PAIRS, assert_equal, under_writes};
 use crate::support::full_sync::sync;

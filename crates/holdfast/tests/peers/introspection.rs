@@ -1,4 +1,4 @@
-//! What a server says about itself, and how it is configured while it runs.
+//! COMMAND, compared with Redis.
 
 use testkit::{Program, Server, TestDir};
 

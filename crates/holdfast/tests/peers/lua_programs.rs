@@ -9,7 +9,8 @@ use generator::Generator;
 use testkit::Program;
 use testkit::client::escape;
 
-/// Shows values as text. Runtime errors have other words here, so only their occurrence counts.
+/// Formats values as text. Holdfast words runtime errors differently, so only their occurrence is
+/// compared.
 const HARNESS: &str = include_str!("lua_programs/harness.lua");
 
 #[test]

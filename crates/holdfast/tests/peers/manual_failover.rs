@@ -1,4 +1,4 @@
-//! FAILOVER between servers of either kind.
+//! FAILOVER between Redis and Holdfast servers.
 
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start};
@@ -48,7 +48,7 @@ fn failover_swaps_roles_under_writes() {
         assert_equal(&third, &replica);
         assert_eq!(count(&replica, "sync_full"), 0, "{of_primary:?} {of_replica:?}");
         assert_eq!(count(&replica, "sync_partial_ok"), 2);
-        // And back, to whoever is first.
+        // And back, to whichever replica catches up first.
         assert_eq!(replica.client().line("FAILOVER"), "+OK");
         over(&replica);
         assert_eq!(role(&replica), "slave");
@@ -149,7 +149,7 @@ fn errors_and_states_are_those_of_redis() {
         for words in ["FAILOVER", "FAILOVER ABORT", "PSYNC x 1 FAILOVER"] {
             ask(&replica, words);
         }
-        // A handover that cannot end: the replica is stopped.
+        // A failover that cannot complete, because the replica is stopped.
         let stopped = rustix::process::Signal::STOP;
         let replica = replica;
         replica.process.signal(stopped);

@@ -1,8 +1,8 @@
-//! A limit on memory in a real process, and beside Redis.
+//! `maxmemory` and memory reporting, compared with Redis.
 
 use testkit::{Program, Server, TestDir};
 
-/// Said to both; the replies must be equal.
+/// Sent to both servers; the replies must be equal.
 const REFUSED_OR_NOT: &[&str] = &[
     "SET kept 1",
     "SET n 1",

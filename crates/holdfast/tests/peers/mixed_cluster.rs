@@ -1,5 +1,5 @@
-//! Clusters of our nodes and those of `redis-server`: each takes over from the other, is handed its
-//! role and its slots, and nothing that was acknowledged is lost.
+//! Clusters of Holdfast and Redis nodes: automatic failover, manual failover and slot migration
+//! work in both directions, and no acknowledged write is lost.
 
 use crate::support::cluster::{LONG_NODE_TIMEOUT_MS, metric, stop_check, wait_for_increments};
 use rustix::process::Signal;
@@ -11,13 +11,13 @@ use testkit::{Process, Program, Server, ServerOptions, holdfast, until};
 /// The `cluster-node-timeout` of tests in which a Redis replica must detect a failure.
 const NODE_TIMEOUT_MS: u32 = 3000;
 
-/// Three primaries; the fourth node follows the first one, the fifth the second one.
+/// Three primaries; the fourth node replicates from the first, the fifth from the second.
 struct Mixed {
     nodes: [Server; 5],
     ids: [String; 5],
 }
 
-/// The first and its replica are of different makes, and so are the second and its replica.
+/// Each of the first two shards has one Redis node and one Holdfast node.
 const PROGRAMS: [Program; 5] =
     [Program::Redis, Program::Holdfast, Program::Redis, Program::Holdfast, Program::Redis];
 
@@ -51,7 +51,8 @@ impl Mixed {
         self.nodes[index].client().line(line)
     }
 
-    /// Waits until all see the same whole cluster, with every replica linked to its primary.
+    /// Waits until all nodes see the same complete cluster, with every replica linked to its
+    /// primary.
     fn settle(&self) {
         until("all see the same cluster", || {
             let mut views = (0..self.nodes.len()).map(|index| self.view(index));
@@ -60,8 +61,7 @@ impl Mixed {
         });
     }
 
-    /// Whom each node follows, and its slots, as one of them sees it; nothing while something is
-    /// wrong.
+    /// Each node's primary and slots, as one node sees them; `None` while the cluster is unhealthy.
     fn view(&self, index: usize) -> Option<BTreeMap<String, String>> {
         let mut view = BTreeMap::new();
         for line in self.query(index, "CLUSTER NODES").lines() {
@@ -122,7 +122,7 @@ impl Mixed {
         assert!(self.query(primary, "ROLE").contains("slave"));
     }
 
-    /// The replica asks its primary for its role.
+    /// Runs a manual failover to this replica.
     fn manual_failover(&self, replica: usize) {
         assert_eq!(self.query(replica, "CLUSTER FAILOVER"), "+OK");
         self.promoted(replica);
@@ -153,7 +153,7 @@ impl Mixed {
         self.settle();
     }
 
-    /// Every node finds the cluster whole, and replicas hold what their primaries hold.
+    /// Checks that every node reports a healthy cluster, and that replicas match their primaries.
     fn prove(&self, pairs: [(usize, usize); 2]) {
         for index in 0..self.nodes.len() {
             let text = self.tool(index, "check");
@@ -168,7 +168,7 @@ impl Mixed {
         }
     }
 
-    /// What the node holds of what the check has written.
+    /// The data written by `holdfast check` that this node holds.
     fn content(&self, index: usize) -> Vec<String> {
         let mut client = self.nodes[index].client();
         assert_eq!(client.line("READONLY"), "+OK");
@@ -241,7 +241,7 @@ fn roles_and_slots_move_between_redis_and_holdfast() {
     // No primary has paused its writers until the end of a failover's time limit.
     assert!(!(0..5).any(|node| mixed.has_logged(node, "Manual failover timed out.")));
     mixed.prove([(0, 3), (1, 4)]);
-    // Who has nothing yet can take over nothing: the primary is not asked to hold writers back.
+    // A replica without data cannot take over, so the primary is not asked to pause writes.
     assert_eq!(mixed.query(2, "CONFIG SET repl-diskless-sync-delay 60"), "+OK");
     assert_eq!(mixed.query(3, &format!("CLUSTER REPLICATE {}", mixed.ids[2])), "+OK");
     until("it is about to sync", || {

@@ -1,4 +1,4 @@
-//! What monitors read by name, beside Redis.
+//! The fields that monitoring tools read by name, compared with Redis.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What a server meets on real machines: few files, closed terminals, rotated logs, filters.
+//! The operating system environment: open file limits, the process title and system call filters.
 
 use rustix::process::Signal;
 use std::process::Command;
@@ -63,7 +63,8 @@ fn the_process_title_can_be_changed() {
     assert_eq!(servers[0], servers[1]);
 }
 
-/// Ends a program at calls that Debian's redis-server.service forbids, as its filter does.
+/// Kills a program at the system calls that Debian's redis-server.service forbids, as its filter
+/// does.
 const FILTER: &str = r#"
 import ctypes, os, struct, sys
 calls = {

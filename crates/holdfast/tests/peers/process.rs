@@ -1,4 +1,4 @@
-//! The server process: daemonizing, locking its data files, and protected mode.
+//! The server process: shutdown, signals and `oom-score-adj`.
 
 use rustix::process::Signal;
 use std::fs;
@@ -41,7 +41,7 @@ fn oom_score_adj_matches_redis() {
         let [ours, theirs] = [ours, theirs].map(|server| server.client().line(words));
         assert_eq!(ours, theirs, "{words}");
     };
-    // A role's score follows the role, by and by.
+    // The OOM score is updated shortly after a role change.
     let is_as = |expected: &str, why: &str| {
         assert_eq!(score(theirs), expected, "{why}");
         until(why, || (score(ours) == expected).then_some(()));
@@ -60,7 +60,7 @@ fn oom_score_adj_matches_redis() {
         ("CONFIG SET maxmemory 0", before.clone()),
     ] {
         set(words);
-        // Whoever is answered finds it done.
+        // The change is complete by the time the client gets its reply.
         assert_eq!(score(ours), score(theirs), "{words}");
         if base == 0 {
             assert_eq!(score(ours), expected, "{words}");

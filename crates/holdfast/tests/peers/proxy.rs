@@ -1,12 +1,12 @@
-//! `holdfast proxy`: clients that know one address, in front of a cluster, of a pool, and of
-//! Sentinels.
+//! `holdfast proxy` in front of a cluster, compared with a single server.
 
 use crate::support::cluster::Up;
 use crate::support::proxy::proxy;
 use testkit::client::Client;
 use testkit::{Program, Server, TestDir};
 
-/// What one server says, all of them together say: these lines go to both. Keys lie in many slots.
+/// Commands that must get the same replies from the proxy as from a single server. The keys are in
+/// many slots.
 const LINES: &str = "\
 SET a 1
 SET b 2 EX 100
@@ -100,7 +100,7 @@ fn a_standalone_client_can_use_the_whole_cluster() {
     assert_eq!(client.info("redis_mode"), "standalone");
     assert_eq!(client.line("SUNION a b"), "-CROSSSLOT Keys in request don't hash to the same slot");
     assert!(client.line("MONITOR").contains("it applies to one server"));
-    // A walk over all keys finds each once, whatever server it is on.
+    // A full scan returns each key once, whichever server it is on.
     (0..300).for_each(|n| assert_eq!(client.line(&format!("SET key{n} {n}")), "+OK"));
     let (mut cursor, mut found) = (String::from("0"), Vec::new());
     loop {

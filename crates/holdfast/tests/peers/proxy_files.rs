@@ -1,6 +1,5 @@
-//! The files of a proxy: its settings, its log and its pid file.
-//!
-//! Settings are right or wrong as they are for nutcracker, but for cases that are listed.
+//! The proxy accepts and rejects the same configuration files as nutcracker, except for the listed
+//! cases.
 
 use proxy::pools::NutcrackerConfig;
 use std::fs;
@@ -15,7 +14,7 @@ alpha:
   servers:
    - 127.0.0.1:6379:1
 ";
-/// What stands in [`PLAIN`], and what is written in its place: both say the same of the result.
+/// Substitutions in [`PLAIN`] for which both programs give the same verdict.
 const SAME: &[(&str, &str)] = &[
     ("", ""),
     ("listen: ", "listen:\t"),
@@ -78,7 +77,7 @@ const SAME: &[(&str, &str)] = &[
     ("6379:1\n", "6379:1\nalpha:\n  listen: 127.0.0.1:1\n  servers:\n   - 127.0.0.1:1:1\n"),
     ("6379:1\n", "6379:1\nbeta:\n  listen: 127.0.0.1:22121\n  servers:\n   - 127.0.0.1:1:1\n"),
 ];
-/// Only we can tell what is meant.
+/// Accepted only by Holdfast.
 const TAKEN: &[(&str, &str)] = &[
     ("alpha", "---\nalpha"),
     ("servers:\n   - 127.0.0.1:6379:1", "servers: [127.0.0.1:6379:1]"),
@@ -86,7 +85,7 @@ const TAKEN: &[(&str, &str)] = &[
     ("hash", "reuseport: true\n  hash"),
     ("  hash", "\t\n  hash"),
 ];
-/// nutcracker takes them for something that nobody means.
+/// Rejected by Holdfast; nutcracker accepts them with an unintended meaning.
 const REFUSED: &[(&str, &str)] = &[
     ("127.0.0.1:22121", "/tmp/a folder/alpha.sock"),
     ("hash: fnv1a_64", "redis_auth: “secret”"),
@@ -94,7 +93,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("hash: fnv1a_64", "timeout: 4294967297"),
 ];
 
-/// Whether nutcracker and we take the file.
+/// Whether nutcracker and Holdfast accept the file.
 fn verdicts(path: &Path, (old, new): (&str, &str)) -> (bool, bool) {
     assert!(PLAIN.contains(old), "{old}");
     let file = PLAIN.replacen(old, new, 1);

@@ -1,7 +1,7 @@
-//! Keys behind a proxy are where nutcracker has put them.
+//! The proxy distributes keys exactly as nutcracker does.
 //!
-//! nutcracker passes requests on to servers that answer with their own address, and each answer is
-//! compared with what our ring says of the same file.
+//! nutcracker forwards requests to mock servers that reply with their own address, and each reply
+//! is compared with Holdfast's ring for the same configuration file.
 
 use proxy::pools::{Distribution, NutcrackerConfig, Pool, PoolAddress, Ring};
 use std::io::{Read, Write};
@@ -50,7 +50,7 @@ fn answer(mut stream: impl Read + Write, name: &str) -> std::io::Result<()> {
     }
 }
 
-/// Starts a server at a port of its own; its address.
+/// Starts a mock server on a free port, and returns its address.
 fn tcp_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let name = listener.local_addr().expect("its address").to_string();
@@ -58,7 +58,7 @@ fn tcp_server() -> String {
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let name = own.clone();
-            // nutcracker may end at any time.
+            // nutcracker may exit at any time.
             thread::spawn(move || answer(stream, &name));
         }
     });
@@ -79,7 +79,7 @@ fn unix_server(path: &Path) -> String {
     name
 }
 
-/// nutcracker with a file, and the same file as we read it.
+/// Starts nutcracker with a configuration file, and also parses that file with Holdfast.
 fn nutcracker(dir: TestDir, file: &str) -> (Server, NutcrackerConfig) {
     let path = dir.path("nutcracker.yml");
     std::fs::write(&path, file).expect("a file");
@@ -92,7 +92,7 @@ fn nutcracker(dir: TestDir, file: &str) -> (Server, NutcrackerConfig) {
     (server, NutcrackerConfig::read(file.as_bytes()).expect("a good file"))
 }
 
-/// Keys as programs have them, and some that are any bytes at all.
+/// Typical keys, and some of arbitrary bytes.
 fn keys() -> Vec<Vec<u8>> {
     let mut state = 1u32;
     let mut draw = move || {
@@ -108,7 +108,7 @@ fn keys() -> Vec<Vec<u8>> {
     (0..KEYS).map(key).collect()
 }
 
-/// Who answers for each key in a pool.
+/// The server that replies for each key in a pool.
 fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
     let PoolAddress::Unix(path) = &pool.listen.endpoint else { panic!("not a path") };
     let mut stream = until("the pool listens", || UnixStream::connect(path).ok());
@@ -129,7 +129,7 @@ fn answers(pool: &Pool, keys: &[Vec<u8>]) -> Vec<String> {
     answers
 }
 
-/// Checks that each key is where the ring says; how many each server has.
+/// Checks that each key is on the server that the ring selects; returns the key count per server.
 fn compare(pool: &Pool, ring: &Ring, keys: &[Vec<u8>]) -> Vec<u32> {
     let mut seen = vec![0; pool.servers.len()];
     for (key, answer) in keys.iter().zip(answers(pool, keys)) {

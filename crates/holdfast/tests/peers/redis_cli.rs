@@ -1,4 +1,4 @@
-//! `redis-cli` as people type it: ours beside the one of the system.
+//! Holdfast's `redis-cli` compared with the system's.
 
 use crate::support::replication::start;
 use std::os::unix::fs::symlink;
@@ -9,7 +9,7 @@ use testkit::{Program, Pty, Server, TestDir, holdfast};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
-/// The two programs, each with a server of its own that has seen the same.
+/// Runs both programs, each against its own server in the same state.
 fn both<T: Send>(play: impl Fn(&Path, &Server) -> T + Sync) -> [T; 2] {
     thread::scope(|scope| {
         let theirs = scope.spawn(|| play(Path::new("/usr/bin/redis-cli"), &server()));
@@ -50,7 +50,7 @@ fn shell_output_matches_redis_cli() {
     }
 }
 
-/// What a terminal shows for each line that is typed there, and the prompt behind it.
+/// The terminal output for each typed line, and the prompt after it.
 fn typed(program: &Path, server: &Server, lines: &[&str]) -> Vec<String> {
     let dir = TestDir::new();
     let mut command = Command::new(program);
@@ -60,7 +60,7 @@ fn typed(program: &Path, server: &Server, lines: &[&str]) -> Vec<String> {
     let mut shown = vec![prompt];
     for line in lines {
         terminal.enter(line).expect("it is typed");
-        // Up to there the line is shown again and again, as it grows.
+        // Until then, the line is redrawn as it grows.
         terminal.expect("\r\n").expect("the end of the line");
         shown.push(format!("{line}\n{}", terminal.expect("> ").expect("a prompt")));
     }

@@ -1,4 +1,4 @@
-//! Replication between real processes: ours with ours, and both ways with redis-server.
+//! Replication between real processes: Holdfast with Holdfast, and in both directions with Redis.
 
 use crate::support::replication::{Stop, count, follow, linked, start};
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,7 +46,7 @@ fn write_on(port: u16, stop: &AtomicBool, rounds: &AtomicUsize) {
     }
 }
 
-/// Runs `disturb` beside a writer, which has written before and goes on after it.
+/// Runs `disturb` concurrently with a writer, which starts before it and continues after it.
 pub(crate) fn under_writes(primary: &Server, disturb: impl FnOnce()) {
     let (stop, rounds) = (AtomicBool::new(false), AtomicUsize::new(0));
     let written = |what: &str| {
@@ -62,7 +62,7 @@ pub(crate) fn under_writes(primary: &Server, disturb: impl FnOnce()) {
     });
 }
 
-/// Every key, value and time of expiry, but for those that live for moments only.
+/// Every key, value and expiry time, except for short-lived keys.
 pub(crate) fn content(server: &Server) -> Vec<String> {
     let mut client = server.client();
     let mut content = Vec::new();
@@ -94,8 +94,8 @@ pub(crate) fn assert_equal(replica: &Server, primary: &Server) {
     assert!(ours == theirs, "{} and {}: {differing:?}", ours.len(), theirs.len());
 }
 
-/// Waits until nothing is left that expires soon, by asking for it: its removal moves the stream,
-/// also when the writers have stopped.
+/// Reads short-lived keys until all have expired: their deletion advances the replication offset
+/// even after the writers have stopped.
 pub(crate) fn settle(primary: &Server) {
     let mut client = primary.client();
     for db in 0..3 {
@@ -238,7 +238,7 @@ fn chained_replication_mixes_redis_and_holdfast() {
             assert_equal(&middle, &top);
             follow(&leaf, middle.port);
             linked(&leaf);
-            // The stream does not name its database again.
+            // The replication stream does not repeat its SELECT.
             assert_eq!(client.line("SET second 2"), "+OK");
             assert_equal(&leaf, &top);
             assert_eq!(content(&leaf).len(), 2);

@@ -1,18 +1,18 @@
-//! Restarts: partial resyncs from files, whatever is at the other end, and the restart policy.
+//! Partial resyncs after a restart from an RDB file, with Redis or Holdfast at either end.
 
 use crate::replication::{assert_equal, settle, under_writes};
 use crate::support::replication::{count, follow, linked, start_in};
 use rustix::process::Signal;
 use testkit::{Program, Server, TestDir, until};
 
-/// The last pair says what is to be expected of the others.
+/// The last pair is the reference for the others.
 const PAIRS: [(Program, Program); 4] = [
     (Program::Holdfast, Program::Redis),
     (Program::Redis, Program::Holdfast),
     (Program::Holdfast, Program::Holdfast),
     (Program::Redis, Program::Redis),
 ];
-/// It saves at its end, and sends no heartbeats.
+/// The server saves at shutdown, and sends no heartbeats.
 const SAVING: [&str; 4] = ["--save", "3600 1", "--repl-ping-replica-period", "3600"];
 
 fn saving(program: Program, dir: TestDir, more: &[&str]) -> Server {
@@ -122,7 +122,7 @@ fn a_killed_primary_claims_no_offset_beyond_its_rdb() {
     }
 }
 
-/// A primary, its replica and a replica of that, which hold the same.
+/// A primary, its replica and a sub-replica, all with the same data.
 fn chain(of_ends: Program, of_middle: Program) -> [Server; 3] {
     let [top, leaf] = [0, 1].map(|_| saving(of_ends, TestDir::new(), &[]));
     let middle = saving(of_middle, TestDir::new(), &[]);
@@ -170,7 +170,7 @@ fn the_primary_of_a_replication_chain_restarts() {
         under_writes(&top, || {
             follow(&middle, top.port);
             linked(&middle);
-            // The history has a new name, which the leaf learns by asking again.
+            // The replication ID has changed, which the sub-replica learns when it reconnects.
             until("the leaf asks again", || (count(&middle, "sync_partial_ok") == 1).then_some(()));
         });
         assert_equal(&middle, &top);

@@ -1,4 +1,4 @@
-//! Snapshots: written, read again, exchanged with redis-server, and failing.
+//! RDB files exchanged with Redis.
 
 use crate::support::saving::{assert_stored, store};
 use testkit::{Program, Server};

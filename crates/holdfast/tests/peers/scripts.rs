@@ -1,4 +1,4 @@
-//! Scripts in a cluster, and what of them is left after a restart.
+//! Script errors and scripts in transactions, compared with Redis.
 
 use crate::support::scripts::{cluster, eval};
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ fn an_error_of_a_command_is_counted_once() {
     assert_eq!(ours, redis);
 }
 
-/// What is answered to a transaction of one script.
+/// The replies to a transaction of one script.
 fn transact(client: &mut Client, call: &[&str]) -> [String; 3] {
     [client.line("MULTI"), client.call(call), client.line("EXEC")]
 }

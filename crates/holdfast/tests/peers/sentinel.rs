@@ -1,4 +1,4 @@
-//! Sentinels of ours and of Redis in one quorum, over our servers.
+//! Holdfast and Redis Sentinels in one quorum, monitoring Holdfast servers.
 
 use crate::support::sentinel::{SentinelGroup, place, primary};
 use rustix::process::Signal;
@@ -6,7 +6,7 @@ use std::fs;
 use testkit::client::Client;
 use testkit::{Program, Server, ports, until, wait_for_port};
 
-/// The answer to a request, or nothing if the connection is ended before.
+/// The reply to a request; empty if the connection is closed first.
 fn query(port: u16, request: &[u8]) -> String {
     let mut client = Client::connect(port);
     client.send(request);
@@ -20,7 +20,7 @@ impl SentinelGroup {
     }
 }
 
-/// Who knows nothing of Sentinels finds the primary at one port, also after a failover.
+/// A client without Sentinel support reaches the primary at one port, even after a failover.
 fn follows_one_port(sentinels: &[Server; 3]) {
     let fixed = ports::reserve();
     assert_eq!(sentinels[0].client().line(&format!("SENTINEL SET db proxy-port {fixed}")), "+OK");
@@ -31,15 +31,15 @@ fn follows_one_port(sentinels: &[Server; 3]) {
     // The last one may not be over.
     let fail_over = || sentinels[2].client().line("SENTINEL FAILOVER db") == "+OK";
     until("another begins", || fail_over().then_some(()));
-    // It is sent away when the primary is another one.
+    // The client is disconnected when the primary changes.
     assert_eq!(plain.rest(), "");
     until("writes go on", || {
-        // The old one may be where the port leads for another moment.
+        // The port may briefly still lead to the old primary.
         let said = query(fixed, b"INCR passed-on\r\n");
         assert!(said == ":2" || said.is_empty() || said.starts_with("-READONLY"), "{said}");
         (said == ":2").then_some(())
     });
-    // Redis's own would not read the line for it.
+    // Redis Sentinel would not accept that directive.
     assert_eq!(sentinels[0].client().line("SENTINEL SET db proxy-port 0"), "+OK");
 }
 
@@ -54,9 +54,9 @@ fn holdfast_and_redis_sentinels_agree_on_a_failover_and_read_each_others_files()
     group.servers[0].process.signal(Signal::STOP);
     let new = group.wait_for_new_primary(0);
     assert_eq!(group.servers[new].client().line("SET key other"), "+OK");
-    // The old one comes back, and takes itself for the primary.
+    // The old primary returns, and still considers itself the primary.
     group.servers[0].process.signal(Signal::CONT);
-    // Clients are sent away then, and this may be one of them.
+    // Clients are disconnected then, and this may be one of them.
     let old = group.servers[0].port;
     until("it follows", || (query(old, b"GET key\r\n") == "other").then_some(()));
 

@@ -1,5 +1,6 @@
-//! Programs that know nothing but our Sentinels go on through a failover and the death of a
-//! primary, with redis-py, ioredis, node-redis and redis-rs. Those that subscribe hear again.
+//! Clients that know only the addresses of Holdfast Sentinels survive a manual failover and the
+//! failure of a primary, with redis-py, ioredis, node-redis and redis-rs. Subscribers receive
+//! messages again.
 
 mod redis_rs;
 
@@ -12,7 +13,7 @@ use std::thread;
 use std::time::Duration;
 use testkit::{Program, Script, TIMEOUT, until};
 
-/// A program that counts, and never stops telling how far it is.
+/// A program that increments a counter and continuously reports its progress.
 struct Counting {
     name: &'static str,
     subscribes: bool,
@@ -29,7 +30,7 @@ impl Counting {
 
     fn redis_rs(sentinels: [u16; 3]) -> Self {
         let (sender, lines) = channel();
-        // It ends with whoever reads the lines.
+        // It exits when the reader of its output does.
         thread::spawn(move || redis_rs::count(&sentinels, &sender));
         let next = Box::new(move |within| lines.recv_timeout(within).ok());
         Counting { name: "redis-rs", subscribes: false, next }
@@ -39,10 +40,10 @@ impl Counting {
         Metrics((self.next)(TIMEOUT).unwrap_or_else(|| panic!("{} says nothing", self.name)))
     }
 
-    /// Waits until it has written and heard for a while, all of it from now on.
+    /// Waits until the program has written and received messages for a while, counting from now.
     fn goes_on(&self) -> Metrics {
         while (self.next)(Duration::ZERO).is_some() {}
-        // What it says next may be from before.
+        // Its next line may be stale.
         self.metrics();
         let start = self.metrics();
         until(&format!("{} goes on from {}", self.name, start.0), || {
@@ -56,7 +57,7 @@ impl Counting {
 
 #[test]
 fn four_client_libraries_survive_a_manual_and_an_automatic_failover() {
-    // On a busy machine those that live may be silent for long.
+    // On a busy machine, a live server may be silent for a long time.
     let group = SentinelGroup::start([Program::Holdfast; 3], 30_000);
     let ports = group.sentinels.each_ref().map(|sentinel| sentinel.port);
     let programs = [
@@ -80,7 +81,7 @@ fn four_client_libraries_survive_a_manual_and_an_automatic_failover() {
     let new = group.fail_over(0);
     for metrics in all_go_on("after a failover") {
         metrics.none(&["lost"]);
-        // What was left without an answer may have been carried out.
+        // A command that got no reply may have been executed.
         assert!(metrics.get("counter") >= metrics.get("writes"), "{}", metrics.0);
     }
     group.servers[new].process.signal(Signal::KILL);

@@ -1,4 +1,4 @@
-//! Slots and their keys move between our nodes and those of `redis-server`, both ways.
+//! Slot migration between Holdfast and Redis nodes, in both directions.
 
 use crate::support::slot_migration::Pair;
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use testkit::{Process, Program, Server, TestDir, until};
 use wire::slot::slot;
 
 impl Pair {
-    /// The slots that a node says it has, and those it says are open, names as numbers.
+    /// The slots that a node reports as owned and as open, with node IDs replaced by numbers.
     fn slots(&self, index: usize) -> String {
         let text = self.query(index, "CLUSTER NODES");
         let line = text.lines().find(|line| line.contains("myself")).expect("itself");
@@ -92,10 +92,10 @@ impl Follower {
     }
 }
 
-/// So many slots are resharded.
+/// The number of slots to reshard.
 const SLOTS: u32 = 60;
 
-/// Raises counters until it is told to stop: each must always be what it was raised to.
+/// Increments counters until stopped, and checks that each always has the expected value.
 fn raise(ports: [u16; 2], stop: Arc<AtomicBool>, who: usize) -> JoinHandle<(u64, usize)> {
     thread::spawn(move || {
         let mut follower = Follower::new(ports);
@@ -125,7 +125,7 @@ const PAIRS: [[Program; 2]; 3] = [
     [Program::Holdfast, Program::Holdfast],
 ];
 
-/// Slot 5061, by hand, with what clients are told at every step.
+/// Migrates slot 5061 manually, and checks the replies to clients at every step.
 #[test]
 fn a_slot_is_migrated_manually() {
     for programs in PAIRS {
@@ -178,7 +178,7 @@ fn slots_are_resharded_under_writes() {
         let pair = Pair::start(programs);
         let stop = Arc::new(AtomicBool::new(false));
         let load: Vec<_> = (0..3).map(|who| raise(pair.ports, Arc::clone(&stop), who)).collect();
-        // The lowest ones first: those of the counters go there and back.
+        // The lowest slots move first, so those of the counters move there and back.
         pair.reshard(0, 1, SLOTS);
         pair.reshard(1, 0, SLOTS);
         pair.check();
@@ -189,7 +189,7 @@ fn slots_are_resharded_under_writes() {
     }
 }
 
-/// A move that stopped half-way is mended by `redis-cli --cluster fix`.
+/// `redis-cli --cluster fix` repairs an interrupted migration.
 #[test]
 fn cluster_fix_repairs_an_open_slot() {
     for programs in PAIRS {
@@ -211,8 +211,8 @@ fn cluster_fix_repairs_an_open_slot() {
     }
 }
 
-/// What is said to both pairs, each line to the node it begins with, over one connection a node.
-/// `A` and `B` stand for names, `PA` and `PB` for ports, a dash for the empty word.
+/// Commands for both pairs. Each line goes to the node that it begins with, over one connection per
+/// node. `A` and `B` stand for node IDs, `PA` and `PB` for ports, a dash for an empty argument.
 const SAID: &str = "
 0 CLUSTER SETSLOT
 0 CLUSTER SETSLOT 1
@@ -365,7 +365,7 @@ fn replies_are_those_of_redis() {
     }
 }
 
-/// What one program wrote of open slots the other reads.
+/// Each program reads the open slots that the other saved.
 #[test]
 fn open_slots_survive_a_restart() {
     for programs in [[Program::Redis, Program::Holdfast], [Program::Holdfast, Program::Redis]] {

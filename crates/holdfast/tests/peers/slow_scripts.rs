@@ -1,4 +1,4 @@
-//! Scripts that take long, or never end: what others get meanwhile, and what is left of them.
+//! Signals during an endless script.
 
 use crate::support::slow_scripts::begin;
 use rustix::process::Signal;
@@ -11,7 +11,7 @@ fn signals_stop_a_server_in_an_endless_script() {
         let mut client = server.client();
         begin(&server, &mut client);
         server.process.signal(Signal::TERM);
-        // It ends when the script has ended; whoever cannot wait says so.
+        // The server exits when the script ends, unless the shutdown is forced.
         until("the signal has come", || {
             server.dir.log().contains("Received SIGTERM scheduling shutdown").then_some(())
         });

@@ -1,4 +1,4 @@
-//! Streams between our servers and redis-server: in files, to replicas, in slots that move.
+//! Streams exchanged between Holdfast and Redis, through replication and files.
 
 use rustix::process::Signal;
 use testkit::client::Client;

@@ -1,4 +1,4 @@
-//! Redis's own tools work on our server as they are.
+//! Redis's own tools work unmodified against Holdfast.
 
 use std::io::{Read, Write};
 use std::process::{Command, Output, Stdio};

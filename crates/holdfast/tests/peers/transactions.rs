@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH: the same as at `redis-server`, command by command.
+//! MULTI, EXEC and WATCH, compared with `redis-server` command by command.
 
 use testkit::{Program, Server, TestDir, until};
 
@@ -10,7 +10,7 @@ const SAME: &[&str] = &[
     "a MULTI; a MULTI; a SET k 2; a EXEC; a GET k",
     "a MULTI; a WATCH k; a SET k 3; a EXEC; a GET k",
     "a MULTI; a SET k 9; a DISCARD; a GET k; a EXEC",
-    // Errors at queueing spoil it, errors at running do not.
+    // Errors at queueing abort the transaction; errors at execution do not.
     "a MULTI; a NOSUCH; a SET k 4; a EXEC; a GET k",
     "a MULTI; a SET k; a EXEC; a GET k",
     "a MULTI; a CONFIG NOSUCH; a EXEC; a EXEC",
@@ -133,7 +133,7 @@ fn watch_detects_collection_changes_as_redis_does() {
     }
 }
 
-/// HELLO tells versions and the client's number.
+/// The HELLO reply contains versions and the client ID.
 fn as_in_7_2(line: &str) -> String {
     if line.contains("proto") { String::from("hello") } else { line.to_owned() }
 }

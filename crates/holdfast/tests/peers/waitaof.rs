@@ -1,4 +1,4 @@
-//! WAITAOF between real processes, and beside redis-server 7.0, which does not know of it.
+//! WAITAOF between real processes, including redis-server 7.0, which does not support it.
 
 use crate::replication::PAIRS;
 use crate::support::replication::{follow, linked, start};
@@ -18,12 +18,12 @@ fn replicas_report_fsynced_offsets_compatibly_with_redis_7_0() {
             (Program::Holdfast, Program::Holdfast) => {
                 assert_eq!(client.line("WAITAOF 1 1 0"), "[:1 :1]");
             }
-            // It never speaks of its disk.
+            // Redis 7.0 never reports an fsynced offset.
             (Program::Holdfast, _) => {
                 assert_eq!(client.line("WAITAOF 1 0 0"), "[:1 :0]");
                 assert_eq!(client.line("WAITAOF 1 1 200"), "[:1 :0]");
             }
-            // It passes over what it is told of ours.
+            // Redis 7.0 ignores the fsynced offset that Holdfast reports.
             _ => assert_eq!(client.info("total_error_replies"), "0"),
         }
         assert_eq!(client.line("WAIT 1 0"), ":1", "{ours:?} and {theirs:?}");

@@ -4,7 +4,7 @@ use std::process::Command;
 use testkit::client::Client;
 use testkit::{Program, Server, ServerOptions, holdfast, ports, run_with_input};
 
-/// Some nodes that are to be a cluster.
+/// Nodes from which a test creates a cluster.
 pub(crate) struct Nodes {
     pub(crate) port: u16,
     pub(crate) nodes: Vec<Server>,
@@ -17,7 +17,7 @@ impl Nodes {
         Nodes { port, nodes: (port..port + count).map(start).collect() }
     }
 
-    /// The first three, made a cluster.
+    /// Creates a cluster from the first three nodes.
     pub(crate) fn cluster(program: Program, count: u16) -> Self {
         let nodes = Self::start(program, count);
         let all: Vec<String> = (0..3).map(|index| nodes.at(index)).collect();
@@ -38,12 +38,12 @@ impl Nodes {
         self.query(index, "CLUSTER MYID")
     }
 
-    /// `holdfast cluster` with these words: its exit status, and what it printed.
+    /// Runs `holdfast cluster` with these arguments; returns its exit status and output.
     pub(crate) fn tool(&self, line: &str) -> (i32, String) {
         self.answered(line, "")
     }
 
-    /// The same, with answers to what it asks.
+    /// The same, with answers to its prompts.
     pub(crate) fn answered(&self, line: &str, answers: &str) -> (i32, String) {
         let mut command = Command::new(holdfast());
         let output = run_with_input(command.arg("cluster").args(line.split_whitespace()), answers);
@@ -51,7 +51,7 @@ impl Nodes {
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// The exit status must be this, and this must be said.
+    /// Asserts the exit status, and that the output contains the given text.
     pub(crate) fn expect(&self, code: i32, line: &str, text: &str) -> String {
         let (status, said) = self.tool(line);
         assert_eq!(status, code, "{line}: {said}");
@@ -59,7 +59,7 @@ impl Nodes {
         said
     }
 
-    /// Gives keys to the cluster, wherever they belong.
+    /// Writes keys to the cluster, each to the node that owns it.
     pub(crate) fn fill(&self, keys: u32) {
         let port = self.port.to_string();
         let mut command = Command::new(holdfast());
@@ -92,13 +92,14 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     let reshard = format!("reshard {seed} --from all --to {a} --slots 1 --yes");
     nodes.expect(1, &reshard, "*** Please fix your cluster problems before resharding");
     let said = nodes.expect(0, &format!("fix {seed}"), "Case 1: Moving slot 12182 from");
-    // The first of the keys is at both ends, as when a move is interrupted at the worst moment.
+    // The first key is on both nodes, as when a migration is interrupted at the worst moment.
     assert!(said.contains("*** Target key exists"), "{said}");
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[2])), (3, 0));
     nodes.expect(0, &format!("check {seed}"), "[OK] All 16384 slots covered.");
 
-    // The target has a key that it never acknowledged, and knows of no move after its restart: it
-    // gets the others, too, since clients would miss what was moved if the slot was closed first.
+    // The target has a key that it never acknowledged, and has forgotten the migration after its
+    // restart. It gets the other keys too, since clients would miss the migrated ones if the slot
+    // were closed first.
     let (b, to) = (nodes.id(1), nodes.port + 1);
     nodes.query(1, &format!("CLUSTER SETSLOT 12182 IMPORTING {a}"));
     nodes.query(0, &format!("CLUSTER SETSLOT 12182 MIGRATING {b}"));
@@ -111,12 +112,12 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     assert_eq!((nodes.keys(&[0]), nodes.keys(&[1])), (0, 3));
     assert_eq!(nodes.query(1, "GET {foo}1"), "2", "what the owner served counts");
 
-    // Importing what nobody gives.
+    // A slot that is importing, but that no node is migrating.
     nodes.query(2, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
     nodes.expect(1, &format!("check {seed}"), "The following slots are open: 12182.");
     nodes.expect(0, &format!("fix {seed}"), "Setting 12182 as STABLE in");
 
-    // Keys that nobody is served: what the owner has too, but otherwise, is for people to decide.
+    // Unreachable keys: if the owner has the same key with another value, the operator must decide.
     let port = nodes.port;
     nodes.query(0, &format!("CLUSTER SETSLOT 12182 IMPORTING {b}"));
     for key in 1..=3 {
@@ -133,7 +134,7 @@ pub(crate) fn interrupted(nodes: &Nodes) {
     nodes.expect(0, &format!("{search} --cluster-replace"), "Setting 12182 as STABLE in");
     assert_eq!((nodes.keys(&[0]), nodes.query(1, "GET {foo}3")), (0, String::from("1")));
 
-    // Slots that nobody owns.
+    // Unassigned slots.
     for index in 0..3 {
         assert_eq!(nodes.query(index, "CLUSTER DELSLOTS 7 8 12182"), "+OK");
     }

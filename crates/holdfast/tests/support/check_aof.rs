@@ -7,7 +7,7 @@ use wire::request::encode;
 
 /// Files by their names.
 pub(crate) type Files<'a> = [(&'a str, Vec<u8>)];
-/// How a program ended, what it printed, and the files after it.
+/// A program's exit status and output, and the files afterwards.
 pub(crate) type Ended = (Option<i32>, Vec<String>, Vec<String>);
 
 pub(crate) fn ours() -> Command {
@@ -29,8 +29,8 @@ pub(crate) fn run(mut command: Command, files: &Files<'_>, args: &[&str], answer
     (output.status.code(), lines.collect(), after.collect())
 }
 
-/// A line without what is chance in Redis's: the process and the time before what it logs, and
-/// what its memory holds behind the end of a line that was cut.
+/// Strips the nondeterministic parts of a line of Redis's output: the pid and timestamp of a log
+/// line, and stray memory after a truncated line.
 pub(crate) fn alike(line: &str) -> String {
     let logged = line.split_once(" # ").filter(|(before, _)| before.contains(":C "));
     let line = logged.map_or(line, |(_, text)| text);

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-/// A connection that has said SYNC, and the snapshot it got.
+/// A connection that has sent SYNC, and the snapshot that it received.
 pub(crate) fn sync(port: u16) -> (BufReader<TcpStream>, Vec<u8>) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
     stream.set_read_timeout(Some(testkit::TIMEOUT)).expect("a timeout");

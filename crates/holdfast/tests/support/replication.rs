@@ -8,7 +8,7 @@ pub(crate) fn start(program: Program, more: &[&str]) -> Server {
     start_in(TestDir::new(), program, more)
 }
 
-/// The same, in a folder that may hold data.
+/// The same, in a directory that may hold data.
 pub(crate) fn start_in(dir: TestDir, program: Program, more: &[&str]) -> Server {
     let directives = [
         ["--save", ""],
@@ -32,7 +32,7 @@ pub(crate) fn count(server: &Server, field: &str) -> u64 {
     server.client().info(field).parse().expect("a number")
 }
 
-/// Ends the writer also when a test fails: its thread would be waited for.
+/// Stops the writer even if the test fails; otherwise joining its thread would hang.
 pub(crate) struct Stop<'s>(pub(crate) &'s AtomicBool);
 
 impl Drop for Stop<'_> {

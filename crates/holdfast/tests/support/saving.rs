@@ -3,7 +3,7 @@
 use testkit::Server;
 use wire::value::Value;
 
-/// Some of each kind that a file may hold differently.
+/// Keys and values that cover each RDB string encoding.
 pub(crate) fn sample() -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut pairs: Vec<(Vec<u8>, Vec<u8>)> =
         ["", "0", "-1", "127", "128", "-32769", "2147483648", "007", "9223372036854775807", "abc"]

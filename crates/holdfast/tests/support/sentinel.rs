@@ -9,7 +9,8 @@ pub(crate) struct SentinelGroup {
 }
 
 impl SentinelGroup {
-    /// These Sentinels over our servers. `patience_ms` is how long a server may be silent.
+    /// Starts these Sentinels, monitoring Holdfast servers with the given
+    /// `down-after-milliseconds`.
     pub(crate) fn start(sentinels: [Program; 3], down_after_ms: u32) -> Self {
         let first = Server::start();
         let port = first.port.to_string();
@@ -22,7 +23,8 @@ impl SentinelGroup {
         );
         let sentinels = sentinels.map(|it| ServerOptions::new(it).sentinel(&text).start());
         for sentinel in &sentinels {
-            // Or each would do nothing for half a minute after the machine has stopped for seconds.
+            // Otherwise each would enter TILT mode for 30 seconds after the machine stalls for a
+            // few seconds.
             assert_eq!(sentinel.client().line("SENTINEL DEBUG tilt-trigger 60000"), "+OK");
             until("all know each other", || {
                 let shown = sentinel.client().line("SENTINEL MASTER db");
@@ -40,7 +42,7 @@ impl SentinelGroup {
         self.servers.iter().position(|server| place(server) == told[0]).filter(|_| agreed)
     }
 
-    /// Has this primary hand over to another, which a busy one may not do at the first request.
+    /// Fails over from this primary, retrying because the first request may fail under load.
     pub(crate) fn fail_over(&self, old: usize) -> usize {
         let port = format!(" port {} ", self.servers[old].port);
         until("it hands over", || {
@@ -54,7 +56,7 @@ impl SentinelGroup {
     }
 }
 
-/// Where a Sentinel sends clients.
+/// The primary's address according to this Sentinel.
 pub(crate) fn primary(sentinel: &Server) -> String {
     sentinel.client().line("SENTINEL GET-MASTER-ADDR-BY-NAME db")
 }

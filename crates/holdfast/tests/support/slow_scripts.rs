@@ -3,7 +3,7 @@
 use testkit::client::{Client, request};
 use testkit::{Server, until};
 
-/// It says in the log that it runs.
+/// An endless script that logs when it starts.
 pub(crate) const ENDLESS: &str = "redis.log(redis.LOG_WARNING, 'it runs') while true do end";
 
 /// Begins a script that never ends, and waits until it runs.

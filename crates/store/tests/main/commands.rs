@@ -1,4 +1,4 @@
-//! Single commands: what they answer, in which order they complain, and what they tell replicas.
+//! Individual commands: their replies, the precedence of their errors, and what they replicate.
 
 use crate::support::harness::Store;
 use store::command::Expired;

@@ -1,4 +1,4 @@
-//! What commands say happens to keys, against a table of what Redis says.
+//! The keyspace notifications of commands, compared with a table recorded from Redis.
 
 use crate::support::harness::Store;
 use crate::support::peer::Peer;
@@ -34,7 +34,7 @@ fn payload() -> Vec<u8> {
     reply[start..reply.len() - 2].to_vec()
 }
 
-/// Asks a Redis for the events of each line, those of some classes.
+/// Collects from Redis the notifications of the given classes for each line.
 fn ask(peer: &mut Peer, classes: &str) -> Vec<Vec<String>> {
     let classes = format!("E{classes}");
     let mut say = |words: &[&[u8]]| {
@@ -54,7 +54,7 @@ fn ask(peer: &mut Peer, classes: &str) -> Vec<Vec<String>> {
     events
 }
 
-/// Writes the table anew.
+/// Regenerates the table.
 fn update() {
     let mut peer = Peer::start();
     let mut classes = BTreeMap::new();

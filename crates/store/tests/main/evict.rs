@@ -1,4 +1,4 @@
-//! Eviction: which keys go, how many, and how good the choice is.
+//! Eviction: which keys are evicted, how many, and the resulting hit rate.
 
 use crate::support::harness::Store;
 use proptest::prelude::*;
@@ -73,7 +73,7 @@ proptest! {
         });
         let after = sizes(&store);
 
-        // Nothing else went, and each that went is told once.
+        // No other key was removed, and each eviction is reported once.
         let mut expected = before.clone();
         let mut bytes = 0;
         for key in &gone {
@@ -85,13 +85,13 @@ proptest! {
         let keys = gone.len() as u32;
         let exhausted = done.exhausted;
         prop_assert_eq!(done, Evicted { keys, bytes, exhausted });
-        // It ends for a reason, and does not go on after it.
+        // Eviction stops for a valid reason, and does not continue past it.
         let left = after.values().filter(|(_, has)| *has || !volatile).count();
         prop_assert_eq!(done.exhausted, left == 0 && bytes < wanted && keys < most);
         prop_assert!(bytes >= wanted || keys == most || exhausted);
         let last = gone.last().map_or(0, |key| before[key].0);
         prop_assert!(bytes < wanted + last.max(1));
-        // A snapshot that runs has all that there was.
+        // A running snapshot still has all the original keys.
         if snapshot {
             while store.keyspace.snapshot().is_running() {
                 store.keyspace.walk_snapshot(7).unwrap();
@@ -134,8 +134,8 @@ fn keys_with_the_shortest_ttl_are_evicted_first() {
     assert!(mean < 150, "{mean} instead of 100, and of 500 by chance");
 }
 
-/// Hits of a cache that holds a tenth of the keys, in percent, under requests of which a few keys
-/// get most; keys come in the order `draw` gives.
+/// The hit rate, in percent, of a cache that holds a tenth of the keys under skewed requests.
+/// `draw` chooses the keys.
 fn hits(order: EvictionOrder, slotted: bool, mut draw: impl FnMut(&mut Random, u32) -> u32) -> u32 {
     const HELD: usize = 1000;
     const REQUESTS: u32 = 40_000;
@@ -155,7 +155,7 @@ fn hits(order: EvictionOrder, slotted: bool, mut draw: impl FnMut(&mut Random, u
                 assert_eq!(store.keyspace.evict(&rule, 1, 1, |_, _| ()).keys, 1);
             }
         }
-        // Once it has settled.
+        // After the warm-up.
         hits += u32::from(hit && request > REQUESTS / 4);
     }
     hits * 100 / (REQUESTS * 3 / 4)
@@ -180,7 +180,7 @@ fn skewed_requests_hit_more_often_than_with_random_eviction() {
 
 #[test]
 fn frequent_keys_survive_a_scan_under_lfu() {
-    // Every other request is for a key that nobody asks for again.
+    // Every other request is for a key that is never requested again.
     let scanned = |random: &mut Random, request: u32| match request % 2 {
         0 => random.below(800) as u32,
         _ => 20_000 + request,

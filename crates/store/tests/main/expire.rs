@@ -1,4 +1,4 @@
-//! The cycle that finds expired keys.
+//! The active expiry cycle.
 
 use crate::support::harness::Store;
 

@@ -1,4 +1,4 @@
-//! Hashes against a naive model, in all forms.
+//! Hashes against a naive model, in all encodings.
 
 use crate::support::harness::Store;
 use proptest::prelude::*;
@@ -134,7 +134,7 @@ proptest! {
         let packed = store.say("OBJECT ENCODING h") == "$8\r\nlistpack\r\n";
         let fits = model.len() as u64 <= entries
             && model.iter().all(|(f, v)| (f.len().max(v.len())) as u64 <= longest);
-        // What has grown stays so; what is packed fits.
+        // A converted hash stays converted; a packed one is within the limits.
         assert!(!packed || fits);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use store::keyspace::{DbSlot, Keyspace};
 use store::value::{BigString, NewEntryValue, Pages, View};
 
-/// A key's value and expiry, spelled out.
+/// A key's value and expiry, in plain form.
 type Model = BTreeMap<(u32, Vec<u8>), (Vec<u8>, Option<u64>)>;
 
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// The keyspace beside its model, and what the running snapshot must give.
+/// The keyspace, its model, and the expected content of the running snapshot.
 struct Pair {
     keyspace: Keyspace,
     model: Model,
@@ -87,7 +87,7 @@ impl Pair {
         assert_eq!(was, self.model.remove(&(db, key.to_vec())).is_some());
     }
 
-    /// Removes all keys of a database but every so manieth.
+    /// Removes all keys of a database except one in every `one_of`.
     fn thin(&mut self, db: u32, one_of: usize) {
         let keys: Vec<Vec<u8>> =
             self.model.keys().filter(|(d, _)| *d == db).map(|(_, key)| key.clone()).collect();

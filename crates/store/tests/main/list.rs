@@ -46,7 +46,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// A list beside its model, and earlier clones beside theirs.
+/// A list with its model, and earlier clones with theirs.
 struct Pair {
     list: List,
     model: Vec<Vec<u8>>,

@@ -1,5 +1,5 @@
-//! The commands on lists: random lines against plain vectors, their effects against a second store,
-//! and the errors word by word.
+//! List commands: random commands against plain vectors, their effects against a second store, and
+//! the exact error messages.
 
 use crate::support::harness::Store;
 use crate::support::lists::{line, right_line};
@@ -199,7 +199,7 @@ impl Model {
     }
 }
 
-/// All lists of a store; other keys stand with a list of one.
+/// All lists of a store; a key of another type appears as a single-element list.
 fn contents(store: &Store) -> Lists {
     let mut lists = Lists::new();
     for (_, table) in store.keyspace.tables(0) {

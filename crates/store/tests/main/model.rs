@@ -1,4 +1,4 @@
-//! Random lists of commands against a plain map, with time going by; and their effects against a
+//! Random command sequences against a plain map, with time advancing; and their effects against a
 //! second store, which must end up the same.
 
 use crate::support::harness::Store;
@@ -194,7 +194,7 @@ fn known_line() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Everything in a database, and what its tables say of themselves.
+/// The content of a database, and the counts that its tables report.
 fn contents(keyspace: &Keyspace, db: u32) -> Map {
     let mut map = Map::new();
     let mut volatile = 0;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use store::intset::{self, Intset};
 use store::pack::{self, Buffer, Element, Needle, Pack, PackMut};
 
-/// Texts around every border of the encoding.
+/// Strings around every boundary of the encoding.
 fn text() -> impl Strategy<Value = Vec<u8>> {
     let borders = vec![0, 127, 4095, 32_767, 8_388_607, i64::from(i32::MAX), i64::MAX - 2];
     let near = (select(borders), 0i64..3, any::<bool>())
@@ -49,7 +49,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// Does it to both. An index is taken modulo the length.
+/// Applies the operation to the pack and the model. An index is taken modulo the length.
 fn apply(op: Op, buffer: &mut Vec<u8>, model: &mut Vec<Vec<u8>>) {
     let mut pack = PackMut::new(buffer);
     let place = |at: usize| (!model.is_empty()).then(|| at % model.len());
@@ -105,7 +105,7 @@ fn slices(texts: &[Vec<u8>]) -> Vec<&[u8]> {
     texts.iter().map(Vec::as_slice).collect()
 }
 
-/// Everything a reader can ask.
+/// Compares every read operation with the model.
 fn agree(bytes: &[u8], model: &[Vec<u8>]) {
     let pack = Pack::new(bytes);
     assert_eq!(pack.len(), model.len());

@@ -1,4 +1,4 @@
-//! The saved form: round trips, damage, and, in [`interop`], a real Redis.
+//! The RDB format: round trips and corruption.
 
 mod batches;
 mod collections;

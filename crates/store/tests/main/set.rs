@@ -1,4 +1,4 @@
-//! Sets against a naive model, in all forms.
+//! Sets against a naive model, in all encodings.
 
 use crate::support::harness::Store;
 use proptest::prelude::*;

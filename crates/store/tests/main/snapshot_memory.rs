@@ -1,4 +1,4 @@
-//! What a snapshot alone keeps of large collections is counted until it has been written.
+//! Memory of large collections that only a snapshot holds is counted until it has been written.
 
 use store::keyspace::{DbSlot, Keyspace};
 use store::map::Map;
@@ -35,7 +35,7 @@ fn change_all(keyspace: &mut Keyspace) {
     assert!(changed.is_some());
 }
 
-/// Frees what was let go of, as another thread would.
+/// Frees released values, as the background thread would.
 fn free(keyspace: &mut Keyspace) {
     let stayed = keyspace.take_dropped().free(&mut || {});
     keyspace.snapshot().note_orphaned(stayed);

@@ -10,7 +10,7 @@ fn check(store: &mut Store, lines: &[(&str, &str)]) {
     }
 }
 
-/// The elements of a reply, joined by blanks; nothing as `nil`.
+/// The elements of a reply, joined by spaces; a null is shown as `nil`.
 fn words(store: &mut Store, line: &str) -> String {
     let reply = store.say(line);
     let mut lines = reply.split("\r\n");
@@ -124,7 +124,7 @@ fn by_and_get_read_other_keys() {
     sorts(
         store,
         &[
-            // What has no weight counts as 0.
+            // A missing weight counts as 0.
             ("sort l by w_*", "2 3 1 10"),
             ("sort l by w_* desc limit 0 2", "10 1"),
             ("sort l by w_* alpha", "3 2 10 1"),
@@ -139,7 +139,7 @@ fn by_and_get_read_other_keys() {
             // Equal weights: the elements themselves are compared.
             ("sort l by none_*", "1 10 2 3"),
             ("sort l by none_* desc", "3 2 10 1"),
-            // Texts that are equal leave a list as it is.
+            // Equal strings keep their order in the list.
             ("sort l by none_* alpha", "3 10 1 2"),
             ("sort l by none_* alpha desc limit 1 2", "10 1"),
             ("sort s by none_* alpha", "1 10 2 3"),

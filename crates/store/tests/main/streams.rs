@@ -1,4 +1,4 @@
-//! Streams under random commands: beside a naive model, a replica, their own copies, and Redis.
+//! Streams under random commands, compared with a naive model, a replica and their own copies.
 
 mod model;
 
@@ -12,7 +12,7 @@ use store::stream::{Id, NodeLimits, Stream};
 use store::thresholds::Thresholds;
 use testkit::client::show;
 
-/// The reply to a line in short, and of an error its first word.
+/// The abbreviated reply to a line; for an error, its first word.
 fn say(store: &mut Store, line: &str) -> String {
     let said = show(&value(&store.line(line).reply));
     if said.starts_with('-') { said.split(' ').next().unwrap_or_default().into() } else { said }
@@ -95,7 +95,7 @@ fn a_write_during_a_snapshot_copies_a_few_kib() {
     }
 }
 
-/// Enough of everything for many pieces.
+/// The stream is large enough to be written in many pieces.
 #[test]
 fn a_long_stream_is_written_in_pieces_in_both_forms() {
     let mut store = Store::new(false);

@@ -1,4 +1,4 @@
-//! Commands on sorted sets: lines for comparing with Redis, and what Redis 7.0 does not have.
+//! Sorted set commands: their effects, and behaviour that Redis 7.0 does not have.
 
 use crate::support::harness::Store;
 use crate::support::zset::line;
@@ -21,7 +21,7 @@ proptest! {
         }
         for key in ["a", "b", "c", "d", "l"] {
             let read = format!("zrange {key} 0 -1 withscores");
-            // Packed, a zero has no sign.
+            // In the packed encoding, zero has no sign.
             let unsigned = |text: String| text.replace("$2\r\n-0\r\n", "$1\r\n0\r\n");
             prop_assert_eq!(unsigned(one.say(&read)), unsigned(other.say(&read)));
         }

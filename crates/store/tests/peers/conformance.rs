@@ -1,10 +1,10 @@
-//! The same lines to a real Redis and to our handlers: the same replies, byte for byte, and the
-//! same events of keys.
+//! Sends the same commands to a real Redis and to the store: the replies must match byte for byte,
+//! and so must the keyspace notifications.
 //!
 //! The peer is Debian's Redis 7.0; nothing in the scripts is known to differ in 7.2. Left out or
-//! compared loosely, because it depends on time, order or memory: remaining times (within two
-//! seconds), the order of KEYS and SCAN, REFCOUNT of what COPY made of a small integer (Redis does
-//! not share it there).
+//! compared loosely, because it depends on time, order or memory: TTLs (within two seconds), the
+//! order of KEYS and SCAN, REFCOUNT of a small integer created by COPY (Redis does not share it
+//! there).
 
 use crate::support::harness::{Outcome, Store};
 use crate::support::peer::Peer;
@@ -14,7 +14,7 @@ use proptest::test_runner::{Config, TestRunner};
 use std::cell::RefCell;
 use store::thresholds::Thresholds;
 
-/// Whether two replies to a line say the same.
+/// Whether two replies to a line are equivalent.
 fn same(line: &str, theirs: &[u8], ours: &[u8]) -> bool {
     if theirs == ours {
         return true;
@@ -25,7 +25,7 @@ fn same(line: &str, theirs: &[u8], ours: &[u8]) -> bool {
             .parse::<i64>()
             .ok()
     };
-    // Whether a zero score keeps its sign depends in Redis on the way to where it is.
+    // In Redis, whether a zero score keeps its sign depends on how it was stored.
     let unsigned = |reply: &[u8]| {
         let text = String::from_utf8_lossy(reply);
         if line.starts_with('z') {
@@ -98,8 +98,8 @@ fn lists_match_redis_in_every_encoding() {
     }
 }
 
-/// What Redis replies to a script and says of keys, and when that was. Time must hardly pass
-/// meanwhile, so on a machine that stood still the script runs again.
+/// Redis's replies and notifications for a script, and when it ran. Almost no time may pass during
+/// the script, so it runs again if the machine stalled.
 fn run(peer: &mut Peer, script: &[String]) -> (u64, Vec<Vec<u8>>, Vec<String>) {
     loop {
         let begun = time(peer);
@@ -123,7 +123,7 @@ fn time(peer: &mut Peer) -> u64 {
     numbers[0] * 1000 + numbers[1] / 1000
 }
 
-/// Gives random scripts to both.
+/// Runs random scripts on both.
 fn alike(cases: u32, line: impl Strategy<Value = String>, thresholds: &Thresholds) {
     let peer = RefCell::new(Peer::start());
     let mut runner =

@@ -1,3 +1,3 @@
-//! The saved form: round trips, damage, and, in [`interop`], a real Redis.
+//! RDB compatibility with a real Redis, in [`interop`].
 
 mod interop;

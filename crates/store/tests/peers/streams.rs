@@ -1,4 +1,4 @@
-//! Streams under random commands: beside a naive model, a replica, their own copies, and Redis.
+//! Streams under random commands, compared with Redis.
 
 use crate::support::harness::Store;
 use crate::support::peer::Peer;
@@ -23,7 +23,7 @@ fn stream_replies_and_payloads_match_redis() {
             let theirs = String::from_utf8_lossy(&ask(&mut peer, &line)).into_owned();
             assert_eq!(store.say(&line), theirs, "{seed}: {line}");
         }
-        // Redis 7.0 has no time of activity, and guesses lags where later ones do not.
+        // Redis 7.0 has no `active-time`, and estimates lags where later versions do not.
         let common = |reply: &[u8]| without(reply, &["radix", "active-time", "lag"]);
         let (theirs, mut copy) = (value(&ask(&mut peer, "dump s")), Store::new(false));
         copy.run(&[b"restore", b"s", b"0", theirs.as_bytes().expect("a payload")]);

@@ -10,14 +10,14 @@ use store::thresholds::Thresholds;
 use wire::command::{lookup, lookup_sub};
 use wire::reply::{Protocol, Reply};
 
-/// What one command said and did.
+/// The reply and the effects of one command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Outcome {
     pub(crate) reply: Vec<u8>,
     /// Effects as lines of words; the request itself for a verbatim one.
     pub(crate) effects: Vec<String>,
     pub(crate) changes: u64,
-    /// Events as `class:name key`, with `@db` behind unless that is 0.
+    /// Keyspace notifications as `class:name key`, followed by `@db` unless that is 0.
     pub(crate) events: Vec<String>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Store {
     pub(crate) lfu: bool,
     pub(crate) counters: Counters,
     pub(crate) thresholds: Thresholds,
-    /// What the last command would wait for.
+    /// What the last command would block on.
     pub(crate) block: Option<store::command::Block>,
     pub(crate) effects: Effects,
 }

@@ -32,7 +32,7 @@ pub(crate) fn words<S: Strategy<Value = String>>(
     prop::collection::vec(each, 1..=most).prop_map(|words| words.join(" "))
 }
 
-/// A line that is right in every respect, so that the model knows its answer.
+/// A fully valid command, whose reply the model can predict.
 pub(crate) fn right_line() -> impl Strategy<Value = String> {
     let side = || select(vec!["left", "RIGHT"]);
     let option = (select(vec!["rank", "COUNT", "maxlen"]), 0i64..5, any::<bool>()).prop_map(
@@ -70,7 +70,7 @@ pub(crate) fn right_line() -> impl Strategy<Value = String> {
     ]
 }
 
-/// A line that may be anything.
+/// Any command, valid or not.
 pub(crate) fn line() -> impl Strategy<Value = String> {
     let command = select(vec![
         "lpush",

@@ -1,4 +1,4 @@
-//! A real Redis beside the store: what it replies, and what it says happens to keys.
+//! A real Redis to compare the store with: its replies and its keyspace notifications.
 //!
 //! The peer is Debian's Redis 7.0.
 
@@ -6,7 +6,7 @@ use crate::support::harness::words;
 use testkit::client::{Client, request};
 use testkit::{Program, Server, TestDir};
 
-/// A Redis of our own; ends with this value.
+/// A private Redis server, stopped when dropped.
 pub(crate) struct Peer {
     _server: Server,
     commands: Client,
@@ -21,7 +21,7 @@ impl Peer {
         let (mut commands, mut events) = (server.client(), server.client());
         events.ask(&[&b"psubscribe"[..], b"__keyevent@*", END]);
         events.read();
-        // Keys expire when they are met, as they do in a store without a node.
+        // Keys expire only on access, as they do in a store without a node.
         assert_eq!(commands.line("debug set-active-expire 0"), "+OK");
         Peer { _server: server, commands, events }
     }
@@ -34,8 +34,8 @@ impl Peer {
         self.commands.read_raw()
     }
 
-    /// What has happened since the last time, as `Outcome::events` has it but for the classes. All
-    /// replies must have been read.
+    /// The notifications since the last call, in the format of `Outcome::events` without the
+    /// classes. All replies must have been read.
     pub(crate) fn events(&mut self) -> Vec<String> {
         self.send(&[b"publish", END, b""]);
         self.reply();
@@ -53,5 +53,5 @@ impl Peer {
     }
 }
 
-/// The channel that tells that there is no more.
+/// The channel that marks the end of the notifications.
 pub(crate) const END: &[u8] = b"end";

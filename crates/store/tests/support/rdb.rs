@@ -76,7 +76,7 @@ pub(crate) fn save_with(
         .collect();
     let mut encoder = Encoder::new(options);
     let (mut file, mut out) = (vec![], Encoded::default());
-    // Output is now fresh and now goes on after what is there already.
+    // Alternates between an empty output buffer and appending to existing output.
     let drain = |out: &mut Encoded, file: &mut Vec<u8>| {
         let out = std::mem::take(out);
         let (len, start) = (out.len(), file.len());

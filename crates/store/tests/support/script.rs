@@ -1,4 +1,4 @@
-//! Random command lines over few keys, right and wrong ones. No word has a blank or line break.
+//! Random valid and invalid commands over a few keys. No argument contains a space or line break.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -155,7 +155,7 @@ pub(crate) fn generic() -> impl Strategy<Value = String> {
     ]
 }
 
-/// A line that may be anything.
+/// Any command, valid or not.
 pub(crate) fn line() -> impl Strategy<Value = String> {
     prop_oneof![strings(), generic()]
 }

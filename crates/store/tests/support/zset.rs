@@ -22,7 +22,7 @@ pub(crate) fn member() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Sums and products of these are exact, so that 7.0 spells them as 7.2 does.
+/// Sums and products of these are exact, so that Redis 7.0 formats them as 7.2 does.
 pub(crate) fn score() -> impl Strategy<Value = String> {
     prop_oneof![
         10 => (-12..12i32).prop_map(|n| (f64::from(n) / 4.0).to_string()),
@@ -182,7 +182,7 @@ pub(crate) fn changing() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Lines about sorted sets, right and wrong ones.
+/// Valid and invalid sorted set commands.
 pub(crate) fn line() -> impl Strategy<Value = String> {
     prop_oneof![5 => adding(), 4 => reading(), 4 => changing()]
 }

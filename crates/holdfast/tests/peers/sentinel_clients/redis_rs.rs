@@ -7,10 +7,10 @@ use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How many writes there are to a line of figures.
+/// The number of writes per line of metrics.
 const BEAT: i64 = 20;
 
-/// Counts through Sentinels at these ports until nobody listens.
+/// Increments a counter through the Sentinels at these ports until the receiver is dropped.
 pub(super) fn count(ports: &[u16], told: &Sender<String>) {
     let sentinels = ports.iter().map(|port| format!("redis://127.0.0.1:{port}")).collect();
     let name = "db".to_owned();
@@ -27,7 +27,7 @@ pub(super) fn count(ports: &[u16], told: &Sender<String>) {
             Ok(raised)
         });
         if let Ok(raised) = raised {
-            // A counter that has not risen lacks what was acknowledged before.
+            // A counter that has not increased has lost an acknowledged write.
             lost += (counter - raised + 1).max(0);
             (writes, counter) = (writes + 1, raised);
             (longest, last) = (longest.max(last.elapsed()), Instant::now());

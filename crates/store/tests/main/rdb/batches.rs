@@ -1,4 +1,4 @@
-//! What is read in batches is what is read step by step.
+//! Reading in batches gives the same result as reading step by step.
 
 use crate::rdb::corruption::file;
 use crate::rdb::mutated_payloads::{bodies, tiny};
@@ -9,10 +9,10 @@ use store::keyspace::Keyspace;
 use store::rdb::{Batch, LoadOptions, Loader, Reader, Settings};
 use store::thresholds::Thresholds;
 
-/// What is in a keyspace, and what was wrong.
+/// The content of a keyspace, and the error, if any.
 type Outcome = (Digest, BTreeMap<Vec<u8>, String>, Option<String>);
 
-/// What keys hold, byte by byte, and all that was said of them.
+/// The exact values of the keys, and all their metadata.
 fn held(keyspace: &Keyspace) -> BTreeMap<Vec<u8>, String> {
     let mut held = BTreeMap::new();
     for (_, table) in keyspace.tables(0) {
@@ -65,7 +65,7 @@ fn in_batches(file: &[u8], cut: usize, settings: &Settings) -> Outcome {
     (Digest::of_all(&keyspace), held(&keyspace), error)
 }
 
-/// A file with this value between two that are sound, behind all that may stand before a key.
+/// A file with this value between two valid ones, after every opcode that may precede a key.
 fn around(body: &[u8]) -> Vec<u8> {
     let (code, value) = body.split_first().expect("a type");
     let before = [252, 1, 2, 3, 4, 5, 6, 0, 0, 248, 0x41, 0, 249, 7];

@@ -1,4 +1,4 @@
-//! Lists, sets, hashes and sorted sets: saved in pieces, and read in the form they belong in.
+//! Lists, sets, hashes and sorted sets: saved incrementally, and loaded in the right encoding.
 
 use crate::support::rdb::collections::{commands, encodings, filled};
 use crate::support::rdb::{ALL, load, read, save, settings};
@@ -134,7 +134,7 @@ fn a_large_hash_is_encoded_in_pieces_while_it_changes() {
     encoder.finish(&mut out);
     file.extend(out.to_vec());
     assert!(pieces > 5, "{pieces} pieces of {} bytes", file.len());
-    // The same as when it is made at one go.
+    // The same as when it is encoded in one step.
     let large = Large::Hash(before);
     let (mut pauses, compressor) = (0, Some(&mut Default::default()));
     let whole = payload::encode_with_pauses(View::Large(&large), compressor, &mut || pauses += 1);

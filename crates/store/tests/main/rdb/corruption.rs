@@ -1,4 +1,4 @@
-//! Damaged, foreign and hand-made data.
+//! Corrupt, foreign and handcrafted RDB data.
 
 use crate::rdb::model;
 use crate::support::rdb::{ALL, Model, items, keyspace, read, save, settings};
@@ -29,7 +29,7 @@ pub(super) fn sealed(body: &[u8]) -> Vec<u8> {
     payload
 }
 
-/// What comes of a file, the same however it is cut.
+/// The result of reading a file, which must be the same for every read size.
 fn outcome(file: &[u8]) -> Result<Vec<Item>, Error> {
     let whole = items(file, &[usize::MAX]);
     let bytewise = items(file, &[1]);
@@ -55,7 +55,7 @@ fn every_truncation_is_noticed() {
     assert!(outcome(&file).is_ok());
 }
 
-/// Reads bytes of any kind, and minds the memory that it takes.
+/// Reads arbitrary bytes, and checks that memory use is bounded.
 fn read_bounded(file: &[u8], cut: usize) -> Result<(), Error> {
     let mut reader = Reader::new(settings());
     let mut arrived = 0;
@@ -87,7 +87,7 @@ proptest! {
         for (index, flip) in flips {
             file[index.index(sound.len())] ^= flip;
         }
-        // Bytes after an end that a flip made are not the reader's to judge.
+        // The reader ignores bytes after an end marker that a flip created.
         let mut ends = 0;
         let mut reader = Reader::new(settings());
         let mut rest = file.as_slice();

@@ -1,5 +1,5 @@
-//! Payloads of collections that are cut, or of which single bits are others: an error comes of
-//! them, or a value that can be used.
+//! Collection payloads that are truncated or have a flipped bit: each gives an error or a usable
+//! value.
 
 use crate::rdb::corruption::sealed;
 use crate::support::harness::Store;
@@ -11,7 +11,7 @@ use store::rdb::payload::{self, PayloadError};
 use store::rdb::{ErrorKind, Limits, Settings};
 use store::thresholds::Thresholds;
 
-/// A payload's type byte and value, without what seals them.
+/// A payload's type byte and value, without the version and checksum.
 pub(super) fn bodies() -> Vec<(String, Vec<u8>)> {
     let mut store = Store::new(false);
     let long = "long ".repeat(9);
@@ -48,7 +48,7 @@ pub(super) fn bodies() -> Vec<(String, Vec<u8>)> {
     bodies
 }
 
-/// With everything outside its entry.
+/// Thresholds so low that no collection is stored inline in its entry.
 pub(super) fn tiny() -> Thresholds {
     Thresholds {
         list_size: 3,
@@ -60,7 +60,7 @@ pub(super) fn tiny() -> Thresholds {
     }
 }
 
-/// Takes a value into use: stores it, sums it up, gives it again and takes that.
+/// Exercises a value: stores it, digests it, dumps it and restores the dump.
 fn use_it(body: &[u8], settings: &Settings, keyspace: &mut Keyspace) -> Option<ErrorKind> {
     let value = match payload::decode(&sealed(body), settings) {
         Ok(value) => value,

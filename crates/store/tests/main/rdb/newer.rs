@@ -1,4 +1,4 @@
-//! What newer makes write and 7.0 does not.
+//! RDB data that newer Redis and Valkey versions write and Redis 7.0 does not.
 
 use crate::rdb::corruption::file;
 use crate::support::rdb::{ALL, items, load, save};
@@ -69,7 +69,8 @@ fn function_libraries_are_written_back() {
         assert!(items.iter().any(|item| matches!(item, Item::Function(text) if text == library)));
         (loaded, _) = load(&saved, &[usize::MAX], LoadOptions::default());
     }
-    // What is to take the data's place begins with the same ones; a snapshot's take their place.
+    // A keyspace that will replace the data starts with the same libraries; those of a snapshot
+    // replace them.
     assert_eq!(loaded.sibling().functions.len(), 1);
     let mut fresh = loaded.sibling();
     let mut loader = store::rdb::Loader::new(LoadOptions::default());

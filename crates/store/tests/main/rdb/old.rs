@@ -1,4 +1,4 @@
-//! Encodings that nobody writes any more, made by hand: of all versions since 1.
+//! Handcrafted values in the obsolete encodings of all RDB versions since 1.
 
 use crate::rdb::corruption::{file, sealed};
 use crate::support::rdb::settings;
@@ -9,7 +9,7 @@ use store::rdb::{CollectionError, ErrorKind, Loaded};
 use store::value::{NewEntryValue, View};
 use store::zset::ZsetRef;
 
-/// Texts behind their lengths, which are short.
+/// Short length-prefixed strings.
 fn texts(texts: &[&str]) -> Vec<u8> {
     texts.iter().flat_map(|text| [&[text.len() as u8], text.as_bytes()].concat()).collect()
 }
@@ -19,7 +19,7 @@ fn string(bytes: &[u8]) -> Vec<u8> {
     [&[0x40 | (bytes.len() >> 8) as u8, bytes.len() as u8], bytes].concat()
 }
 
-/// A ziplist of short texts, and of numbers where they are such.
+/// A ziplist of short strings, with numeric ones encoded as integers.
 fn ziplist(texts: &[&str]) -> Vec<u8> {
     let mut entries: Vec<u8> = vec![];
     let (mut last, mut before) = (0, 0);
@@ -55,7 +55,7 @@ fn listpack(texts: &[&str]) -> Vec<u8> {
     listpack
 }
 
-/// A value in words: its encoding, and what it holds in an order of its own.
+/// Describes a value: its encoding, and its elements in a canonical order.
 fn told(value: &Loaded) -> String {
     let mut keyspace = Keyspace::new(1, false, [4; 16]);
     let hash = keyspace.hash(b"k");
@@ -83,7 +83,7 @@ fn shown(element: Element<'_>) -> String {
     String::from_utf8_lossy(&element.to_vec()).into_owned()
 }
 
-/// What comes of a body after its type, from a file of the version and from a payload.
+/// Reads a body of this type, both from a file of this version and from a payload.
 fn read(version: u32, number: u8, body: &[u8]) -> String {
     let bytes = file(version, &[&[number, 1, b'k'], body].concat());
     let mut from_file = String::new();
@@ -156,7 +156,7 @@ fn many_elements_of_an_old_encoding_become_a_large_value() {
     assert!(read(3, 4, &[&[1][..], &long].concat()).starts_with("listpack"));
     let longer = [&[1, 1, b'f', 0x40, 65][..], &[b'v'; 65]].concat();
     assert!(read(3, 4, &longer).starts_with("hashtable"));
-    // Redis trusts a packed form as to the length of what it holds, but for the oldest one.
+    // Redis does not check element lengths in a packed encoding, except in the oldest one.
     let packed = string(&listpack(&["f", &"v".repeat(100)]));
     assert!(read(10, 16, &packed).starts_with("listpack"));
     for (len, want) in [(64, "listpack"), (65, "hashtable")] {
@@ -193,7 +193,7 @@ fn corrupt_collections_are_reported() {
     }
     assert_eq!(fault(1, &[2, 1, b'a']), ErrorKind::Truncated);
     assert_eq!(fault(4, &[1, 1, b'f', 1, b'v', 0]), ErrorKind::TrailingBytes);
-    // Twice among so many that they are in a map.
+    // A duplicate among enough elements to be stored in a map.
     let many: Vec<String> = (0..700).map(|n| format!("m{}", n % 699)).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     let body = [&[0x42, 0xBC][..], &texts(&many)].concat();

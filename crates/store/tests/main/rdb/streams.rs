@@ -1,4 +1,4 @@
-//! Streams in the forms of Redis 5, 7.0 and 7.2, and what can be wrong with them.
+//! Streams in the RDB formats of Redis 5, 7.0 and 7.2, valid and malformed.
 
 use crate::streams::state;
 use crate::support::harness::Store;
@@ -9,7 +9,7 @@ use store::rdb::{CollectionError, ErrorKind, LoadOptions, Loader};
 use store::stream::Id;
 use testkit::client::show;
 
-/// What a file says of a stream with one node and one group.
+/// The RDB fields of a stream with one node and one group.
 #[derive(Clone, Copy)]
 struct Said {
     code: u8,

@@ -1,10 +1,9 @@
-//! Types that no keyspace holds: passed over by a check, refused by a load.
+//! Types that the keyspace does not support: a check skips them, and a load rejects them.
 
 use crate::support::rdb::settings;
 use store::rdb::{ErrorKind, Item, ReadPhase, Reader};
 
-/// A module's value with every kind of field, between what a module keeps beside the keys and a
-/// string.
+/// A module value with every kind of field, between module auxiliary data and a string.
 fn file() -> Vec<u8> {
     let id = |name: u64| [&[0x81][..], &(name << 10 | 1).to_be_bytes()].concat();
     let fields = [&[1, 7, 2, 0x40, 0xFF, 3][..], &[0; 4], &[4], &[0; 8], &[5, 2, b'h', b'i', 0]];
@@ -17,7 +16,7 @@ fn file() -> Vec<u8> {
     file
 }
 
-/// What a reader that gets so many bytes at a time finds.
+/// Reads the file `cut` bytes at a time.
 fn read(mut reader: Reader, file: &[u8], cut: usize) -> (String, Reader) {
     let mut found = String::new();
     for mut piece in file.chunks(cut) {

@@ -1,4 +1,4 @@
-//! A real redis-server reads what we write, and we read what it writes.
+//! A real redis-server reads Holdfast's RDB data, and the reverse.
 
 mod collections;
 mod server;
@@ -11,7 +11,7 @@ use store::value::View;
 /// Far in the future, so that nothing expires during the test: Unix milliseconds.
 const LATER: u64 = 7_000_000_000_123;
 
-/// Strings of every kind of encoding, at the borders between them.
+/// Strings of every encoding, at the boundaries between them.
 fn dataset() -> Model {
     let mut model = Model::new();
     let mut add = |db, key: Vec<u8>, value: Vec<u8>| {
@@ -77,7 +77,7 @@ fn redis_reads_what_we_write() {
         server.ok(&[b"DEBUG", b"RELOAD", b"NOSAVE"]);
         compare(&mut server, &model);
     }
-    // The digest of what it loaded is the digest of what it is told.
+    // The loaded data has the same digest as the same data written by commands.
     let loaded = server.call(&[b"DEBUG", b"DIGEST"]);
     server.ok(&[b"FLUSHALL"]);
     for ((db, key), (value, expires)) in &model {
@@ -112,7 +112,7 @@ fn we_read_what_redis_writes() {
             let (loaded, _) = load(&file, cuts, LoadOptions::default());
             assert!(contents(&loaded) == model);
         }
-        // A second time round through our own hands.
+        // A second round trip, through Holdfast's encoder.
         let (mut loaded, _) = load(&file, &[999], LoadOptions::default());
         server.write_dump(&save(&mut loaded, ALL));
         server.ok(&[b"DEBUG", b"RELOAD", b"NOSAVE"]);

@@ -3,7 +3,7 @@
 use crate::support::harness::Store;
 use store::keyspace::Keyspace;
 
-/// Commands that make a value of every form, and at the borders between the forms.
+/// Commands that create a value of every encoding, and at the thresholds between encodings.
 pub(crate) fn commands() -> Vec<Vec<Vec<u8>>> {
     let mut commands = Commands::default();
     let numbers = |count: i64, step: i64| (0..count).map(move |n| (n * step - 7).to_string());
@@ -76,7 +76,7 @@ pub(crate) fn filled() -> Store {
     store
 }
 
-/// Keys with their types, and how they are kept.
+/// Keys with their types and encodings.
 pub(crate) fn encodings(keyspace: &Keyspace) -> Vec<(String, &'static str)> {
     let mut found = vec![];
     for (_, table) in keyspace.tables(0) {

@@ -38,7 +38,7 @@ impl Lines {
         format!("{}-{} a {value}{more}", self.ms, self.chance.below(2))
     }
 
-    /// One that the model knows.
+    /// A command that the model supports.
     pub(crate) fn plain(&mut self) -> String {
         if self.ms == 0 {
             self.ms = 1;

@@ -7,7 +7,7 @@ use store::digest::Digest;
 use store::keyspace::DbSlot;
 use store::rdb::{LoadOptions, Options, payload};
 
-/// A server of Redis with what the commands make.
+/// A Redis server with the data that the commands create.
 fn filled_server() -> Server {
     let mut server = Server::start();
     fill(&mut server);
@@ -21,7 +21,7 @@ fn fill(server: &mut Server) {
     }
 }
 
-/// What Redis 7.0 calls a form of ours: it packs neither lists nor sets of texts.
+/// Redis 7.0's name for a Holdfast encoding: it packs neither lists nor sets of strings.
 fn in_old_words(key: &str, encoding: &str) -> String {
     match encoding {
         "listpack" if key.starts_with("list") => "quicklist",
