@@ -8,7 +8,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn replaying_effects_reproduces_the_sorted_sets(script in prop::collection::vec(line(), 1..120)) {
+    fn replaying_effects_reproduces_the_zsets(script in prop::collection::vec(line(), 1..120)) {
         let (mut one, mut other) = (Store::new(false), Store::new(false));
         other.thresholds.zset_entries = 4;
         for line in &script {
