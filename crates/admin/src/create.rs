@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_stand_on_another_host_than_their_primary() {
+    fn replicas_are_placed_on_another_host_than_their_primary() {
         let nodes = nodes(&[("a", 1), ("a", 2), ("a", 3), ("b", 4), ("b", 5), ("b", 6)]);
         let plan = Plan::new(&nodes, 1).unwrap();
         let slots: Vec<_> =
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exchange_separates_what_taking_turns_put_together() {
+    fn anti_affinity_swaps_replicas_that_share_a_host_with_their_primary() {
         let node = |host: &str, port| (host.to_string(), port);
         let mut plan = Plan {
             primaries: vec![(node("a", 1), (0, 1)), (node("b", 2), (2, 3))],

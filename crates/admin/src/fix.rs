@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_under_way_is_completed() {
+    fn an_open_migration_is_completed() {
         let topology = opened(Some(0), Some(1));
         let steps = open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap();
         assert!(told(&steps, "Case 1: Moving slot 7 from h:7000 to h:7001"));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_received_keys_gets_the_rest_although_the_owner_has_forgotten_the_move() {
+    fn an_importing_node_with_keys_gets_the_slot_although_the_owner_is_not_migrating() {
         let topology = opened(None, Some(1));
         let steps = open_slot(&topology, 7, &keys(&topology, [3, 4, 0])).unwrap();
         assert!(told(&steps, "Case 1"));
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gives_what_nobody_takes_keeps_it() {
+    fn a_migrating_slot_without_an_importing_node_is_closed() {
         let topology = opened(Some(0), None);
         let steps = open_slot(&topology, 7, &keys(&topology, [3, 0, 0])).unwrap();
         assert!(told(&steps, "Case 4: Closing slot 7 on h:7000"));
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn a_third_that_imports_is_closed_as_well() {
+    fn a_third_importing_node_is_closed_as_well() {
         let mut topology = opened(Some(0), Some(1));
         let source = id(&topology, 0);
         topology.members[2].node.importing.insert(7, source);
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_of_nobody_go_to_who_has_their_keys() {
+    fn uncovered_slots_go_to_the_node_that_has_their_keys() {
         let mut topology = cluster(&["0-5459", "5461-10922", "10923-16380"]);
         let per_slot: BTreeMap<u16, KeyCounts> = [
             (5460, keys(&topology, [0, 0, 2])),
@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_with_somebody_else_make_a_second_owner() {
+    fn a_node_with_keys_of_a_slot_counts_as_a_second_owner() {
         let topology = cluster(&SLOTS);
         let per_slot: BTreeMap<u16, KeyCounts> = [(9, keys(&topology, [5, 0, 1]))].into();
         let owners = multiple_owners(&topology, &per_slot);

@@ -76,7 +76,7 @@ mod tests {
     use crate::topology::tests::cluster;
 
     #[test]
-    fn a_picture_says_what_is_wrong() {
+    fn the_topology_json_reports_problems() {
         let shown = topology(&cluster(&["0-5", "7"]), &[String::from("bad")]).to_string();
         assert!(shown.starts_with("{\"ok\":false,\"agreed\":true,\"covered\":7,"), "{shown}");
         assert!(shown.contains("\"slots\":[[0,5]],\"slots_count\":6"), "{shown}");

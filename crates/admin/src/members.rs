@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn its_replicas_follow_whoever_has_the_fewest() {
+    fn replicas_of_a_removed_node_move_to_the_primary_with_the_fewest() {
         let mut topology = cluster(&["0-8000", "8001-16383", "", "", ""]);
         for replica in [3, 4] {
             topology.members[replica].node.primary = Some(topology.members[2].node.id.clone());
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_to_follow() {
+    fn the_primary_is_chosen_according_to_the_requested_role() {
         let mut topology = cluster(&["0-8000", "8001-16383", ""]);
         topology.members[2].node.primary = Some(topology.members[0].node.id.clone());
         let port = |role| primary_for(&topology, &role).map(|node| node.map(|node| node.port));

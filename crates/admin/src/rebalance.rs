@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_are_obeyed_and_zero_empties() {
+    fn weights_are_applied_and_weight_zero_empties_a_node() {
         let slots = ["0-5460", "5461-10922", "10923-16383"];
         let weights = vec![(String::from("a"), 0.0), (String::from("b"), 3.0)];
         assert_eq!(after(&slots, &RebalanceOptions { weights, ..defaults() }), [0, 12288, 4096]);

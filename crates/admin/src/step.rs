@@ -160,7 +160,7 @@ mod tests {
     use crate::topology::tests::cluster;
 
     #[test]
-    fn the_target_hears_first() {
+    fn the_target_gets_setslot_first() {
         let topology = cluster(&["0-8000", "8001-16383", ""]);
         let nodes: Vec<&Node> = topology.nodes().collect();
         let steps = move_slot(7, nodes[0], nodes[2], KeyConflict::Compare, topology.nodes());
@@ -186,7 +186,7 @@ mod tests {
         );
     }
     #[test]
-    fn several_slots_go_abreast() {
+    fn several_slots_migrate_concurrently() {
         let topology = cluster(&["0-8000", "8001-16383", ""]);
         let nodes: Vec<&Node> = topology.nodes().collect();
         let plan = |slot, to| move_slot(slot, nodes[0], to, KeyConflict::Compare, topology.nodes());

@@ -183,7 +183,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_whole_cluster_has_no_problem() {
+    fn a_healthy_cluster_has_no_problem() {
         let topology = cluster(&["0-5460", "5461-10922", "10923-16383"]);
         assert!(topology.agrees() && topology.joined() && topology.open().is_empty());
         assert_eq!(topology.covered(), Slots::all());

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_told_apart_and_measured() {
+    fn replies_are_classified_and_measured() {
         for (bytes, reply) in [
             (&b"+OK\r\n"[..], Reply::Good),
             (b"$3\r\na\nb\r\n", Reply::Good),

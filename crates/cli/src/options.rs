@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn the_administrator_is_found_behind_its_options() {
+    fn the_cluster_manager_is_recognized_after_its_options() {
         for (line, at) in [
             ("--cluster info h:1", Some(0)),
             ("-a --cluster --cluster info", Some(2)),

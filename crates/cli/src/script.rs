@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comma_stands_between_keys_and_arguments() {
+    fn a_comma_separates_keys_from_arguments() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.lua");
         std::fs::write(&path, "\u{feff}return 1").unwrap();

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_looked_up_before() {
+    fn a_host_name_is_resolved_before_connecting() {
         let mut out = Out::new(Stopwatch::Virtual(0));
         let mut reach = begin("db.example", &mut out);
         assert!(reach.is_resolving());

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_said_if_there_is_one() {
+    fn auth_includes_the_user_name_if_there_is_one() {
         let mut said = Vec::new();
         let mut credentials = Credentials { user: None, password: b"secret".to_vec() };
         credentials.encode(&mut said);

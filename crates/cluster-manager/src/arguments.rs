@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_before_or_after_the_nodes() {
+    fn options_may_precede_or_follow_the_nodes() {
         for line in [
             "create --replicas 1 a:1 b:2 --yes",
             "create a:1 --cluster-yes b:2 --cluster-replicas 1",
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn several_weights_stand_behind_one_option_or_many() {
+    fn weights_may_follow_one_option_or_several() {
         for line in
             ["rebalance --weight a=1 b=2.5 h:1", "rebalance h:1 --weight a=1 --weight b=2.5"]
         {
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_passes_on_what_is_no_option_of_ours() {
+    fn call_forwards_arguments_that_are_not_options() {
         let order = read("call h:1 set k -1 --cluster-only-masters").unwrap();
         assert_eq!(order.words, ["h:1", "set", "k", "-1"]);
         assert_eq!(order.options.only, Some(Only::Primaries));

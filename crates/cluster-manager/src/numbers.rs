@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_word_begins_with_counts() {
+    fn numbers_ignore_trailing_text() {
         for (word, number) in [("7", 7), ("60000ms", 60_000), (" +5", 5), ("", 0), ("1e5", 1)] {
             assert_eq!(integer("--x", word, 0), Ok(number), "{word:?}");
         }

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_rises_when_something_changes_that_counts() {
+    fn the_version_increases_on_a_persistent_change() {
         let mut members = Members::new(member(b'a'));
         let other = members.add(member(b'b'));
         let index = NodeAddress { port: 7000, ..NodeAddress::default() };
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_does_not_count() {
+    fn transient_state_does_not_increase_the_version() {
         let mut members = Members::new(member(b'a'));
         let pass = |members: &mut Members| {
             let me = members.me_mut();

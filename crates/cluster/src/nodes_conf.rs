@@ -319,7 +319,7 @@ vars currentEpoch 9 lastVoteEpoch 8
     }
 
     #[test]
-    fn damage_is_named_by_its_line() {
+    fn corruption_is_reported_with_its_line() {
         let bad = |text: &str| parse(text.as_bytes(), &stranger(), Instant(0)).err();
         assert_eq!(bad(&FILE.replace("slave", "snail")), Some(2));
         assert_eq!(bad(&FILE.replace("0-5460", "0-16384")), Some(1));

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_version_rises_when_a_slot_opens_closes_or_turns() {
+    fn the_version_increases_when_a_migration_starts_ends_or_changes() {
         let mut open = OpenSlots::default();
         let mut raised = |change: &dyn Fn(&mut OpenSlots)| {
             let before = open.version();

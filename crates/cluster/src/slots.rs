@@ -404,7 +404,7 @@ mod tests {
     use machine::Instant;
 
     #[test]
-    fn the_version_rises_when_a_slot_gets_another_owner() {
+    fn the_version_increases_when_a_slot_changes_owner() {
         let me = Member::new(NodeId([b'a'; 40]), flag::PRIMARY, Instant(0));
         let mut members = Members::new(me);
         let (mut slots, me) = (Slots::new(), members.my_key());

@@ -1,4 +1,4 @@
-//! A real redis-server in one cluster with us, on real sockets.
+//! A redis-server and a Holdfast control plane in one cluster, on real sockets.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 use cluster::message::{DataPlaneState, ToCluster, ToNode};
@@ -18,7 +18,7 @@ struct Shared {
     stop: bool,
 }
 
-/// Control and data plane in one machine: mail to oneself, told apart by type.
+/// Control plane and data plane in one machine, which dispatches its own messages by type.
 struct Both {
     cluster: Cluster,
     shared: Arc<Mutex<Shared>>,
@@ -97,13 +97,13 @@ fn eventually(what: &str, redis: &Redis, shared: &Mutex<Shared>, fits: impl Fn()
             let shared = shared.lock().expect("no panic");
             panic!("{what}: {}\n{:?}", redis.ask("CLUSTER NODES"), shared.topology);
         }
-        // Holds the pace of the questions only; nothing is concluded from time alone.
+        // Only limits the polling rate; no assertion depends on this delay.
         std::thread::park_timeout(Duration::from_millis(50));
     }
 }
 
 #[test]
-fn a_real_node_agrees_with_us() {
+fn a_redis_node_and_a_holdfast_node_agree_on_the_topology() {
     let (redis, dir, ours) = (Redis::start(), TestDir::new(), ports::reserve());
     let shared = Arc::new(Mutex::new(Shared::default()));
     let config =
@@ -122,12 +122,14 @@ fn a_real_node_agrees_with_us() {
         };
         Driver::new(both, options).and_then(|mut driver| driver.run()).ok()
     });
-    eventually("we began", &redis, &shared, || shared.lock().expect("no panic").topology.is_some());
+    eventually("Holdfast started", &redis, &shared, || {
+        shared.lock().expect("no panic").topology.is_some()
+    });
     assert_eq!(redis.ask("CLUSTER ADDSLOTSRANGE 0 8191"), "+OK");
     let words = vec!["ADDSLOTSRANGE", "8192", "16383"];
     shared.lock().expect("no panic").commands.push(words);
     assert_eq!(redis.ask(&format!("CLUSTER MEET 127.0.0.1 {ours}")), "+OK");
-    eventually("both take the cluster for up", &redis, &shared, || {
+    eventually("both report the cluster as up", &redis, &shared, || {
         let up = redis.ask("CLUSTER INFO").contains("cluster_state:ok");
         let shared = shared.lock().expect("no panic");
         up && shared.topology.as_ref().is_some_and(|t| t.ok && t.nodes.len() == 2)
@@ -137,7 +139,7 @@ fn a_real_node_agrees_with_us() {
     assert_eq!(thread.join().expect("no panic"), Some(0));
 }
 
-/// Each line of the real node's CLUSTER NODES is what we believe.
+/// Waits until each line of Redis's CLUSTER NODES matches the Holdfast node's topology.
 fn agree(redis: &Redis, shared: &Mutex<Shared>) {
     let same = || {
         let text = redis.ask("CLUSTER NODES");

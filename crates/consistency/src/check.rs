@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lost_and_unacknowledged_writes_are_told_apart() {
+    fn lost_and_unacknowledged_writes_are_distinguished() {
         let counts = Counts::default();
         let connector = tool_client::Connector::new(None, Duration::ZERO);
         let client = tool_client::ClusterClient::new(Vec::new(), connector);

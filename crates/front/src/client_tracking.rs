@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overlaps_are_what_comparing_all_with_all_finds() {
+    fn overlaps_match_a_brute_force_search() {
         let texts = ["", "a", "ab", "abc", "b", "ba", "ab1", "ab2", "c", "b1"];
         let boxed = |text: &str| Box::from(text.as_bytes());
         for one in texts {

@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_for_something_else_too_does_not_go_on() {
+    fn a_client_resumes_only_when_all_its_waits_have_ended() {
         let (conn, mut out) = (ConnId(3), Out::new(Stopwatch::Virtual(0)));
         let mut sessions = Sessions::default();
         sessions.open(conn, Peer::Unix { path: String::from("socket") }, Instant(0), true);

@@ -86,7 +86,7 @@ mod tests {
     use wire::command::get;
 
     #[test]
-    fn demands_follow_the_flags() {
+    fn admission_checks_follow_the_command_flags() {
         let of = |id| demands(get(id));
         assert_eq!(of(CommandId::Auth) & AUTH, 0);
         assert_ne!(of(CommandId::Get) & (AUTH | FRESH | LOADED | IDLE | QUEUED | KEYS), 0);

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_matches_is_what_comparing_with_all_finds() {
+    fn matches_equal_those_of_a_brute_force_search() {
         let texts = ["", "*", "a", "a*", "ab?", "a[bc]*", "a\\*", "abc", "b*", "*c", "[a]bc", "ab"];
         let channels = ["", "a", "ab", "abc", "a*", "acd", "b", "c", "xc"];
         let mut patterns = Patterns::default();

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_change_places() {
+    fn commands_are_renamed_and_disabled() {
         let mut renames = Renames::default();
         let found = |renames: &Renames, name: &str| renames.find(name.as_bytes()).map(|r| r.name);
         assert_eq!(found(&renames, "GET"), Some("get"));

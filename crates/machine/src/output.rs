@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gate_holds_back_only_what_follows() {
+    fn an_output_barrier_holds_back_only_later_output() {
         let (mut output, mut pool) = (Output::default(), vec![]);
         own(&mut output, b"free");
         output.gate(OutputBarrier::Offset(7));

@@ -653,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_values_are_refused_in_redis_words() {
+    fn invalid_values_are_rejected_with_the_errors_of_redis() {
         let mut config = Config::default();
         for (name, value, why) in [
             ("save", "60", "Invalid save parameters"),

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_made_a_primary_by_us_is_followed() {
+    fn a_target_promoted_by_an_earlier_psync_becomes_the_primary() {
         let mut failover = handing(1);
         assert!(matches!(failover.rejected(true), FailoverStep::Abort(_)), "it was one before");
         let mut failover = handing(1);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn words_may_come_in_any_order_once() {
+    fn options_may_come_in_any_order_once() {
         let parse = |line: &'static str| {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             FailoverOptions::parse(&words)

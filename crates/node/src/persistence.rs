@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_save_keeps_writes_out_and_is_soon_tried_again() {
+    fn a_failed_save_rejects_writes_and_is_soon_retried() {
         let config = Config { save: String::from("1 1"), ..Config::default() };
         let mut files = Persistence::default();
         files.failed(false, 1000);

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_are_one() {
+    fn adjacent_ranges_are_merged() {
         let mut asides = PubsubRanges::default();
         for range in [5..9, 9..12, 20..20, 30..31] {
             asides.add(range);

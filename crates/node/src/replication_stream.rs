@@ -557,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_its_database_once() {
+    fn select_is_sent_once_per_database_change() {
         let mut stream = kept();
         for db in [0, 0, 3] {
             stream.write(&change(db, &[b"SET", b"a", b"1"], ALONE, b""));
@@ -569,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_stands_in_brackets_if_it_is_more_than_one_command() {
+    fn only_transactions_of_several_commands_get_multi_and_exec() {
         let mut stream = kept();
         stream.begin_transaction();
         assert!(!stream.end_transaction(), "it was empty");
@@ -586,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_promoted_shares_its_past_unless_it_lost_its_place() {
+    fn a_promoted_replica_keeps_its_old_replication_id_unless_it_diverged() {
         let mut stream = kept();
         stream.adopt(id('b'), 100, 0, 1 << 20);
         stream.append_raw(b"12345");
@@ -616,7 +616,7 @@ mod tests {
     }
 
     #[test]
-    fn saved_data_is_known_by_its_old_name_until_something_changes() {
+    fn loaded_data_keeps_its_replication_id_until_the_first_write() {
         let restored = || {
             let mut stream = ReplicationStream::new(id('a'));
             stream.restore(id('s'), Some(id('n')), 50, 0, 1 << 20);

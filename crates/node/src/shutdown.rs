@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_say_how_to_end() {
+    fn shutdown_options_are_parsed() {
         let parse = |line: &str| {
             let words: Vec<&[u8]> = line.split_whitespace().map(str::as_bytes).collect();
             ShutdownOptions::parse(&words)
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_waited_for_or_given_up() {
+    fn a_shutdown_is_awaited_or_aborted() {
         let (mut ending, exit) = (Shutdown::default(), ShutdownOptions::default());
         assert!(!ending.abort());
         ending.await_replicas(exit, Instant(5));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_that_is_kept_for_later_stops_no_end_under_way() {
+    fn a_postponed_signal_does_not_cancel_a_shutdown_in_progress() {
         let (mut ending, exit) = (Shutdown::default(), ShutdownOptions::default());
         ending.await_save(exit);
         ending.postpone(Signal::Terminate);

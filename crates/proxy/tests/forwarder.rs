@@ -1,4 +1,4 @@
-//! Plain clients and the servers that a port stands for, on virtual time.
+//! The forwarder, which connects clients of a port to the current primary, on virtual time.
 
 use client::{Route, Target};
 use machine::{
@@ -19,7 +19,7 @@ struct Bench {
 }
 
 impl Bench {
-    /// One whose port stands for a server at port 1.
+    /// A forwarder from port 6380 to a server at port 1.
     fn new() -> Self {
         let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let setup = Setup { bind: vec![(here, true)], backlog: 5, source: None, clients: 2 };
@@ -58,7 +58,7 @@ impl Bench {
         self.call(Event::Accepted { conn, listener, peer: &peer });
     }
 
-    /// The newest attempt to connect, and where to.
+    /// The token and target port of the latest connection attempt.
     fn attempt(&self) -> (Token, u16) {
         let attempt = self.actions.iter().rev().find_map(|action| match action {
             Action::Connect { token, to, .. } => Some((*token, to.port())),
@@ -67,7 +67,7 @@ impl Bench {
         attempt.expect("an attempt")
     }
 
-    /// It succeeds.
+    /// Completes the latest connection attempt.
     fn connect(&mut self, conn: ConnId) {
         let (token, port) = self.attempt();
         let remote = SocketAddr::from(([10, 0, 0, 1], port));
@@ -99,12 +99,12 @@ impl Bench {
 }
 
 #[test]
-fn bytes_go_both_ways_and_none_is_taken_before_there_is_a_server() {
+fn bytes_are_forwarded_both_ways_once_the_server_is_connected() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);
     bench.call(Event::Received { conn: CLIENT, bytes: b"PING" });
     assert_eq!(bench.out.take_consumed(), 0);
-    // What it sends until then is not gathered here.
+    // The client's input is not buffered until the server is connected.
     assert!(matches!(bench.actions.last(), Some(Action::PauseReads { conn: CLIENT })));
     bench.connect(SERVER);
     assert!(matches!(bench.actions.last(), Some(Action::ResumeReads { conn: CLIENT })));
@@ -117,7 +117,7 @@ fn bytes_go_both_ways_and_none_is_taken_before_there_is_a_server() {
 }
 
 #[test]
-fn another_primary_ends_what_went_to_the_old_one() {
+fn a_new_primary_closes_connections_to_the_old_one() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);
     bench.connect(SERVER);
@@ -130,7 +130,7 @@ fn another_primary_ends_what_went_to_the_old_one() {
 }
 
 #[test]
-fn who_comes_during_a_failover_waits_for_its_end() {
+fn a_client_that_connects_during_a_failover_waits_for_the_new_primary() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);
     for _ in 0..20 {
@@ -144,7 +144,7 @@ fn who_comes_during_a_failover_waits_for_its_end() {
 }
 
 #[test]
-fn nobody_waits_for_ever_and_all_are_told_why() {
+fn clients_get_an_error_on_timeout_and_beyond_the_client_limit() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);
     bench.pass(5000);
@@ -157,7 +157,7 @@ fn nobody_waits_for_ever_and_all_are_told_why() {
 }
 
 #[test]
-fn who_does_not_read_holds_up_its_other_end_only() {
+fn a_slow_reader_pauses_only_its_own_server_connection() {
     let mut bench = Bench::new();
     bench.accept(CLIENT);
     bench.connect(SERVER);
@@ -175,7 +175,7 @@ fn who_does_not_read_holds_up_its_other_end_only() {
 }
 
 #[test]
-fn a_port_that_is_taken_away_is_listened_on_no_more() {
+fn a_removed_port_is_closed() {
     let mut bench = Bench::new();
     let old = bench.listener();
     bench.route(6381, 1);
@@ -187,7 +187,7 @@ fn a_port_that_is_taken_away_is_listened_on_no_more() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_tried_again() {
+fn a_port_in_use_is_retried() {
     let mut bench = Bench::new();
     let first = bench.listener();
     bench.call(Event::ListenFailed { token: first, why: NetError::AddressInUse });
@@ -198,7 +198,7 @@ fn a_port_that_is_taken_is_tried_again() {
 }
 
 #[test]
-fn a_port_that_leads_to_itself_is_given_up() {
+fn a_port_that_forwards_to_itself_is_closed() {
     let mut bench = Bench::new();
     bench.route(6380, 6380);
     bench.accept(CLIENT);

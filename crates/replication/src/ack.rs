@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_file_says_nothing_of_it() {
+    fn an_ack_has_no_fack_without_an_aof() {
         let bytes = AckOffsets { applied: 12, fsynced: None }.acknowledgement();
         assert_eq!(bytes, b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n12\r\n");
         let bytes = at(12, 7).acknowledgement();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asked_hears_of_the_disk_until_that_has_what_there_was() {
+    fn getack_causes_acks_until_its_offset_is_fsynced() {
         let mut owed = PendingFack::default();
         owed.record_sent(at(10, 0));
         assert!(!owed.is_due(at(10, 10)), "nobody has asked");

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn every_position_that_it_holds_reads_to_the_end() {
+    fn every_offset_in_the_backlog_reads_to_the_end() {
         let stream: Vec<u8> = (0..300_000u32).map(|i| (i * 7) as u8).collect();
         let mut backlog = Backlog::new(1000, 100_000);
         for part in stream.chunks(777) {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_slow_replica_needs_is_history_for_all() {
+    fn data_kept_for_a_slow_replica_extends_the_backlog() {
         let mut backlog = Backlog::new(0, 1000);
         backlog.push(&vec![5; 1_000_000]);
         backlog.trim(Some(10));

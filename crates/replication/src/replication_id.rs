@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_branch_shares_the_past_and_not_the_future() {
+    fn the_old_replication_id_is_valid_only_up_to_the_switch_offset() {
         let old = ReplicationId::parse(&[b'a'; 40]).unwrap();
         let new = ReplicationId::random(|| 0x0123_4567_89ab_cdef);
         let identity = ReplicationIds::new(old).branch(new, 100);

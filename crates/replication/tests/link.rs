@@ -1,4 +1,4 @@
-//! The replica's link until its primary has answered PSYNC: what it says to whom, and what it logs.
+//! The replica's handshake up to the PSYNC reply: what it sends and what it logs.
 
 use machine::{Action, ConnId, Instant, NetError, Out, Span, Stopwatch, Token};
 use replication::{AckOffsets, Link, LinkEvent, LinkOptions, ReplicationId, Target};
@@ -8,7 +8,7 @@ const CONN: ConnId = ConnId(7);
 const PRIMARY: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 const ID: &str = "0123456789012345678901234567890123456789";
 
-/// A link, and the world it is in.
+/// A link with a virtual clock.
 struct Bench {
     link: Link,
     terms: LinkOptions,
@@ -26,7 +26,7 @@ impl Bench {
         Bench { link: Link::new(target, now, 40), terms, at: None, now, out }
     }
 
-    /// Time passes; whether the link was given up.
+    /// Advances time. Returns whether the link timed out.
     fn pass(&mut self, span: Span) -> bool {
         self.now = self.now + span;
         self.link.tick(&self.terms, AckOffsets::default(), self.now, &mut self.out)
@@ -44,7 +44,7 @@ impl Bench {
         self.link.resolved(Token(token), addresses, self.now, &mut self.out);
     }
 
-    /// The primary says this; how many bytes were taken, and whether the link is still up.
+    /// Delivers bytes from the primary. Returns how many were consumed and whether the link is up.
     fn hear(&mut self, bytes: &[u8]) -> (usize, bool) {
         let mut done = 0;
         loop {
@@ -58,7 +58,7 @@ impl Bench {
         }
     }
 
-    /// What the link has asked for since this was asked last, and then what it has said.
+    /// The link's actions since the last call, followed by the requests that it has sent.
     fn told(&mut self) -> Vec<String> {
         let mut actions = Vec::new();
         self.out.take_actions(&mut actions);
@@ -95,7 +95,7 @@ fn show(action: &Action) -> String {
 }
 
 #[test]
-fn a_primary_is_looked_up_greeted_and_asked() {
+fn the_replica_resolves_connects_handshakes_and_sends_psync() {
     let terms = LinkOptions {
         source: Some(PRIMARY),
         announce_ip: Some("10.0.0.9".into()),
@@ -111,11 +111,11 @@ fn a_primary_is_looked_up_greeted_and_asked() {
     assert_eq!(b.link.state_name(), "connect");
     assert_eq!(b.told(), ["Connecting to MASTER db.example:6379", "41: resolve db.example"]);
     b.resolve(40, &[PRIMARY]);
-    assert!(b.told().is_empty(), "that was another's");
+    assert!(b.told().is_empty(), "a stale token");
     b.resolve(41, &[PRIMARY, IpAddr::V4(Ipv4Addr::LOCALHOST)]);
     assert_eq!(b.link.state_name(), "connecting");
     assert_eq!(b.told(), ["41: connect 10.0.0.1:6379 from Some(10.0.0.1)"]);
-    assert!(!b.connect(40), "that is another's");
+    assert!(!b.connect(40), "a stale token");
     assert!(b.connect(41));
     assert_eq!((b.link.state_name(), b.link.conn()), ("handshake", Some(CONN)));
     assert_eq!(b.told(), ["Non blocking connect for SYNC fired the event.", "> PING"]);
@@ -143,7 +143,7 @@ fn a_primary_is_looked_up_greeted_and_asked() {
 }
 
 #[test]
-fn an_address_needs_no_look_up_and_a_password_no_name() {
+fn an_ip_address_needs_no_lookup_and_auth_no_user_name() {
     for (host, to) in [("10.0.0.1", "10.0.0.1:6379"), ("::1", "[::1]:6379")] {
         let mut b = Bench::new(
             host,
@@ -159,7 +159,7 @@ fn an_address_needs_no_look_up_and_a_password_no_name() {
 }
 
 #[test]
-fn who_cannot_be_reached_is_tried_again() {
+fn an_unreachable_primary_is_retried() {
     let mut b = Bench::new("db.example", LinkOptions::default());
     b.pass(Span::millis(0));
     b.told();
@@ -172,7 +172,7 @@ fn who_cannot_be_reached_is_tried_again() {
     b.resolve(42, &[PRIMARY]);
     b.told();
     b.fail(41);
-    assert!(b.told().is_empty(), "that was another's");
+    assert!(b.told().is_empty(), "a stale token");
     b.fail(42);
     assert_eq!(b.told(), ["Error condition on socket for SYNC: Connection refused"]);
     b.pass(Span::secs(1));
@@ -185,7 +185,7 @@ fn who_cannot_be_reached_is_tried_again() {
 }
 
 #[test]
-fn who_answers_nonsense_is_left() {
+fn an_invalid_handshake_reply_closes_the_link() {
     let answers: [(&[&[u8]], &str); 4] = [
         (&[b"-ERR no\r\n"], "Error reply to PING from master: -ERR no"),
         (&[b"+PONG\r\n", b"-WRONGPASS no\r\n"], "Unable to AUTH to MASTER: -WRONGPASS no"),
@@ -209,7 +209,7 @@ fn who_answers_nonsense_is_left() {
         assert_eq!(b.told(), [complaint, "close 7"]);
         assert_eq!((b.link.state_name(), b.link.conn()), ("connect", None));
     }
-    // As long as a line may be, and the beginning of the next.
+    // An incomplete line of the maximum length is not an error.
     let mut b = Bench::new("10.0.0.1", LinkOptions::default());
     b.pass(Span::millis(0));
     b.connect(41);

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_it_is_said() {
+    fn an_invalid_shebang_is_reported() {
         let error = |text| names(text).unwrap_err();
         assert_eq!(error("#!lua"), "Invalid script shebang");
         assert_eq!(error("#!py\n"), "Unexpected engine in script shebang: #!py");

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_have_the_words_of_lua() {
+    fn errors_match_lua() {
         assert_eq!(error("x x"), "1: '=' expected near 'x'");
         assert_eq!(error("return 5 5"), "1: '<eof>' expected near '5'");
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Libraries load and functions run as on Redis 7.0, whose answers these are.
+//! Loading libraries and calling functions. The expected replies are those of Redis 7.0.
 
 use machine::Level;
 use script::{Call, Engine, Function, Host, Outcome, Propagation, library_header};
@@ -65,7 +65,7 @@ fn a_first_line_names_the_library() {
 }
 
 #[test]
-fn what_is_wrong_with_a_library_is_said() {
+fn library_load_errors_match_redis() {
     let mut engine = engine();
     let nonexistent = "Script attempted to access nonexistent global variable";
     for (text, error) in [
@@ -89,7 +89,7 @@ fn what_is_wrong_with_a_library_is_said() {
 }
 
 #[test]
-fn what_is_wrong_with_a_function_is_said() {
+fn register_function_errors_match_redis() {
     let mut engine = engine();
     for (given, error) in [
         ("()", "wrong number of arguments to redis.register_function"),
@@ -138,7 +138,7 @@ fn what_is_wrong_with_a_function_is_said() {
 }
 
 #[test]
-fn a_function_says_what_it_is() {
+fn a_function_has_its_description_and_flags() {
     let text = "redis.log(redis.LOG_WARNING, 'loading', redis.REDIS_VERSION)
                 redis.register_function{function_name='f', callback=function() end,
                                         description=5, flags={'NO-writes', 'allow-oom'}}";
@@ -203,7 +203,7 @@ fn functions_of_a_library_share_what_is_local_to_it() {
 }
 
 #[test]
-fn a_function_is_killed_in_its_own_words() {
+fn a_killed_function_names_function_kill_in_its_error() {
     let mut engine = engine();
     let text = "redis.register_function('f', function() while true do end end)";
     let function = load(&mut engine, text).unwrap().remove(0);
@@ -220,7 +220,7 @@ fn a_function_is_killed_in_its_own_words() {
 }
 
 #[test]
-fn a_library_that_does_not_end_is_ended() {
+fn loading_an_endless_library_times_out() {
     let mut engine = engine();
     let (mut lines, error) = (0, "Error registering functions: ERR FUNCTION LOAD timeout");
     for text in [
@@ -237,13 +237,13 @@ fn a_library_that_does_not_end_is_ended() {
         let loaded = engine.load(text.as_bytes(), &mut |_, _| lines += 1);
         assert_eq!(loaded.unwrap_err(), error, "{text}");
     }
-    // Each of them is written.
+    // Every line would be written to the log, so their number must be bounded.
     assert!(lines < 100_000, "{lines}");
     assert!(load(&mut engine, "redis.register_function('f', function() end)").is_ok());
 }
 
 #[test]
-fn large_strings_count_as_many_turns() {
+fn large_string_allocations_count_toward_the_time_slice() {
     let mut engine = engine();
     let text = "redis.register_function('f', function()
         for i = 1, 2000 do local s = string.rep('x', 1e6) end

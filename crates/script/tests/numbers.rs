@@ -1,4 +1,4 @@
-//! Every program with this crate in it has its numbers, whether it calls for them or not.
+//! Linking this crate replaces Lua's number formatting, even in a program that never calls it.
 
 use mlua::Lua;
 use script as _;

@@ -1,4 +1,4 @@
-//! Scripts run as on Redis 7.0, whose replies these are.
+//! Running scripts. The expected replies are those of Redis 7.0.
 
 use machine::Level;
 use script::{Call, Engine, Host, Outcome, Propagation, digest};
@@ -116,7 +116,7 @@ fn replies_become_values() {
 }
 
 #[test]
-fn errors_say_where() {
+fn errors_include_the_script_and_line() {
     let at = |text: &str| format!("-{text} script: SHA, on @user_script:1.");
     for (text, error) in [
         ("error('a',0)", "ERR a"),
@@ -184,7 +184,7 @@ fn a_table_nests_as_deep_as_in_redis() {
 }
 
 #[test]
-fn a_script_pauses_and_goes_on() {
+fn a_script_pauses_and_resumes() {
     let mut engine = Engine::new("7.0.15").unwrap();
     let counts = "local n=0 for i=1,3e6 do n=n+1 end return n";
     let inside = "local f=coroutine.wrap(function() local n=0 for i=1,3e6 do n=n+1 end \
@@ -235,7 +235,7 @@ fn a_killed_script_ends_whatever_it_catches() {
 }
 
 #[test]
-fn what_never_ends_or_takes_all_memory_is_an_error() {
+fn memory_exhaustion_and_endless_callbacks_are_errors() {
     let mut engine = Engine::new("7.0.15").unwrap();
     let text = run_for(
         &mut engine,
@@ -277,7 +277,7 @@ fn each_call_has_its_own_keys() {
 }
 
 #[test]
-fn fields_of_what_a_script_was_given_are_its_own() {
+fn fields_set_on_argv_do_not_leak_to_the_next_script() {
     let mut engine = Engine::new("7.0.15").unwrap();
     run_for(&mut engine, "ARGV.y = 'secret' return 1", Protocol::Resp2);
     assert_eq!(run_for(&mut engine, "return ARGV.y", Protocol::Resp2), "$-1");

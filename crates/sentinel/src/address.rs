@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_known_by_name_and_by_address() {
+    fn a_server_is_matched_by_host_name_and_by_address() {
         let mut named = Address::new("db.example", 7000);
         assert_eq!(
             (named.announced_host(false), named.host_port(true).as_str()),

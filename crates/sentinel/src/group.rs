@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_started_without_data_is_empty_if_others_have_some() {
+    fn a_server_started_without_data_is_empty_if_others_have_keys() {
         let mut group = Group::new("db", Address::new("10.0.0.1", 1), 2, Instant(0));
         let word = group.add_replica(Address::new("10.0.0.2", 1), Instant(0));
         let started = ServerInfo { never_synced: true, ..ServerInfo::default() };

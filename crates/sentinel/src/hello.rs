@@ -253,7 +253,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_is_not_done_with_a_failover_hears_of_the_next_one() {
+    fn a_sentinel_still_in_a_failover_accepts_the_next_one() {
         let mut sentinel = sentinel("monitor db 10.0.0.1 1 2\nknown-replica db 10.0.0.2 1");
         let (now, mut out) = (Instant(0), Out::new(Stopwatch::Virtual(0)));
         let word = "10.0.0.2:1";
@@ -275,7 +275,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn two_primaries_of_one_epoch_are_one_before_long() {
+    fn two_primaries_of_one_epoch_converge_to_one() {
         let (now, mut out) = (Instant(0), Out::new(Stopwatch::Virtual(0)));
         let hello = |id: &str, primary: &str, epoch: u64| {
             format!("10.0.0.9,26379,{},{epoch},db,{primary},1,{epoch}", id.repeat(40))

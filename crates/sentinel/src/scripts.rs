@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_asks_for_it_is_tried_again_later_and_later() {
+    fn a_script_that_exits_with_1_is_retried_with_backoff() {
         let (mut scripts, mut out) = (Scripts::default(), Out::new(Stopwatch::Virtual(0)));
         scripts.push(vec!["/notify".into(), "+sdown".into()]);
         let mut now = at(0);

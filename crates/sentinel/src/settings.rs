@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_says_which_line_and_why() {
+    fn errors_give_the_line_and_the_reason() {
         for (text, line, why) in [
             ("monitor a 10.0.0.1 1 0", 0, "Quorum"),
             ("monitor a 10.0.0.1 70000 1", 0, "port"),

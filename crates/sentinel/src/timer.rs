@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_was_stopped_acts_on_nothing_for_a_while() {
+    fn a_stalled_sentinel_enters_tilt_mode() {
         let (mut pulse, periods) = (Timer::new(1), Periods::default());
         let at = |millis| Instant(0) + Span::millis(millis);
         assert_eq!(pulse.tick(&periods, at(0)), None);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_of_their_seed() {
+    fn ids_are_derived_from_the_seed() {
         let id = Timer::new(7).id();
         assert!(id.len() == 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit()));
         assert_eq!(id, Timer::new(7).id());

@@ -1,4 +1,5 @@
-//! What clients and other Sentinels ask of a Sentinel, and what its file says then.
+//! Commands that clients and peer Sentinels send to a Sentinel, and their effect on its
+//! configuration file.
 
 use machine::{
     Action, ChildStatus, ConnId, Event, FileError, FileErrorKind, FileOp, FileOutput, Instant,
@@ -9,7 +10,7 @@ use sentinel::{Sentinel, ServerConfig, Settings, Setup, Words};
 const CONN: ConnId = ConnId(1);
 const FILE: &str = "# mine\nsentinel monitor db 10.0.0.1 6379 2\n";
 
-/// A Sentinel with one client, and the disk that it writes to when told to.
+/// A Sentinel with one client, and a mock disk that completes operations on demand.
 struct Bench {
     sentinel: Sentinel,
     now: Now,
@@ -26,7 +27,7 @@ impl Bench {
         Self::with(FILE.as_bytes())
     }
 
-    /// One that starts with this file.
+    /// Starts a Sentinel with this configuration file.
     fn with(file: &[u8]) -> Self {
         let text = String::from_utf8_lossy(file).into_owned();
         let ours = text.lines().filter_map(|line| line.strip_prefix("sentinel "));
@@ -66,13 +67,13 @@ impl Bench {
         }
     }
 
-    /// A program was looked for.
+    /// Completes the pending check of a script's path with this exit status.
     fn probe(&mut self, status: i32) {
         let ticket = self.probed.remove(0);
         self.call(Event::Program { ticket, course: ChildStatus::Ended { status, signal: 0 } });
     }
 
-    /// The disk does all that it was asked for.
+    /// Completes all pending file operations.
     fn save(&mut self) {
         while !self.asked.is_empty() {
             let (ticket, op) = self.asked.remove(0);
@@ -89,7 +90,7 @@ impl Bench {
         }
     }
 
-    /// What the client has heard since this was asked last.
+    /// What the client has received since the last call.
     fn heard(&mut self) -> String {
         let heard: Vec<u8> = self.out.output_of(CONN).0.writable().flatten().copied().collect();
         self.out.forget(CONN);
@@ -101,7 +102,7 @@ impl Bench {
         self.heard()
     }
 
-    /// A vote that is asked for, and given when it is safe.
+    /// Requests a vote, completes the save and returns the reply.
     fn vote(&mut self, epoch: u64, candidate: &str) -> String {
         let line = format!("SENTINEL is-master-down-by-addr 10.0.0.1 6379 {epoch} {candidate}");
         let early = self.ask(&line);
@@ -118,13 +119,13 @@ fn there_is_one_vote_an_epoch_and_it_outlives_a_restart() {
     assert_eq!(bench.vote(5, "two"), vote("one", 5));
     assert_eq!(bench.vote(4, "two"), vote("one", 5));
     let mut again = Bench::with(&bench.file);
-    // It does not know any more for whom it was, and gives no other.
+    // The candidate is not saved, but no second vote is granted in that epoch.
     assert_eq!(again.vote(5, "two"), vote("*", 5));
     assert_eq!(again.vote(6, "two"), vote("two", 6));
 }
 
 #[test]
-fn an_epoch_that_would_be_the_last_is_refused() {
+fn an_out_of_range_epoch_is_rejected() {
     let mut bench = Bench::new();
     for epoch in ["-1", "18446744073709551615", "x"] {
         let line = format!("SENTINEL is-master-down-by-addr 10.0.0.1 6379 {epoch} one");
@@ -136,11 +137,11 @@ fn an_epoch_that_would_be_the_last_is_refused() {
 }
 
 #[test]
-fn nobody_hears_of_a_vote_before_it_is_saved() {
+fn a_vote_is_not_sent_before_it_is_saved() {
     let mut bench = Bench::new();
     let line = "SENTINEL is-master-down-by-addr 10.0.0.1 6379 1 one";
     assert_eq!(bench.ask(line), "");
-    // What was asked behind it waits as well.
+    // Later requests wait as well.
     assert_eq!(bench.ask("PING"), "");
     bench.save();
     assert!(bench.heard().starts_with("*3 :0 $3 one :1 "));
@@ -149,7 +150,7 @@ fn nobody_hears_of_a_vote_before_it_is_saved() {
 }
 
 #[test]
-fn a_change_is_all_or_nothing_and_what_was_typed_is_told_back() {
+fn sentinel_set_is_atomic_and_its_error_quotes_the_argument() {
     let mut bench = Bench::new();
     let refused = bench.ask("SENTINEL SET db quorum 3 down-after-milliseconds abc");
     let why = "-ERR Invalid argument 'abc' for SENTINEL SET 'down-after-milliseconds' ";
@@ -175,7 +176,7 @@ fn only_commands_of_sentinels_are_known() {
 }
 
 #[test]
-fn a_script_is_looked_for_before_it_is_taken() {
+fn sentinel_set_checks_that_a_script_is_executable() {
     let mut bench =
         Bench::with(b"sentinel deny-scripts-reconfig no\nsentinel monitor db 10.0.0.1 1 1");
     assert_eq!(bench.ask("SENTINEL SET db notification-script /missing quorum 2"), "");
@@ -212,7 +213,7 @@ fn a_file_that_cannot_be_replaced_is_written_over_and_one_that_is_gone_comes_bac
 }
 
 #[test]
-fn what_could_not_be_saved_is_told_and_tried_again() {
+fn a_failed_config_save_is_reported_and_retried() {
     let mut bench = Bench::new();
     assert_eq!(bench.ask("SENTINEL SET db quorum 3"), "");
     let (ticket, _) = bench.asked.remove(0);

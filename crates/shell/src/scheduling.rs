@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_runs_is_told_from_one_that_sleeps() {
+    fn a_running_thread_is_distinguished_from_a_sleeping_one() {
         // The 39th field is the processor.
         let stat = |state: &str| {
             let between = vec!["7"; 35].join(" ");

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_is_told_by_the_status() {
+    fn a_filter_is_detected_from_the_process_status() {
         assert!(is_filtered("Name:\ta\nSeccomp:\t2\nSeccomp_filters:\t1\n"));
         assert!(!is_filtered("Name:\ta\nSeccomp:\t0\nSeccomp_filters:\t2\n"));
     }

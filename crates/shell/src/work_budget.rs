@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn it_gets_its_share_and_no_more_while_others_work() {
+    fn background_work_gets_its_share_and_no_more_under_load() {
         for (percent, price) in [(25, 50), (10, 1000), (50, 20_000)] {
             let (got, longest) = share(percent, price, 30_000);
             assert!(got <= u64::from(percent), "{got} of {percent}");
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_turn_is_all_its_own_and_still_short() {
+    fn background_work_gets_all_of_an_idle_iteration_which_stays_short() {
         let (got, longest) = share(5, 70, 0);
         assert_eq!(got, 100);
         assert!((SLICE_NANOS / 2..=SLICE_NANOS).contains(&longest), "{longest}");
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_granted_unasked() {
+    fn no_budget_is_granted_without_pending_work() {
         let mut background = WorkBudget::new();
         assert_eq!(background.grant(false, Span(0)), 0);
     }

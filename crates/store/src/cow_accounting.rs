@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_ends_with_the_last_loan() {
+    fn accounting_resets_when_the_last_snapshot_ends() {
         let mut loans = CowAccounting::default();
         loans.note_copied(5);
         assert_eq!(loans.copied(), 0, "nothing is shared");

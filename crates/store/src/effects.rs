@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_kept_for_those_who_listen() {
+    fn events_are_recorded_only_when_needed() {
         let (mut effects, mut key_events) = (Effects::default(), KeyEvents::default());
         effects.notify(Event::DEL, 0, b"k");
         assert!(effects.key_events().is_empty());
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn each_command_says_anew_what_holds_its_effects_together() {
+    fn the_independent_flag_is_reset_for_each_command() {
         let mut effects = Effects::default();
         effects.mark_independent();
         assert!(effects.take(&mut Vec::new()).independent);

@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn classes_go_by_their_letters() {
+    fn classes_are_identified_by_their_letters() {
         for letter in EventClasses::LETTERS {
             let class = EventClasses::of(letter).expect("a class");
             assert_eq!(class.letter(), letter);

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_of_a_name_takes_the_place_of_the_other() {
+    fn a_library_replaces_one_of_the_same_name() {
         let mut functions = Functions::default();
         for text in
             ["#!lua name=shop\nold", "#!lua  NAME=\"shop\" \r\nnew", "#!lua name=a\n", "odd"]
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_tells_of_changes() {
+    fn comparing_with_a_clone_detects_changes() {
         let mut functions = Functions::default();
         functions.put(b"#!lua name=a\n");
         let seen = functions.clone();
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_primary_changes_them() {
+    fn replicated_function_commands_are_applied() {
         let mut functions = Functions::default();
         let mut names = |args: &[&[u8]]| {
             let done = functions.apply(&[&[&b"FUNCTION"[..]], args].concat());

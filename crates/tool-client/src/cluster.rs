@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_asked_for_once_is_not_remembered() {
+    fn an_ask_redirect_is_not_cached() {
         let [owner, other] = two();
         owner.answer("GET key", format!("-ASK 12539 127.0.0.1:{}", other.port));
         let mut client = client(&[owner.port]);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn who_serves_nothing_any_more_is_left() {
+    fn the_connection_to_a_node_without_slots_is_closed() {
         let [owner, other] = two();
         owner.answer("GET key", "+here");
         other.shows(other.port);

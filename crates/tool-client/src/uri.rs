@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_told_apart() {
+    fn uri_components_are_parsed() {
         for (text, parts) in [
             ("redis://", "- - - - -"),
             ("REDIS://h", "h - - - -"),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_refused() {
+    fn invalid_uris_are_rejected() {
         for (text, why) in [
             ("", "Invalid URI scheme"),
             ("h:7000", "Invalid URI scheme"),

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_reply_is_refused() {
+    fn invalid_replies_are_rejected() {
         for bytes in [&b"x\r\n"[..], b"$a\r\n", b"*-2\r\n", b"+OK\n", b"$99999999999999999999\r\n"]
         {
             assert!(ReplyScanner::default().find(bytes).is_err(), "{bytes:?}");

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passwords_are_not_written_down() {
+    fn passwords_are_not_saved_in_the_history() {
         for (line, secret) in [
             ("AUTH pw", true),
             ("acl setuser ann on >pw", true),

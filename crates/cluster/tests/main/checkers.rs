@@ -1,4 +1,4 @@
-//! Promises, checked from outside after every step of the world.
+//! Invariants that are checked after every simulation step.
 
 use crate::rig::Server;
 use cluster::NodeId;
@@ -27,8 +27,8 @@ impl Checkers {
                 if server.alive && topology.is_mine(slot) && me.primary.is_none() {
                     let epoch = me.config_epoch;
                     let owner = *self.claims.entry((slot, epoch)).or_insert(me.id);
-                    // One that is given a slot just as it is replaced may take the same number as
-                    // its successor. Only one of them writes then.
+                    // A primary that gains a slot just as it is replaced may take the same epoch as
+                    // its successor. Only one of them may accept writes then.
                     let writes = |other: &Server| {
                         let seen = other.seen.borrow();
                         let id = seen.topology.as_ref().map(|topology| topology.me().id);

@@ -82,7 +82,7 @@ fn a_replaced_primary_passes_on_no_acknowledgement() {
     assert_eq!(rig.writer(0), Some(3));
 }
 
-/// The former primary is heard before its successor.
+/// The third node receives the former primary's packet before its successor's.
 #[test]
 fn a_third_node_keeps_an_owner_for_the_slots_during_a_manual_failover() {
     let mut rig = Rig::formed(5);

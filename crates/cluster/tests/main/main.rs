@@ -1,12 +1,12 @@
-//! The control plane on virtual time: three primaries and three replicas, and what befalls them.
+//! The control plane on virtual time: three primaries and three replicas under faults.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 mod checkers;
-mod handoff;
+mod failover_races;
 mod leases;
-mod moving;
+mod migration;
+mod migration_end;
+mod random_faults;
 mod rig;
-mod scenarios;
-mod seams;
+mod single_faults;
 mod stub;
-mod swarm;

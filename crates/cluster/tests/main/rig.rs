@@ -34,7 +34,7 @@ fn ip(index: usize) -> IpAddr {
 }
 
 impl Rig {
-    /// Six servers that do not know one another.
+    /// Six servers that have not met.
     pub(crate) fn apart(seed: u64) -> Self {
         Self::apart_with(seed, true)
     }
@@ -74,7 +74,7 @@ impl Rig {
     /// The same, with `cluster-fast-failover` as given.
     pub(crate) fn formed_with(seed: u64, fast_failover: bool) -> Self {
         let mut rig = Self::apart_with(seed, fast_failover);
-        rig.wait("all began", Span::secs(5), |rig| {
+        rig.wait("all nodes started", Span::secs(5), |rig| {
             rig.servers.iter().all(|s| s.seen.borrow().topology.is_some())
         });
         for index in 0..6 {
@@ -88,7 +88,7 @@ impl Rig {
         for index in 1..6 {
             rig.command(0, &["MEET", &ip(index).to_string(), "7000"]);
         }
-        rig.wait("all know all", Span::secs(20), |rig| {
+        rig.wait("all nodes have met", Span::secs(20), |rig| {
             rig.servers.iter().all(|s| {
                 let seen = s.seen.borrow();
                 seen.topology.as_ref().is_some_and(|t| {
@@ -115,15 +115,15 @@ impl Rig {
 
     pub(crate) fn id(&self, index: usize) -> String {
         let seen = self.servers[index].seen.borrow();
-        seen.topology.as_ref().expect("it began").me().id.to_string()
+        seen.topology.as_ref().expect("it has started").me().id.to_string()
     }
 
-    /// Lets time pass, with the checkers looking on.
+    /// Advances time, checking the invariants.
     pub(crate) fn run(&mut self, span: Span) {
         self.until(span, |_| false);
     }
 
-    /// Lets time pass until a condition holds; whether it did within the bound.
+    /// Advances time until a condition holds. Returns whether it did within the bound.
     pub(crate) fn until(&mut self, bound: Span, fits: impl Fn(&Rig) -> bool) -> bool {
         let end = self.world.time() + bound.0;
         while self.world.time() < end {
@@ -137,7 +137,7 @@ impl Rig {
         false
     }
 
-    /// As `until`; how many milliseconds it took.
+    /// Like `until`, but panics on timeout. Returns the elapsed milliseconds.
     pub(crate) fn wait(&mut self, what: &str, bound: Span, fits: impl Fn(&Rig) -> bool) -> u64 {
         let start = self.world.time();
         if !self.until(bound, fits) {
@@ -149,19 +149,19 @@ impl Rig {
                 let Some(topology) = &seen.topology else { continue };
                 eprintln!("s{index} ok {} lease {:?}", topology.ok, seen.lease);
             }
-            panic!("not within the bound: {what}");
+            panic!("timed out waiting for: {what}");
         }
         (self.world.time() - start) / 1_000_000
     }
 
-    /// Whether someone may write this slot.
+    /// The server that may accept writes for this slot, if any.
     pub(crate) fn writer(&self, slot: u16) -> Option<usize> {
         let time = self.world.time();
         let writes = |server: &Server| server.alive && server.seen.borrow().writes(slot, time);
         self.servers.iter().position(writes)
     }
 
-    /// Whether every live server takes the cluster for up and every shard can be written.
+    /// Whether every live server reports the cluster as up and every shard accepts writes.
     pub(crate) fn is_settled(&self) -> bool {
         let ok = |server: &Server| {
             let seen = server.seen.borrow();
@@ -203,7 +203,7 @@ impl Rig {
         self.world.resume(self.servers[index].cluster);
     }
 
-    /// Cuts these servers off from all others.
+    /// Partitions these servers from all others.
     pub(crate) fn cut(&mut self, side: &[usize]) {
         for &a in side {
             for b in (0..self.servers.len()).filter(|b| !side.contains(b)) {

@@ -1,4 +1,4 @@
-//! A data plane without data: it answers the control plane and remembers what it was told.
+//! A stub data plane without data: it replies to the control plane and records its messages.
 
 use cluster::Config;
 use cluster::message::{DataPlaneState, PacketFilter, RecoveryReport, ToCluster, ToNode};
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// What can be seen of a stub, and what it shall ask for.
+/// State shared with the test: what the stub has received, and what it is to send.
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) topology: Option<Arc<Topology>>,
@@ -21,19 +21,20 @@ pub(crate) struct Seen {
     pub(crate) commands: VecDeque<Vec<String>>,
     /// Which packets are to be dropped from now on.
     pub(crate) filter: Option<PacketFilter>,
-    /// Directives that it is to have from now on.
+    /// A new configuration to apply.
     pub(crate) config: Option<Config>,
     pub(crate) promotions: usize,
     pub(crate) freezes: usize,
-    /// It applies nothing of its primary's stream.
+    /// The replication stream is not being applied.
     pub(crate) frozen: bool,
-    /// Its primary's stream comes to no end, and last carried anything so many milliseconds ago.
+    /// If set, the replication stream never reaches EOF, and last carried data this many
+    /// milliseconds ago.
     pub(crate) endless: Option<u64>,
     pub(crate) following: Option<String>,
     pub(crate) offset: u64,
-    /// How many keys it says it holds in the slot that is asked about.
+    /// The key count to report for any slot.
     pub(crate) keys: u64,
-    /// Its life began; nothing of the last one counts.
+    /// How many times the stub has started.
     pub(crate) lives: usize,
 }
 
@@ -45,13 +46,13 @@ impl Seen {
     }
 }
 
-/// Each primary's stream, by its name: what its replicas have, as soon as it is written.
+/// Each primary's replication stream, by node ID. Replicas receive writes instantly.
 pub(crate) type Streams = Rc<RefCell<BTreeMap<String, Stream>>>;
 
 #[derive(Default)]
 pub(crate) struct Stream {
     pub(crate) end: u64,
-    /// What was noted in it.
+    /// The control plane's notes in the replication stream.
     notes: Vec<String>,
 }
 
@@ -60,9 +61,9 @@ pub(crate) struct Stub {
     streams: Streams,
     cluster: Address,
     next: Instant,
-    /// Writers are held back.
+    /// Writes are paused.
     paused: bool,
-    /// How many notes of its primary it has passed on, and whose they were.
+    /// The primary's ID, and how many of its notes were forwarded to the control plane.
     heeded: (String, usize),
 }
 
@@ -138,7 +139,7 @@ impl Stub {
         }
     }
 
-    /// Puts a note into its stream.
+    /// Appends a note to this node's replication stream.
     fn note(&self, text: &str, seen: &Seen) {
         if let Some(topology) = &seen.topology {
             let mut streams = self.streams.borrow_mut();
@@ -197,7 +198,7 @@ impl Stub {
             ToNode::Reply { number: 1, reply } => {
                 seen.replies.push(String::from_utf8_lossy(&reply).into_owned());
             }
-            // To a command that the control plane gave itself.
+            // The reply to a command that the control plane issued itself.
             ToNode::Reply { .. } => {}
         }
     }

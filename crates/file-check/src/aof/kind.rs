@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_known_by_its_beginning() {
+    fn the_file_type_is_detected_from_its_first_bytes() {
         for (head, kind) in [
             (&b""[..], Kind::Commands),
             (b"REDIS0011", Kind::Snapshot),

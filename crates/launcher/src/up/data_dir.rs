@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shape_is_read_from_what_a_node_remembers() {
+    fn the_topology_is_read_from_the_saved_state_of_a_node() {
         let text = "a 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-8191\n\
                     b 127.0.0.1:2@3 master - 0 0 2 connected 8192-16383\n\
                     c 127.0.0.1:3@4 slave a 0 0 1 connected\n\

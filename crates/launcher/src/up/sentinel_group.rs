@@ -369,7 +369,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_primary_is_read_from_what_a_sentinel_remembers() {
+    fn the_primary_is_read_from_the_saved_state_of_a_sentinel() {
         let text = "sentinel monitor mymaster 127.0.0.1 6380 2\n";
         assert_eq!(saved_primary(text), Some((0, 6380)));
         let text = format!("port 1\n{text}sentinel config-epoch mymaster 12\n");

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_of_our_own_outlive_what_a_client_asked_for() {
+    fn internal_pauses_outlast_client_unpause() {
         let mut pause = Pause::default();
         pause.begin(Span::secs(5), true, Instant(0));
         pause.hold(hold::FAILOVER, true);

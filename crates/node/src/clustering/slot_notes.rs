@@ -185,7 +185,7 @@ mod tests {
     use super::note_of;
 
     #[test]
-    fn a_setslot_of_valkey_is_a_note() {
+    fn a_replicated_valkey_setslot_becomes_a_slot_note() {
         let note = |line: &str| note_of(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         assert_eq!(note("CLUSTER SETSLOT 7 NODE AB TIMEOUT 5").as_deref(), Some("7 node ab"));
         assert_eq!(note("CLUSTER SETSLOT 7 migrating ab").as_deref(), Some("7 migrating ab"));

@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_percentage_is_of_the_whole_there_is() {
+    fn a_percentage_is_relative_to_the_total() {
         assert_eq!(SizeOrPercent::Percent(5).bytes(2000), 100);
         assert_eq!(SizeOrPercent::Percent(100).bytes(u64::MAX), u64::MAX);
         assert_eq!(SizeOrPercent::Percent(5).bytes(0), 0);

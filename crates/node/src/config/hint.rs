@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_readers_of_tutorials_mistype_is_recognized() {
+    fn common_typing_mistakes_are_recognized() {
         for (name, words, meant) in [
             ("min-slave-to-write", &["2"][..], Some("min-slaves-to-write")),
             ("min-slave-max-lag", &["8"], Some("min-slaves-max-lag")),

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_channel_nothing_is_told() {
+    fn no_keyspace_notification_is_sent_without_k_or_e() {
         assert_eq!(classes("A"), EventClasses::NONE);
         assert_eq!(classes("AK"), EventClasses::CHANGES);
         assert_eq!(classes("xE"), EventClasses::of(b'x').unwrap());

@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_user_that_everybody_is_may_be_named() {
+    fn the_default_user_may_be_named() {
         assert!(settings(b"user default on nopass sanitize-payload ~* &* +@all").is_ok());
         assert!(settings(b"user default on nopass ~* &* +@all").is_ok());
         // As redis-server 7.0 writes it for the password "pw".
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_a_sentinel_are_for_others() {
+    fn sentinel_directives_are_left_to_the_sentinel() {
         let text = b"port 1\n# x\nSentinel  Monitor a b 1 2";
         let (config, lines) = read_sentinel(text, &mut |_| Ok(Vec::new())).unwrap();
         assert_eq!((config.port, config.admission.protected_mode), (1, false));
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_of_a_cluster_follows_nobody_by_its_file() {
+    fn a_cluster_node_does_not_take_replicaof_from_its_file() {
         let why = settings(b"replicaof a 1\ncluster-enabled yes").unwrap_err();
         assert!(why.contains("replicaof directive not allowed in cluster mode"), "{why}");
         assert!(settings(b"replicaof a 1\ncluster-enabled yes\nreplicaof no one").is_ok());
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_folder_is_relative_to_it() {
+    fn paths_after_dir_are_relative_to_it() {
         let mut asked = Vec::new();
         let mut open = |name: &[u8]| {
             asked.push(String::from_utf8_lossy(name).into_owned());
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_built_says_what_to_do() {
+    fn errors_for_unimplemented_directives_say_what_to_do() {
         for (line, what) in [
             ("user a on", "'requirepass'"),
             ("loadmodule /x.so", "remove this line"),

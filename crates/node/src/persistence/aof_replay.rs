@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_being_written_is_told_from_damage() {
+    fn a_torn_write_is_distinguished_from_corruption() {
         let two = SET.repeat(2);
         let whole = two.len() as u64;
         for piece in [1, 7, 1000] {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn words_as_people_type_them_are_no_commands() {
+    fn inline_commands_are_not_accepted() {
         let file = [SET, b"!!!", SET].concat();
         assert_eq!(read(&file, 1000), (1, FileEnd::Damaged(SET.len() as u64)));
         let file = [SET, b"set a 5\r\n", SET].concat();

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_applied_and_passed_on_as_a_whole() {
+    fn a_transaction_is_applied_and_forwarded_atomically() {
         let (mut applier, mut stream) = (StreamDecoder::default(), stream());
         let bytes = b"set a 1\r\nmulti\r\nset b 2\r\nset c 3\r\nexec\r\nset d 4\r\n";
         let (mut applied, mut at) = (Vec::new(), 0);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_understood_is_an_error() {
+    fn invalid_input_is_an_error() {
         let mut applier = StreamDecoder::default();
         assert!(applier.take(b"*1\r\n+OK\r\n", sink_fn(|_, _, _| panic!("it is none"))).is_err());
     }

@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_run_is_kept() {
+    fn a_library_that_fails_to_load_is_kept() {
         let (mut libraries, mut texts, mut out) =
             (Libraries::default(), Functions::default(), out());
         texts.put(b"#!lua name=odd\nthis is no program");
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_changes_nothing() {
+    fn a_rejected_request_changes_nothing() {
         let (mut libraries, mut texts, mut out) =
             (Libraries::default(), Functions::default(), out());
         let (a, b) = (library("a", &["f", "g"]), library("b", &["h"]));

@@ -641,7 +641,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_gets_its_share_all_the_while() {
+    fn incremental_fsync_syncs_during_the_export() {
         for (on, syncs) in [(false, 0), (true, 2)] {
             let mut bench = Bench::new();
             bench.export.set_incremental_fsync(on);
@@ -657,7 +657,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_export_shares_is_dropped_elsewhere_when_it_is_given_up() {
+    fn the_shared_data_of_an_aborted_export_is_freed_in_the_background() {
         let mut bench = Bench::new();
         bench.export.advance(&mut bench.keyspace, 1000, &mut bench.out).expect("all of it");
         bench.out.take_actions(&mut bench.actions);

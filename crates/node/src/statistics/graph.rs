@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_stand_over_their_ages() {
+    fn columns_are_aligned_with_their_age_labels() {
         let mut series = Series::default();
         [(100, 10), (200, 45), (290, 80)].iter().for_each(|(at, ms)| series.add(*at, *ms));
         let text = latency_graph("command", &series, 300);

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn some_or_all_are_forgotten() {
+    fn some_or_all_events_can_be_reset() {
         let mut latency = Latency::default();
         latency.series.entry("command").or_default().add(1, 1);
         latency.series.entry("expire-cycle").or_default().add(1, 1);

@@ -39,7 +39,7 @@ mod tests {
     use machine::Span;
 
     #[test]
-    fn figures_follow_and_fade() {
+    fn rates_track_the_totals_and_decay() {
         let mut rates = Rates::default();
         let mut now = Instant::default();
         let mut total = 0;

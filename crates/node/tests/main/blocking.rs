@@ -1,4 +1,4 @@
-//! Clients that wait for elements, whoever brings them.
+//! Blocking list commands, and the writes that unblock them.
 
 use crate::deployment::{Deployment, line};
 use machine::Span;
@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
 
-/// A client that has sent this, and waits.
+/// Returns a new client that is blocked in this command.
 fn waiter(d: &mut Deployment, words: &str) -> Rc<RefCell<ClientQueue>> {
     let desk = d.client(0);
     desk.borrow_mut().outgoing.push_back(line(words));
@@ -21,7 +21,7 @@ fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<Value> {
 }
 
 #[test]
-fn elements_come_in_many_ways() {
+fn blpop_is_served_by_any_command_that_creates_the_list() {
     let mut d = Deployment::new(51, 1);
     let ways: [(&[&str], &str); 7] = [
         (&["LPUSH k a"], "a push"),
@@ -47,7 +47,7 @@ fn elements_come_in_many_ways() {
 }
 
 #[test]
-fn who_is_held_back_when_served_waits_no_longer_for_that() {
+fn client_pause_does_not_extend_a_blocking_timeout() {
     let mut d = Deployment::new(52, 1);
     let desk = waiter(&mut d, "BLPOP key 10");
     d.world.run_for(Span::secs(4));
@@ -60,7 +60,7 @@ fn who_is_held_back_when_served_waits_no_longer_for_that() {
     assert_eq!(d.info(0, "clients_in_timeout_table"), "1");
     d.world.run_for(Span::secs(2));
     assert_eq!(replies(&desk), [Value::Null]);
-    // The next wait has a time of its own.
+    // The next blocking command has its own timeout.
     desk.borrow_mut().outgoing.push_back(line("BLPOP key 5"));
     d.world.run_for(Span::secs(4));
     assert_eq!(replies(&desk), []);
@@ -69,7 +69,7 @@ fn who_is_held_back_when_served_waits_no_longer_for_that() {
 }
 
 #[test]
-fn a_request_that_waits_is_memory_of_its_client() {
+fn a_blocked_request_counts_toward_client_memory() {
     let mut d = Deployment::new(53, 1);
     let key = "k".repeat(1000);
     let desk = waiter(&mut d, &format!("BLPOP {key} 0"));
@@ -97,7 +97,7 @@ fn a_client_of_a_writable_replica_is_served_by_what_the_primary_writes() {
     let desk = d.client(1);
     desk.borrow_mut().outgoing.push_back(line("BLPOP k 0"));
     d.world.run_for(Span::millis(100));
-    // Within a transaction nobody is served: the list is gone at its end.
+    // Blocked clients are not served within a transaction, and the list is gone at its end.
     for words in ["MULTI", "RPUSH k a", "DEL k", "EXEC", "RPUSH k b"] {
         d.ask(0, words);
     }

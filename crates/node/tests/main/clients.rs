@@ -1,10 +1,10 @@
-//! What clients may do to a server that has replicas, and what time does to clients.
+//! CLIENT PAUSE, KILL and NO-TOUCH, output buffer limits, and writable replicas.
 
 use crate::deployment::{Deployment, line, request};
 use machine::Span;
 
 #[test]
-fn a_pause_stops_the_stream() {
+fn client_pause_stops_the_replication_stream() {
     let mut d = Deployment::new(41, 2);
     d.attach(1, 0);
     d.ask(0, "SET k 1");
@@ -14,13 +14,13 @@ fn a_pause_stops_the_stream() {
     let before = d.info(0, "master_repl_offset");
     let writer = d.client(0);
     writer.borrow_mut().outgoing.push_back(line("INCR k"));
-    // Time for heartbeats, for a key to expire, and for somebody to ask for it.
+    // Long enough for replication PINGs to be due and for the key to expire.
     d.world.run_for(Span::secs(4));
     assert_eq!(d.ask(0, "GET short"), "(null)");
     assert_eq!(d.info(0, "master_repl_offset"), before);
     assert_eq!(d.ask(1, "GET k"), "1");
     assert!(writer.borrow().replies.is_empty());
-    // It ends by itself.
+    // The pause times out.
     d.world.run_for(Span::secs(17));
     assert_eq!(writer.borrow().replies.len(), 1);
     assert_eq!(d.ask(0, "GET k"), "2");
@@ -29,7 +29,7 @@ fn a_pause_stops_the_stream() {
 }
 
 #[test]
-fn who_is_killed_during_a_pause_does_not_write_after_it() {
+fn a_client_killed_during_a_pause_does_not_write_after_it() {
     let mut d = Deployment::new(43, 1);
     assert_eq!(d.ask(0, "CLIENT PAUSE 20000 WRITE"), "OK");
     let writer = d.client(0);
@@ -44,7 +44,7 @@ fn who_is_killed_during_a_pause_does_not_write_after_it() {
 }
 
 #[test]
-fn a_replica_that_does_not_keep_up_is_let_go() {
+fn a_replica_over_its_output_buffer_limit_is_disconnected() {
     let mut d = Deployment::with(42, 2, |config| {
         config.clients.output.replica.hard = 4 << 20;
         config.repl_timeout = 3600;
@@ -62,7 +62,7 @@ fn a_replica_that_does_not_keep_up_is_let_go() {
 }
 
 #[test]
-fn who_asks_without_touching_leaves_no_trace() {
+fn client_no_touch_leaves_the_idle_time_unchanged() {
     let mut d = Deployment::new(43, 1);
     let idle = |d: &mut Deployment| -> u64 {
         d.ask(0, "OBJECT IDLETIME k").trim_start_matches(':').parse().expect("seconds")
@@ -96,7 +96,7 @@ fn a_writable_replica_expires_its_own_keys_and_no_others() {
 }
 
 #[test]
-fn the_link_to_a_primary_is_killed_by_its_kind_and_by_its_address() {
+fn client_kill_closes_the_primary_link_by_type_or_address() {
     let mut d = Deployment::new(45, 2);
     d.attach(1, 0);
     for (words, answer, downs) in [
@@ -114,7 +114,7 @@ fn the_link_to_a_primary_is_killed_by_its_kind_and_by_its_address() {
 }
 
 #[test]
-fn a_paused_replica_that_holds_all_it_may_keeps_its_primary() {
+fn a_paused_replica_with_a_full_buffer_stays_connected() {
     let mut d = Deployment::with(46, 2, |config| config.repl_backlog_size = 64 << 20);
     d.attach(1, 0);
     assert_eq!(d.ask(1, "CLIENT PAUSE 60000 WRITE"), "OK");
@@ -123,7 +123,7 @@ fn a_paused_replica_that_holds_all_it_may_keeps_its_primary() {
         let set = request(&[b"SET", format!("k{n}").as_bytes(), &value]);
         d.try_ask(0, set).expect("an answer");
     }
-    // Several times as long as silence is borne.
+    // Several times `repl-timeout`.
     d.world.run_for(Span::secs(20));
     assert_eq!(d.info(1, "master_link_status"), "up", "{}", d.tail());
     assert_eq!(d.ask(1, "DBSIZE"), ":0");
@@ -135,8 +135,8 @@ fn a_paused_replica_that_holds_all_it_may_keeps_its_primary() {
 }
 
 #[test]
-fn a_score_that_cannot_be_set_is_refused_and_changes_nothing() {
-    // This world's processes have none.
+fn a_failed_oom_score_adj_rolls_back_config_set() {
+    // Simulated processes have no oom_score_adj.
     let mut d = Deployment::new(47, 1);
     let set = "CONFIG SET maxmemory 7gb oom-score-adj-values 1\u{a0}2\u{a0}3 oom-score-adj yes";
     let words: Vec<String> = set.split(' ').map(|word| word.replace('\u{a0}', " ")).collect();

@@ -1,4 +1,4 @@
-//! Servers on hosts of their own, and clients at each of them.
+//! The test fixture: simulated servers on separate hosts, each with a client.
 
 use machine::{Address, Span};
 use node::config::{Admission, Config, Repl};
@@ -18,7 +18,7 @@ pub(crate) struct Deployment {
     clients: HostId,
     desks: Vec<Rc<RefCell<ClientQueue>>>,
     chatters: Vec<Rc<RefCell<ClientQueue>>>,
-    /// The highest offset seen of a server within a history.
+    /// The highest offset seen, by server and replication ID.
     offsets: BTreeMap<(usize, String), u64>,
 }
 
@@ -34,7 +34,7 @@ fn config(number: usize) -> Config {
         repl_timeout: 5,
         repl_ping_period: 1,
         repl: Repl { diskless_delay: 0, ..Repl::default() },
-        // Clients are on other hosts, and nobody has a password.
+        // Clients are on other hosts, and no password is set.
         admission: Admission { protected_mode: false, ..Admission::default() },
         ..Config::default()
     }
@@ -82,7 +82,7 @@ impl Deployment {
         Self::with(seed, count, |_| {})
     }
 
-    /// As many servers, all primaries, with a client each.
+    /// Starts `count` primaries, each with a client.
     pub(crate) fn with(seed: u64, count: usize, adjust: fn(&mut Config)) -> Self {
         let mut world = World::new(seed);
         let clients = world.host("clients", ip(200));
@@ -104,7 +104,7 @@ impl Deployment {
         deployment
     }
 
-    /// Another client of a server.
+    /// Connects a new client to a server.
     pub(crate) fn client(&mut self, server: usize) -> Rc<RefCell<ClientQueue>> {
         let desk = Rc::new(RefCell::new(ClientQueue::default()));
         let (target, copy) = (SocketAddr::new(ip(server), 6379), Rc::clone(&desk));
@@ -113,22 +113,21 @@ impl Deployment {
         desk
     }
 
-    /// A client that makes requests of its own, one each two milliseconds.
+    /// Starts a load generator that sends a request every two milliseconds.
     pub(crate) fn chatter(&mut self, server: usize, make: impl FnMut() -> Vec<u8> + 'static) {
         let desk = self.client(server);
         desk.borrow_mut().load_generator = Some(Box::new(make));
         self.chatters.push(desk);
     }
 
-    /// Ends the requests of chatterers.
+    /// Stops all load generators.
     pub(crate) fn hush(&mut self) {
         for desk in self.chatters.drain(..) {
             desk.borrow_mut().load_generator = Some(Box::new(Vec::new));
         }
     }
 
-    /// Ends a server's process and starts it again. Whoever is a replica then may be where its file
-    /// was taken.
+    /// Kills and restarts a server. Its replication offset may go back to that of its saved data.
     pub(crate) fn restart(&mut self, server: usize) {
         self.restart_after(server, Span::millis(100));
     }
@@ -151,7 +150,7 @@ impl Deployment {
         assert!(self.world.run_until(Span::secs(30), |world| !world.is_alive(machine)));
     }
 
-    /// As [`Deployment::restart`], and what the disk had not taken yet is lost.
+    /// Like [`Deployment::restart`], but unsynced writes are lost.
     pub(crate) fn crash(&mut self, server: usize) {
         let host = self.hosts[server];
         self.world.crash(host);
@@ -159,12 +158,12 @@ impl Deployment {
         self.restart(server);
     }
 
-    /// A number of INFO.
+    /// A numeric field of INFO.
     pub(crate) fn count(&mut self, server: usize, field: &str) -> u64 {
         self.info(server, field).parse().expect("a number")
     }
 
-    /// Asks a server; `None` if the connection ends, or nothing comes within ten seconds.
+    /// Sends a request. Returns `None` if the connection closes or no reply arrives in ten seconds.
     pub(crate) fn try_ask(&mut self, server: usize, bytes: Vec<u8>) -> Option<Value> {
         let desk = Rc::clone(&self.desks[server]);
         if !self.world.run_until(Span::secs(10), |_| desk.borrow().connected) {
@@ -209,7 +208,7 @@ impl Deployment {
         found.unwrap_or("").to_owned()
     }
 
-    /// Lets time pass until a field of INFO is as said.
+    /// Advances time until a field of INFO has this value.
     pub(crate) fn wait(&mut self, server: usize, field: &str, value: &str) {
         for _ in 0..1000 {
             if self.info(server, field) == value {
@@ -221,7 +220,7 @@ impl Deployment {
         panic!("{field} of {server} is never {value}: {text}{}", self.tail());
     }
 
-    /// Makes a server follow another one.
+    /// Sends REPLICAOF to a server.
     pub(crate) fn follow(&mut self, server: usize, primary: usize) {
         let reply = self.ask(server, &format!("REPLICAOF {} 6379", ip(primary)));
         assert!(reply.starts_with("OK"), "{reply}");
@@ -240,7 +239,7 @@ impl Deployment {
         lines.filter(|entry| entry.host == host && entry.text.contains(text)).count()
     }
 
-    /// Looks at history and offset of a server: it never goes back.
+    /// Asserts that a server's offset never decreases under the same replication ID.
     pub(crate) fn observe(&mut self, server: usize) {
         let Some(reply) = self.try_ask(server, line("INFO replication")) else { return };
         let text = show(&reply);
@@ -274,10 +273,10 @@ impl Deployment {
         content
     }
 
-    /// Waits until a replica is where its primary is, and compares everything.
+    /// Waits until a replica has caught up with its primary, and compares their data.
     pub(crate) fn assert_equal(&mut self, replica: usize, primary: usize) {
         self.wait(replica, "master_link_status", "up");
-        // What lives for seconds only would expire while it is compared.
+        // Let short-lived keys expire first, not during the comparison.
         self.world.run_for(Span::secs(4));
         let id = self.info(primary, "master_replid");
         self.wait(replica, "master_replid", &id);

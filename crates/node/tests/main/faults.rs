@@ -1,7 +1,7 @@
-//! Cuts, kills and slow links.
+//! Replication under partitions, kills and slow links.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, line, request};
+use crate::replication::writer;
 use machine::Span;
 
 /// Keys enough for a snapshot that takes a while on a slow link.
@@ -14,7 +14,7 @@ fn fill(d: &mut Deployment, server: usize) {
 }
 
 #[test]
-fn a_short_cut_is_taken_up_and_a_long_one_needs_a_snapshot() {
+fn a_short_disconnect_resyncs_partially_and_a_long_one_fully() {
     for seed in 0..5 {
         let mut d = Deployment::new(seed, 2);
         d.attach(1, 0);
@@ -79,7 +79,7 @@ fn an_empty_primary_that_gets_data_is_still_refused() {
 }
 
 #[test]
-fn kills_in_mid_sync_leave_no_half_data() {
+fn a_kill_during_a_full_sync_leaves_no_partial_data() {
     for seed in 0..6 {
         let mut d = Deployment::new(seed, 2);
         fill(&mut d, 0);
@@ -122,7 +122,7 @@ fn a_slow_link_takes_a_snapshot_and_the_writes_meanwhile() {
 }
 
 #[test]
-fn a_replica_stuck_in_its_snapshot_is_let_go() {
+fn a_replica_stalled_in_a_full_sync_is_disconnected() {
     let mut d = Deployment::new(4, 3);
     for n in 0..3 {
         let (key, value) = (format!("huge:{n}"), vec![b'h'; 3 << 20]);
@@ -142,7 +142,7 @@ fn a_replica_stuck_in_its_snapshot_is_let_go() {
 }
 
 #[test]
-fn a_silent_primary_and_a_silent_replica_are_given_up() {
+fn primary_and_replica_both_time_out_a_silent_link() {
     let mut d = Deployment::new(5, 2);
     d.ask(0, "SET a 1");
     d.attach(1, 0);
@@ -155,7 +155,7 @@ fn a_silent_primary_and_a_silent_replica_are_given_up() {
 }
 
 #[test]
-fn the_middle_of_a_chain_takes_its_leaf_through_a_full_sync() {
+fn a_full_resync_of_a_replica_reaches_its_sub_replica() {
     for seed in 0..5 {
         let mut d = Deployment::new(seed, 3);
         d.chatter(0, writer(seed));
@@ -173,7 +173,7 @@ fn the_middle_of_a_chain_takes_its_leaf_through_a_full_sync() {
 }
 
 #[test]
-fn a_promotion_above_reaches_the_leaf() {
+fn a_sub_replica_stays_in_sync_when_its_primary_is_promoted() {
     let mut d = Deployment::new(9, 3);
     d.ask(0, "SET a 1");
     d.attach(1, 0);

@@ -27,7 +27,7 @@ fn a_replica_has_the_functions_of_its_primary() {
     d.assert_equal(1, 0);
     assert_eq!(d.ask(1, "FCALL price 1 pen"), "5");
     assert!(d.ask(1, "FCALL sell 1 pen 5").starts_with("-READONLY"));
-    // What comes with the stream takes the place of what has run already.
+    // A replicated library replaces one that has already run.
     load(&mut d, &SHOP.replace("'GET'", "'EXISTS'"));
     d.assert_equal(1, 0);
     assert_eq!(d.ask(1, "FCALL price 1 pen"), ":1");
@@ -44,7 +44,7 @@ thread_local! {
 }
 
 #[test]
-fn functions_outlive_the_process() {
+fn functions_survive_a_restart() {
     for logged in [false, true] {
         LOGGED.set(logged);
         let mut d = Deployment::with(2, 1, |config: &mut Config| config.aof.on = LOGGED.get());
@@ -65,7 +65,7 @@ fn functions_outlive_the_process() {
 }
 
 #[test]
-fn a_function_that_runs_is_told_of_and_killed() {
+fn a_running_function_shows_in_stats_and_can_be_killed() {
     let mut d = Deployment::new(4, 1);
     load(&mut d, "#!lua name=a\nredis.register_function('f', function() while true do end end)");
     let caller = d.client(0);

@@ -1,24 +1,24 @@
-//! Whole servers on virtual time: clients, replication, and what faults do.
+//! Complete servers on virtual time: clients, replication, persistence and faults.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
+mod aof;
+mod backpressure;
 mod blocking;
-mod busy;
-mod cases;
+mod busy_scripts;
 mod clients;
 mod deployment;
-mod disks;
+mod eviction;
+mod failover;
 mod faults;
+mod full_sync;
 mod functions;
-mod handover;
-mod listeners;
-mod logs;
-mod memory;
 mod migrate;
-mod policy;
-mod pressure;
+mod pubsub_and_tracking;
+mod random_faults;
+mod recovery;
+mod replication;
+mod restart_policy;
 mod restarts;
-mod returns;
 mod scripts;
 mod streams;
-mod swarm;
-mod syncs;
+mod waitaof;

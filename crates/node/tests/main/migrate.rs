@@ -1,4 +1,4 @@
-//! MIGRATE between servers of ours: what others may do meanwhile, and what becomes of the keys.
+//! MIGRATE between Holdfast servers: concurrent commands, errors, and where the keys end up.
 
 use crate::deployment::{Deployment, ip, line, request};
 use machine::Span;
@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 type Client = Rc<RefCell<ClientQueue>>;
 
-/// `MIGRATE` to server 1, a second at most.
+/// Builds a `MIGRATE` command with server 1 as the target.
 fn migrate(rest: &str) -> String {
     format!("MIGRATE {} 6379 {rest}", ip(1))
 }
@@ -21,7 +21,7 @@ fn send(d: &mut Deployment, words: &str) -> Client {
     client
 }
 
-/// What it got by now.
+/// The replies that a client has received so far.
 fn replies(client: &Client) -> Vec<String> {
     let replies = &client.borrow().replies;
     let text = |value: &wire::value::Value| match value {
@@ -32,7 +32,7 @@ fn replies(client: &Client) -> Vec<String> {
 }
 
 #[test]
-fn keys_arrive_with_their_time_and_go_from_here_and_from_replicas() {
+fn keys_arrive_with_their_ttl_and_are_deleted_from_the_source_and_its_replicas() {
     let mut d = Deployment::new(1, 3);
     d.attach(2, 0);
     d.ask(0, "MSET a 1 b 2 c 3 d 4");
@@ -62,7 +62,7 @@ fn keys_arrive_with_their_time_and_go_from_here_and_from_replicas() {
     assert_eq!(d.info(0, "migrate_cached_sockets"), "0");
     let refused = "-ERR Target instance replied with error: ERR DB index is out of range";
     assert_eq!(d.ask(0, &migrate("c 99 1000")), refused);
-    // It has taken the key all the same, as in Redis.
+    // The target has stored the key despite the error, as in Redis.
     assert_eq!(d.ask(0, &migrate("c 0 1000 REPLACE")), "OK", "the database is selected anew");
     // Large enough to be sent in several portions.
     d.ask(0, "SETRANGE big 3000000 end");
@@ -80,7 +80,7 @@ fn keys_arrive_with_their_time_and_go_from_here_and_from_replicas() {
 }
 
 #[test]
-fn a_target_that_wants_a_password_takes_nothing_without() {
+fn a_target_with_a_password_requires_auth() {
     let mut d = Deployment::new(7, 2);
     d.ask(0, "MSET a 1 b 2 c 3");
     d.ask(1, "CONFIG SET requirepass secret");
@@ -100,7 +100,7 @@ fn a_target_that_wants_a_password_takes_nothing_without() {
 }
 
 #[test]
-fn who_would_change_a_key_under_way_waits_and_nobody_else() {
+fn only_writes_to_a_migrating_key_are_blocked() {
     let mut d = Deployment::new(2, 2);
     d.ask(0, "MSET a 1 b 2 c 3");
     d.world.pause(d.machines[1]);
@@ -119,7 +119,7 @@ fn who_would_change_a_key_under_way_waits_and_nobody_else() {
         assert_eq!(d.ask(0, words), reply);
     }
     assert_eq!(d.info(0, "blocked_clients"), "7");
-    // Who goes away is not waited for, and does nothing any more.
+    // The command of a client that disconnects is discarded.
     waiting[2].borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(100));
     d.world.resume(d.machines[1]);
@@ -136,7 +136,7 @@ fn who_would_change_a_key_under_way_waits_and_nobody_else() {
 }
 
 #[test]
-fn a_copy_holds_nobody_back() {
+fn migrate_copy_blocks_no_writes() {
     let mut d = Deployment::new(3, 2);
     d.ask(0, "SET a 1");
     d.world.pause(d.machines[1]);
@@ -163,7 +163,7 @@ fn a_target_that_does_not_answer_gets_nothing_more_and_the_keys_stay() {
     assert_eq!(replies(&mover), [lost]);
     assert_eq!(d.ask(0, "GET a"), "2");
     d.world.resume(d.machines[1]);
-    // One that cannot be reached, and one that nobody knows.
+    // An unreachable target, and then one that refuses connections.
     d.world.cut(d.hosts[0], d.hosts[1]);
     let unreachable = "-IOERR error or timeout connecting to the client";
     assert_eq!(d.ask(0, &migrate("a 0 500")), unreachable);
@@ -178,7 +178,7 @@ fn a_target_that_does_not_answer_gets_nothing_more_and_the_keys_stay() {
     assert_eq!(d.ask(0, "GET a"), "2");
 }
 
-/// The connection of the last command may end under the next one: a new one is tried, once.
+/// The cached connection may close during the next MIGRATE, which then reconnects once.
 #[test]
 fn a_connection_that_ends_before_an_answer_is_replaced() {
     let mut d = Deployment::new(5, 2);
@@ -200,7 +200,7 @@ fn a_connection_that_ends_before_an_answer_is_replaced() {
 }
 
 #[test]
-fn keys_go_when_a_pause_is_over_and_stay_when_the_role_is_lost() {
+fn keys_are_deleted_after_a_pause_and_kept_after_a_demotion() {
     let mut d = Deployment::new(6, 3);
     d.attach(2, 0);
     d.ask(0, "MSET a 1 b 2");
@@ -228,7 +228,7 @@ fn keys_go_when_a_pause_is_over_and_stay_when_the_role_is_lost() {
 }
 
 #[test]
-fn a_script_waits_for_keys_on_their_way() {
+fn a_script_waits_for_migrating_keys() {
     let mut d = Deployment::new(31, 2);
     d.ask(0, "SET a old");
     d.world.pause(d.machines[1]);

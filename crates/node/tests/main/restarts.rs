@@ -1,7 +1,7 @@
-//! Positions outlive the process: in the fields beside a snapshot's keys.
+//! Restarts and shutdowns: the replication ID and offset survive in the RDB's auxiliary fields.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, ip, line};
+use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
 use sim::local_client::ClientQueue;
@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use wire::value::Value;
 
-/// Server 1 follows server 0 from its start on.
+/// Configures server 1 as a replica of server 0.
 fn second_follows(config: &mut Config) {
     if config.bind == ip(1).to_string() {
         config.replicaof = format!("{} 6379", ip(0));
@@ -18,7 +18,7 @@ fn second_follows(config: &mut Config) {
 }
 
 #[test]
-fn a_replica_that_starts_again_goes_on_from_its_file() {
+fn a_restarted_replica_resyncs_partially_from_its_rdb() {
     for seed in 0..6 {
         let mut d = Deployment::with(seed, 3, second_follows);
         d.chatter(0, writer(seed));
@@ -41,7 +41,7 @@ fn a_replica_that_starts_again_goes_on_from_its_file() {
 }
 
 #[test]
-fn told_to_follow_after_its_start_it_goes_on_from_its_file_as_well() {
+fn replicaof_after_a_restart_resyncs_partially_from_the_rdb() {
     let mut d = Deployment::new(1, 2);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -53,7 +53,7 @@ fn told_to_follow_after_its_start_it_goes_on_from_its_file_as_well() {
     d.assert_equal(1, 0);
     assert_eq!(d.count(0, "sync_full"), 1);
     assert_eq!(d.count(0, "sync_partial_ok"), 1);
-    // What it has written itself is in no other history.
+    // A local write rules out a partial resync.
     assert_eq!(d.ask(1, "SAVE"), "OK");
     d.restart(1);
     d.ask(1, "SET own 1");
@@ -65,7 +65,7 @@ fn told_to_follow_after_its_start_it_goes_on_from_its_file_as_well() {
 }
 
 #[test]
-fn a_primary_that_starts_again_is_followed_partially_as_far_as_its_file_goes() {
+fn a_restarted_primary_accepts_partial_resyncs_up_to_its_rdb_offset() {
     for seed in 0..6 {
         let mut d = Deployment::new(seed, 3);
         d.chatter(0, writer(seed));
@@ -79,7 +79,7 @@ fn a_primary_that_starts_again_is_followed_partially_as_far_as_its_file_goes() {
         let offset = d.count(0, "master_repl_offset");
         assert_eq!(d.ask(0, "SAVE"), "OK");
         d.restart(0);
-        // What has expired meanwhile is told to the replicas.
+        // Keys that expired meanwhile are deleted on the replicas.
         d.wait(1, "master_link_status", "up");
         assert_eq!(d.info(0, "master_replid2"), old);
         assert_eq!(d.count(0, "second_repl_offset"), offset + 1);
@@ -118,7 +118,7 @@ fn keys_that_expired_while_the_primary_was_down_go_from_its_replicas() {
 }
 
 #[test]
-fn a_primary_with_an_old_file_is_refused_however_far_it_comes() {
+fn a_primary_with_a_stale_rdb_is_refused_even_at_a_higher_offset() {
     let mut d = Deployment::new(4, 2);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -135,7 +135,7 @@ fn a_primary_with_an_old_file_is_refused_however_far_it_comes() {
     assert!(d.count(0, "master_repl_offset") > d.count(1, "master_repl_offset"));
     assert_eq!(d.ask(1, "GET acknowledged"), "1");
     assert_eq!(d.info(1, "master_link_status"), "down");
-    // An order of its own accepts it.
+    // An explicit REPLICAOF accepts the primary.
     d.attach(1, 0);
     assert_eq!(d.ask(1, "GET acknowledged"), "(null)");
     d.assert_equal(1, 0);
@@ -143,7 +143,7 @@ fn a_primary_with_an_old_file_is_refused_however_far_it_comes() {
 }
 
 #[test]
-fn a_primary_that_lost_nothing_is_no_stranger_after_a_long_time() {
+fn a_primary_that_lost_nothing_is_accepted_after_its_backlog_expired() {
     let mut d = Deployment::with(12, 2, |config| config.repl.backlog_ttl = 1);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -158,7 +158,7 @@ fn a_primary_that_lost_nothing_is_no_stranger_after_a_long_time() {
 }
 
 #[test]
-fn positions_that_are_used_again_are_not_gone_on_from() {
+fn reused_offsets_do_not_allow_a_partial_resync() {
     let mut d = Deployment::with(11, 2, |config| config.repl_timeout = 3600);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -167,7 +167,7 @@ fn positions_that_are_used_again_are_not_gone_on_from() {
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
     d.world.cut(d.hosts[0], d.hosts[1]);
     d.restart(0);
-    // It gets further than it was, with other writes.
+    // The primary passes its old offset, with different writes.
     d.ask(0, &format!("SET b {}", "b".repeat(200)));
     d.world.reset(d.hosts[0], d.hosts[1]);
     d.world.heal_all();
@@ -196,7 +196,7 @@ fn heartbeats_after_the_last_save_are_no_loss() {
 }
 
 #[test]
-fn both_start_again_and_the_one_without_data_wipes_nobody() {
+fn an_empty_primary_does_not_wipe_its_replica_when_both_restart() {
     let mut d = Deployment::with(6, 2, second_follows);
     d.ask(0, "SET kept 1");
     d.wait(1, "master_link_status", "up");
@@ -208,7 +208,7 @@ fn both_start_again_and_the_one_without_data_wipes_nobody() {
     d.world.cut(d.hosts[0], d.hosts[1]);
     d.world.restart(d.machines[0]);
     d.restart(1);
-    // Nobody tells the first what it had.
+    // The primary's recovery times out without reaching the replica.
     d.world.run_for(Span::secs(4));
     d.world.heal_all();
     d.wait(1, "master_refused", "empty");
@@ -216,7 +216,7 @@ fn both_start_again_and_the_one_without_data_wipes_nobody() {
 }
 
 #[test]
-fn the_stream_is_forgotten_when_nobody_wants_it_for_long() {
+fn the_backlog_is_freed_after_repl_backlog_ttl() {
     let mut d = Deployment::with(7, 2, |config| config.repl.backlog_ttl = 5);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -228,7 +228,8 @@ fn the_stream_is_forgotten_when_nobody_wants_it_for_long() {
     assert_eq!(d.info(0, "repl_backlog_active"), "1");
     d.world.run_for(Span::secs(2));
     assert_eq!(d.info(0, "repl_backlog_active"), "0");
-    // What is written now is not counted, so the position must not be asked for by its old name.
+    // Writes no longer advance the offset, so the old replication ID must not allow a partial
+    // resync.
     assert_ne!(d.info(0, "master_replid"), old);
     d.ask(0, "SET b 1");
     d.world.heal_all();
@@ -285,7 +286,7 @@ fn a_primary_that_is_shut_down_loses_nothing_that_it_acknowledged() {
     }
 }
 
-/// Lets time pass until the server has ended; how many tenths of a second that took.
+/// Advances time until the server has exited. Returns the elapsed tenths of a second.
 fn ended(d: &mut Deployment) -> u64 {
     let began = d.world.time();
     while d.logged(0, "bye bye") == 0 {
@@ -312,7 +313,7 @@ fn leaving() -> (Deployment, Rc<RefCell<ClientQueue>>) {
 }
 
 #[test]
-fn an_end_waits_until_the_replicas_have_everything() {
+fn shutdown_waits_for_replicas_to_catch_up() {
     let (mut d, _) = leaving();
     d.world.resume(d.machines[1]);
     assert!(ended(&mut d) <= 1);
@@ -321,7 +322,7 @@ fn an_end_waits_until_the_replicas_have_everything() {
 }
 
 #[test]
-fn an_end_waits_for_replicas_no_longer_than_it_may() {
+fn shutdown_waits_for_replicas_at_most_shutdown_timeout() {
     let (mut d, _) = leaving();
     let took = ended(&mut d);
     assert!((38..=41).contains(&took), "{took}");
@@ -329,13 +330,13 @@ fn an_end_waits_for_replicas_no_longer_than_it_may() {
 }
 
 #[test]
-fn an_end_that_is_given_up_lets_writers_go_on() {
+fn shutdown_abort_resumes_writes() {
     let (mut d, desk) = leaving();
     let writer = d.client(0);
     writer.borrow_mut().outgoing.push_back(line("SET late 1"));
     d.world.run_for(Span::secs(1));
     assert_eq!(d.ask(0, "GET late"), "(null)");
-    // A save that ends meanwhile has nothing to do with it.
+    // A BGSAVE that finishes meanwhile does not complete the shutdown.
     assert_eq!(d.ask(0, "BGSAVE"), "Background saving started");
     d.world.run_for(Span::secs(1));
     assert_eq!(d.logged(0, "Background saving terminated with success"), 1);

@@ -1,4 +1,4 @@
-//! Scripts on whole servers: one that takes long, and what others see of it.
+//! Slow scripts on complete servers, as other clients see them.
 
 use crate::deployment::{Deployment, line, request, show};
 use machine::Span;
@@ -6,7 +6,7 @@ use sim::local_client::ClientQueue;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// It takes several turns between two writes.
+/// Runs for several event-loop iterations between its two writes.
 const SLOW: &str = "redis.call('incr','a') for i=1,2e6 do end redis.call('incr','b') return 'done'";
 const ENDLESS: &str = "while true do pcall(redis.call, 'get', 'a') end";
 
@@ -25,7 +25,7 @@ fn replies(desk: &Rc<RefCell<ClientQueue>>) -> Vec<String> {
 }
 
 #[test]
-fn nobody_sees_a_script_half_done() {
+fn a_slow_script_is_atomic() {
     let mut d = Deployment::new(61, 2);
     d.attach(1, 0);
     let script = sent(&mut d, eval(SLOW));
@@ -36,7 +36,7 @@ fn nobody_sees_a_script_half_done() {
 }
 
 #[test]
-fn a_transaction_goes_on_behind_a_slow_script() {
+fn a_transaction_continues_after_a_slow_script() {
     let mut d = Deployment::new(62, 2);
     d.attach(1, 0);
     let desk = sent(&mut d, line("MULTI"));
@@ -62,7 +62,7 @@ fn a_script_ends_although_its_client_is_gone() {
 }
 
 #[test]
-fn others_are_told_of_a_script_that_takes_too_long() {
+fn other_clients_get_busy_during_a_long_script() {
     let mut d = Deployment::with(64, 1, |config| config.clients.busy_after = 20);
     let script = sent(&mut d, eval(ENDLESS));
     let waits = sent(&mut d, line("GET a"));
@@ -77,7 +77,7 @@ fn others_are_told_of_a_script_that_takes_too_long() {
 }
 
 #[test]
-fn a_slow_script_brings_what_others_wait_for() {
+fn a_slow_script_serves_blocked_clients() {
     let mut d = Deployment::new(65, 1);
     let waits = sent(&mut d, line("BLPOP l 0"));
     d.world.run_for(Span::millis(50));
@@ -87,7 +87,7 @@ fn a_slow_script_brings_what_others_wait_for() {
 }
 
 #[test]
-fn a_new_script_is_known_however_many_are_used() {
+fn a_new_script_runs_when_the_script_cache_is_full() {
     let mut d = Deployment::new(66, 1);
     for round in 0..2 {
         for number in 0..500 {
@@ -100,7 +100,7 @@ fn a_new_script_is_known_however_many_are_used() {
 }
 
 #[test]
-fn nobody_listens_for_a_client_that_is_gone() {
+fn a_transaction_of_a_disconnected_client_leaves_no_subscription_or_tracking() {
     let mut d = Deployment::with(67, 1, |config| config.clients.busy_after = 20);
     let gone = sent(&mut d, line("HELLO 3"));
     for part in [line("MULTI"), eval(ENDLESS), line("SUBSCRIBE news"), line("CLIENT TRACKING ON")] {
@@ -110,7 +110,7 @@ fn nobody_listens_for_a_client_that_is_gone() {
     d.world.run_for(Span::millis(200));
     gone.borrow_mut().disconnect = true;
     d.world.run_for(Span::millis(20));
-    // It is back as another client, which may get the number of the connection that has ended.
+    // It has reconnected as a new client, which may reuse the closed connection's ID.
     assert_eq!(gone.borrow().connections, 2);
     assert_eq!(d.ask(0, "SCRIPT KILL"), "OK");
     d.world.run_for(Span::millis(200));
@@ -120,7 +120,7 @@ fn nobody_listens_for_a_client_that_is_gone() {
 }
 
 #[test]
-fn no_file_is_waited_for_with_what_is_not_passed_on() {
+fn a_write_that_is_not_propagated_does_not_wait_for_the_aof() {
     let mut d = Deployment::with(68, 1, |config| config.aof.on = true);
     d.wait(0, "loading", "0");
     let script = eval("redis.set_repl(redis.REPL_NONE) return redis.call('incr', 'a')");

@@ -1,4 +1,4 @@
-//! Readers that wait for a stream's entries.
+//! Blocking XREAD and XREADGROUP.
 
 use crate::deployment::{Deployment, line, show};
 use machine::Span;
@@ -21,7 +21,7 @@ fn got(d: &mut Deployment, desk: &Reader) -> String {
 }
 
 #[test]
-fn all_read_an_entry_and_of_a_group_who_came_first() {
+fn an_entry_goes_to_every_xread_and_to_the_first_consumer_of_a_group() {
     let mut d = Deployment::new(81, 1);
     d.ask(0, "XGROUP CREATE s g $ MKSTREAM");
     d.ask(0, "XGROUP CREATE t g $ MKSTREAM");
@@ -48,7 +48,7 @@ fn all_read_an_entry_and_of_a_group_who_came_first() {
 }
 
 #[test]
-fn the_end_of_a_group_ends_the_wait_of_its_members_only() {
+fn deleting_a_group_unblocks_only_its_consumers() {
     let mut d = Deployment::new(82, 1);
     let plain = reader(&mut d, 0, "XREAD BLOCK 0 STREAMS s $");
     for end in ["DEL s", "FLUSHALL", "PEXPIRE s 50", "RENAME s t", "XGROUP DESTROY s g"] {
@@ -62,7 +62,7 @@ fn the_end_of_a_group_ends_the_wait_of_its_members_only() {
 }
 
 #[test]
-fn a_replica_serves_readers_and_takes_over_what_is_pending() {
+fn a_replica_serves_xread_and_keeps_pending_entries_when_promoted() {
     let mut d = Deployment::new(83, 2);
     d.attach(1, 0);
     d.ask(0, "XGROUP CREATE s g $ MKSTREAM");

@@ -345,7 +345,7 @@ gamma:
     }
 
     #[test]
-    fn pools_for_memcached_are_passed_over() {
+    fn memcached_pools_are_skipped() {
         let other = PLAIN.replace("alpha", "beta").replace("22121", "22122");
         let other = other.replace("  redis: true\n", "");
         let settings = read(&format!("{other}{PLAIN}")).unwrap();
@@ -356,7 +356,7 @@ gamma:
     }
 
     #[test]
-    fn a_database_that_nutcracker_does_not_use_is_remarked_on() {
+    fn a_database_that_nutcracker_does_not_use_is_reported() {
         let remarks = |new| read(&with("hash: fnv1a_64", new)).unwrap().warnings().collect();
         let [both, auth, db]: [String; 3] =
             ["redis_auth: x\n  redis_db: 3", "redis_auth: x", "redis_db: 3"].map(remarks);
@@ -365,7 +365,7 @@ gamma:
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn invalid_configurations_are_reported() {
         let twice = |old: &str, new: &str| format!("{PLAIN}{}", PLAIN.replace(old, new));
         for (text, expected) in [
             (String::new(), "has no pools"),

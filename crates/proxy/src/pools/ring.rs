@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_takes_any_live_server() {
+    fn random_distribution_picks_any_live_server() {
         let mut ring = Ring::new(&pool("  distribution: random\n"));
         assert!(places(&ring).starts_with("01230123"));
         ring.rebuild(&[false, true, false, true]);

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_tell_where_to_go() {
+    fn redirects_are_parsed() {
         let asked = target("10.0.0.9", 7000);
         let read = |error: &str| redirect(format!("{error}\r\n").as_bytes(), &asked);
         assert_eq!(read("-MOVED 17 [::1]:7001"), Some(Redirect::Moved(17, target("[::1]", 7001))));
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn one_question_at_a_time() {
+    fn only_one_slot_map_refresh_runs_at_a_time() {
         let seeds = Seeds { nodes: vec![target("a", 1)], credentials: None };
         let mut cluster = Cluster::new(seeds);
         let at = |millis| Instant(0) + Span::millis(millis);

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_make_a_whole() {
+    fn partial_replies_are_merged() {
         joins(MergePolicy::Sum, &[":1\r\n", ":2\r\n", ":40\r\n"], ":43\r\n");
         joins(MergePolicy::Min, &[":3\r\n", ":2\r\n"], ":2\r\n");
         joins(MergePolicy::AllSucceed, &["+OK\r\n", "+OK\r\n"], "+OK\r\n");
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_goes_from_server_to_server() {
+    fn a_scan_goes_from_server_to_server() {
         let encoded = |server, cursor: &str| {
             let reply = format!("*2\r\n${}\r\n{cursor}\r\n*0\r\n", cursor.len());
             let whole = rewrite_scan_reply(reply.as_bytes(), ScanPosition { server, servers: 3 })
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn info_tells_of_a_server_by_itself() {
+    fn info_describes_a_standalone_server() {
         let encoded = as_standalone_info(b"$41\r\nredis_mode:cluster\r\ncluster_enabled:1\r\n\r\n");
         let text = "redis_mode:standalone\r\ncluster_enabled:0\r\n";
         assert_eq!(encoded, Some(format!("${}\r\n{text}\r\n", text.len()).into_bytes()));

@@ -146,7 +146,7 @@ mod tests {
     use machine::Stopwatch;
 
     #[test]
-    fn answers_leave_in_the_order_of_the_requests() {
+    fn replies_are_sent_in_request_order() {
         let conn = ConnId(1);
         let mut out = Out::new(Stopwatch::Virtual(0));
         let mut line = ReplyQueue::new(7);

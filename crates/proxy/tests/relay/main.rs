@@ -1,6 +1,6 @@
-//! A relay between clients and servers that say what a test wants, on virtual time.
+//! The relay between clients and scripted mock servers, on virtual time.
 
-mod moving;
+mod pool_migration;
 mod pools;
 mod requests;
 mod retries;

@@ -1,17 +1,17 @@
-//! Requests that wait, watch or listen, while servers come and go.
+//! Blocking commands, transactions and subscriptions, while servers fail and slots move.
 
 use crate::rig::Rig;
 
 const LISTENING: &str = "*2\r\n$4\r\npong\r\n$1\r\nx";
 
 #[test]
-fn who_was_blocked_for_long_follows_his_slot() {
+fn a_long_blocked_request_is_redirected_when_its_slot_moves() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     rig.answers(1, "BLPOP", "");
     assert_eq!(rig.ask(&client, "BLPOP a 0") + &rig.after(60_000, &client), "");
     let questions = rig.heard(1, "CLUSTER") + rig.heard(2, "CLUSTER");
-    assert!(questions < 10, "his silence raised {questions} doubts");
+    assert!(questions < 10, "a blocked request caused {questions} slot map queries");
     rig.owner(2);
     rig.answers_late(1, "-CLUSTERDOWN The cluster is down");
     rig.answers(1, "BLPOP", "-MOVED 15495 :2");
@@ -19,7 +19,7 @@ fn who_was_blocked_for_long_follows_his_slot() {
 }
 
 #[test]
-fn the_timeout_of_a_pool_is_not_for_who_is_blocked() {
+fn the_pool_timeout_does_not_apply_to_blocking_commands() {
     let mut rig = Rig::pool("timeout: 20");
     let client = rig.client();
     [1, 2].into_iter().for_each(|server| rig.answers(server, "", ""));
@@ -29,7 +29,7 @@ fn the_timeout_of_a_pool_is_not_for_who_is_blocked() {
 }
 
 #[test]
-fn all_clients_of_a_pool_meet_at_one_server_for_messages() {
+fn a_pool_routes_all_pubsub_to_one_server() {
     let mut rig = Rig::pool("");
     for line in ["PUBLISH a b", "PUBLISH a b", "SUBSCRIBE a", "PSUBSCRIBE *"] {
         let client = rig.client();
@@ -53,7 +53,7 @@ fn a_subscription_follows_its_slot_and_a_refusal_ends_it() {
 }
 
 #[test]
-fn a_password_is_put_to_the_successor_of_a_dead_server() {
+fn auth_is_sent_to_the_successor_of_a_dead_server() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     rig.world.kill(rig.servers[0]);
@@ -63,7 +63,7 @@ fn a_password_is_put_to_the_successor_of_a_dead_server() {
 }
 
 #[test]
-fn what_is_for_all_servers_waits_until_they_are_known() {
+fn commands_for_all_nodes_wait_for_the_slot_map() {
     let mut rig = Rig::cluster();
     [1, 2].into_iter().for_each(|server| rig.answers(server, "CLUSTER", "*0"));
     let client = rig.client();
@@ -84,13 +84,13 @@ fn a_transaction_runs_only_where_its_keys_were_watched_all_the_time() {
     rig.owner(2);
     rig.after(1500, &client);
     assert_eq!(rig.ask(&client, transaction), "2; OK; QUEUED; (null)");
-    // Answered with nil it would be tried for ever.
+    // After a nil reply the client would retry forever.
     assert!(rig.ask(&client, "WATCH a; MULTI; INCR b; EXEC").contains("-CROSSSLOT"));
     assert_eq!(rig.heard(2, "INCR"), 0);
 }
 
 #[test]
-fn a_transaction_follows_its_keys_however_long_they_were_apart() {
+fn a_transaction_is_retried_after_tryagain_and_follows_ask() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     rig.answers(1, "MGET", "-TRYAGAIN Multiple keys request during rehashing of slot");
@@ -101,7 +101,7 @@ fn a_transaction_follows_its_keys_however_long_they_were_apart() {
 }
 
 #[test]
-fn what_cannot_be_done_in_parts_is_refused() {
+fn atomic_requests_that_span_servers_are_rejected() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     assert!(rig.ask(&client, "MSETNX a 1 b 2").starts_with("-CROSSSLOT"));
@@ -111,7 +111,7 @@ fn what_cannot_be_done_in_parts_is_refused() {
 }
 
 #[test]
-fn what_is_sent_again_is_not_overtaken() {
+fn a_retried_request_is_not_overtaken() {
     for first in ["MSET a 1 {a}2 1", "MSET b 1 a 1 {a}2 1", "MULTI; MSET a 1 {a}2 1; EXEC"] {
         for second in ["SET a 2", "DEL b a", "FLUSHALL"] {
             let mut rig = Rig::cluster();
@@ -128,7 +128,7 @@ fn what_is_sent_again_is_not_overtaken() {
 }
 
 #[test]
-fn who_may_not_say_asking_waits_for_the_end_of_the_move() {
+fn a_client_without_permission_for_asking_waits_for_the_migration_to_end() {
     let mut rig = Rig::cluster();
     let client = rig.client();
     rig.answers(1, "GET", "-ASK 15495 :2");

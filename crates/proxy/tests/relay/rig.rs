@@ -17,10 +17,10 @@ const ENTRY: u16 = 6379;
 /// What a server and the test share.
 #[derive(Default)]
 struct Script {
-    /// By how a request begins; the longest beginning counts. Empty: it is not answered.
+    /// Replies by request prefix; the longest prefix wins. An empty string means no reply.
     answers: BTreeMap<String, String>,
     heard: Vec<String>,
-    /// Who was not answered last, and what he is to be told now.
+    /// The connection of the last unanswered request, and the late reply to send to it.
     waiting: Option<ConnId>,
     late: Option<String>,
 }
@@ -69,7 +69,7 @@ impl Machine for Server {
 
 pub(crate) type Client = Rc<RefCell<ClientQueue>>;
 
-/// See the module's documentation. Unless it is told otherwise, a server answers with its port.
+/// The test fixture. By default a server replies with its port.
 pub(crate) struct Rig {
     pub(crate) world: World,
     host: HostId,
@@ -79,7 +79,7 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    /// In front of a cluster whose slots server 1 has.
+    /// A relay for a cluster in which server 1 owns all slots.
     pub(crate) fn cluster() -> Self {
         let nodes = [1, 2].map(|port| Target { host: "127.0.0.1".into(), port }).to_vec();
         let rig = Rig::new(BackendConfig::Cluster(Seeds { nodes, credentials: None }));
@@ -87,7 +87,7 @@ impl Rig {
         rig
     }
 
-    /// In front of a pool of the servers 1 and 2, with more lines for its file.
+    /// A relay for a pool of servers 1 and 2, with extra configuration lines.
     pub(crate) fn pool(lines: &str) -> Self {
         let file = format!(
             "p:\n  listen: a:1\n  redis: true\n  {lines}\n  servers:\n   - 127.0.0.1:1:1\n   - \
@@ -123,7 +123,7 @@ impl Rig {
         Rig { world, host, relay, servers, scripts }
     }
 
-    /// All servers say that this one has all slots.
+    /// Makes all servers report this one as the owner of all slots.
     pub(crate) fn owner(&self, port: usize) {
         let slots = format!("*1\r\n*3\r\n:0\r\n:16383\r\n*2\r\n$0\r\n\r\n:{port}");
         (1..=3).for_each(|server| self.answers(server, "CLUSTER", &slots));
@@ -151,7 +151,7 @@ impl Rig {
         self.world.restart(self.servers[server - 1]);
     }
 
-    /// How many requests that begin so a server has had.
+    /// How many requests with this prefix a server has received.
     pub(crate) fn heard(&self, server: usize, head: &str) -> usize {
         self.scripts[server - 1].borrow().heard.iter().filter(|line| line.starts_with(head)).count()
     }
@@ -165,13 +165,13 @@ impl Rig {
         desk
     }
 
-    /// Sends requests with `; ` between them; the replies that have come a moment later.
+    /// Sends requests separated by `; `, and returns the replies received within 300 ms.
     pub(crate) fn ask(&mut self, client: &Client, lines: &str) -> String {
         client.borrow_mut().outgoing.extend(lines.split("; ").map(request));
         self.after(300, client)
     }
 
-    /// The replies that have come so many milliseconds later.
+    /// Advances time and returns the replies received.
     pub(crate) fn after(&mut self, millis: u64, client: &Client) -> String {
         self.world.run_for(Span::millis(millis));
         let replies: Vec<String> =

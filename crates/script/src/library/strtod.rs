@@ -105,7 +105,7 @@ mod tests {
     use super::read;
 
     #[test]
-    fn a_number_ends_where_it_is_none_any_more() {
+    fn parsing_stops_at_the_first_invalid_character() {
         for (text, number, len) in [
             ("12", 12.0, 2),
             ("12,3", 12.0, 2),

@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_is_none_keeps_its_sign() {
+    fn nan_keeps_its_sign() {
         let texts = [f64::NAN, -f64::NAN, f64::INFINITY, -f64::INFINITY].map(format);
         assert_eq!(texts, ["nan", "-nan", "inf", "-inf"]);
     }

@@ -3,7 +3,7 @@
 use crate::world::{OTHER, PRIMARY, REPLICA, Server, World, server};
 
 #[test]
-fn a_process_that_has_ended_is_replaced_at_once() {
+fn a_killed_primary_is_replaced_at_once() {
     let mut world = World::new("");
     world.kill(PRIMARY);
     world.pass(300);
@@ -12,7 +12,7 @@ fn a_process_that_has_ended_is_replaced_at_once() {
 }
 
 #[test]
-fn silence_is_waited_for_where_refusals_do_not_count() {
+fn without_down_when_refused_the_failover_waits_for_down_after_milliseconds() {
     let mut world = World::new("\ndown-when-refused db no");
     world.kill(PRIMARY);
     world.pass(2900);
@@ -22,9 +22,9 @@ fn silence_is_waited_for_where_refusals_do_not_count() {
 }
 
 #[test]
-fn one_that_was_never_there_may_still_be_starting() {
+fn a_primary_that_was_never_reached_is_not_down_at_the_first_refusal() {
     let mut world = World::new("");
-    // The link to the new primary is a new one.
+    // SENTINEL RESET creates a new link, which has never been connected.
     world.server(PRIMARY).runs = false;
     world.ask("SENTINEL RESET db");
     world.pass(2900);
@@ -34,14 +34,14 @@ fn one_that_was_never_there_may_still_be_starting() {
 }
 
 #[test]
-fn a_wanted_failover_is_the_primarys_own_work() {
+fn a_manual_failover_sends_failover_to_the_primary() {
     let mut world = World::new("");
     assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
     world.pass(100);
     assert_eq!(world.primary(), REPLICA);
     assert!(world.has_asked(PRIMARY, "FAILOVER TO 10.0.0.1 2 TIMEOUT 2000"));
     assert!(!world.has_asked(REPLICA, "SLAVEOF NO ONE"));
-    // Its clients have nothing to look for there any more, and are not refused before they know.
+    // The old primary's clients are disconnected before the pause ends, so they get no READONLY.
     let asked = &world.server(PRIMARY).asked;
     let lines = ["CLIENT PAUSE 2500 WRITE", "CLIENT KILL TYPE normal", "EXEC", "CLIENT UNPAUSE"];
     let places = lines.map(|line| asked.iter().position(|asked| asked == line));
@@ -49,7 +49,7 @@ fn a_wanted_failover_is_the_primarys_own_work() {
 }
 
 #[test]
-fn a_primary_that_cannot_hand_over_is_replaced_and_one_that_does_not_is_kept() {
+fn promotion_is_forced_only_if_failover_is_unknown_or_not_permitted() {
     for (refusal, primary) in [
         ("ERR unknown command 'FAILOVER'", REPLICA),
         ("NOPERM this user has no permissions", REPLICA),
@@ -67,7 +67,7 @@ fn a_primary_that_cannot_hand_over_is_replaced_and_one_that_does_not_is_kept() {
 }
 
 #[test]
-fn a_primary_that_lost_its_data_is_replaced_by_who_has_it() {
+fn a_primary_that_lost_its_data_is_replaced_by_its_replica() {
     let mut world = World::new("");
     world.server(REPLICA).says = "slave_repl_offset:100\r\nmaster_refused:it is empty\r\n";
     world.pass(12_000);
@@ -75,7 +75,7 @@ fn a_primary_that_lost_its_data_is_replaced_by_who_has_it() {
 }
 
 #[test]
-fn who_came_back_with_an_old_file_is_not_preferred() {
+fn a_replica_restarted_from_a_stale_file_is_not_preferred() {
     let mut world = World::new("");
     let says = "slave_repl_offset:5\r\nslave_priority:1\r\nmaster_link_down_since_seconds:-1\r\n";
     let server = Server { says, ..server(PRIMARY) };
@@ -95,7 +95,7 @@ fn a_primary_whose_settings_make_it_a_replica_again_is_replaced() {
         let server = world.server(PRIMARY);
         (server.run, server.follows) = (run, OTHER);
         world.pass(12_000);
-        // The same process has been told to follow: whoever did that will say so.
+        // If the run ID is unchanged, the process got REPLICAOF, and the sender will announce that.
         assert_eq!(world.primary(), primary, "run {run}");
     }
 }
@@ -111,12 +111,12 @@ fn a_host_that_is_back_is_seen_soon() {
     world.server(PRIMARY).reachable = true;
     world.pass(4000);
     assert!(!world.ask("SENTINEL REPLICAS db").contains("s_down"));
-    // It took itself for the primary, and nobody else knows better.
+    // It came back as a primary, so the Sentinel has reconfigured it as a replica.
     assert_eq!(world.server(PRIMARY).follows, REPLICA);
 }
 
 #[test]
-fn a_primary_that_hangs_does_not_keep_its_role_from_others() {
+fn a_hung_primary_does_not_block_a_manual_failover() {
     let mut world = World::new("");
     world.server(PRIMARY).hangs = true;
     assert_eq!(world.ask("SENTINEL FAILOVER db"), "+OK ");
@@ -141,7 +141,7 @@ fn a_new_primary_that_dies_before_all_follow_it_is_replaced_too() {
 }
 
 #[test]
-fn who_cannot_obey_yet_is_told_once_a_second() {
+fn a_rejected_slaveof_is_retried_once_a_second() {
     let mut world = World::new("");
     world.kill(PRIMARY);
     world.pass(2000);
@@ -154,7 +154,7 @@ fn who_cannot_obey_yet_is_told_once_a_second() {
 }
 
 #[test]
-fn a_busy_primary_is_kept_and_told_to_end_each_script() {
+fn a_busy_primary_is_kept_and_gets_one_kill_per_script() {
     let mut world = World::new("");
     for kill in ["SCRIPT KILL", "FUNCTION KILL"] {
         world.server(PRIMARY).busy = kill;
@@ -169,7 +169,7 @@ fn a_busy_primary_is_kept_and_told_to_end_each_script() {
 }
 
 #[test]
-fn a_busy_primary_is_replaced_when_a_person_wants_it() {
+fn a_busy_primary_is_replaced_by_a_manual_failover() {
     let mut world = World::new("");
     world.server(PRIMARY).busy = "SCRIPT KILL";
     world.pass(10_000);

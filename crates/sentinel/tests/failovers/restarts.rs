@@ -11,7 +11,7 @@ const STALE: &str = "master_replid2:abc\r\nsecond_repl_offset:51\r\ndb0:keys=9\r
 const EMPTY: &str = "";
 const LOADING: &str = "loading:1\r\n";
 
-/// Kills the primary and has it restart just as its replica is told to take over.
+/// Kills the primary and restarts it just as its replica gets SLAVEOF NO ONE.
 fn restart_during_promotion(says: &'static str) -> World {
     let mut world = World::new("");
     world.server(REPLICA).says = ORPHANED;

@@ -1,4 +1,4 @@
-//! One Sentinel, mock servers that are told apart by their ports, and a name server.
+//! One Sentinel, mock servers that are identified by port, and a name server.
 
 use machine::{
     Action, CloseReason, ConnId, Event, FileOp, FileOutput, Instant, Machine, NetError, Now, Out,
@@ -16,21 +16,21 @@ pub(crate) const OTHER: u16 = 3;
 /// A server, by its port.
 pub(crate) struct Server {
     pub(crate) runs: bool,
-    /// Its host is there.
+    /// Its host is reachable.
     pub(crate) reachable: bool,
     /// It answers nothing.
     pub(crate) hangs: bool,
-    /// It answers BUSY to everything, and names this command; empty: it does not.
+    /// If not empty, it replies BUSY to everything and names this kill command.
     pub(crate) busy: &'static str,
-    /// It does not do what it is told.
+    /// It rejects SLAVEOF with LOADING.
     pub(crate) stubborn: bool,
-    /// Which process it is.
+    /// Part of its run ID; incremented on restart.
     pub(crate) run: u32,
-    /// Whom it follows, by port; 0: nobody.
+    /// The port of its primary, or 0 if it is a primary.
     pub(crate) follows: u16,
     /// Further lines of its INFO.
     pub(crate) says: &'static str,
-    /// What it answers to FAILOVER; empty: it hands over.
+    /// Its error reply to FAILOVER; if empty, the command succeeds.
     pub(crate) failover: &'static str,
     /// It replies OK to FAILOVER and aborts it at once.
     pub(crate) aborts_failover: bool,
@@ -77,14 +77,14 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// One that has monitored the primary for a while, with these further directives.
+    /// A Sentinel that has monitored the primary for a while, with these extra directives.
     pub(crate) fn new(more: &str) -> Self {
         let mut world = World::unstarted("10.0.0.1", more);
         world.start();
         world
     }
 
-    /// One that will monitor the primary under this host.
+    /// A Sentinel that has not started, and will monitor the primary under this host.
     pub(crate) fn unstarted(host: &str, more: &str) -> Self {
         let text = format!("monitor db {host} {PRIMARY} 1\ndown-after-milliseconds db 3000{more}");
         let words = |line: &str| line.split(' ').map(|word| word.into()).collect();
@@ -124,7 +124,7 @@ impl World {
         primaries.map(|(port, _)| *port).collect()
     }
 
-    /// A killed server starts again.
+    /// Restarts a killed server.
     pub(crate) fn restart(&mut self, port: u16) {
         let server = self.server(port);
         (server.runs, server.run) = (true, server.run + 1);
@@ -174,7 +174,7 @@ impl World {
 
     fn connect(&mut self, token: Token, to: SocketAddr) {
         if !self.servers.get(&to.port()).is_none_or(|server| server.reachable) {
-            // The system goes on asking.
+            // The connection attempt stays pending.
             return;
         }
         // Servers listen on every IPv4 address.

@@ -503,7 +503,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interrupted_measurement_does_not_move_the_belief() {
+    fn an_interrupted_measurement_does_not_change_the_estimate() {
         // 300 MB come and go between the readings, and jemalloc is asked at the peak.
         let (before, after) = ([5000, 1000], [300_005_000, 300_001_000]);
         assert_eq!(nearest_possible(700, 300_004_700, before, after), 700);
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_that_miss_either_way_change_nothing_and_agreeing_ones_do() {
+    fn only_consistent_reports_change_the_estimate() {
         let mut beyond = UncountedEstimate::after(1000, UncountedEstimate::MANY);
         for report in [900, 1500, 400, 1001].into_iter().cycle().take(64) {
             assert_eq!(beyond.report(report), 1000);
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_reports_are_believed_soon() {
+    fn the_first_reports_are_accepted_soon() {
         let mut beyond = UncountedEstimate::new(0);
         let believed: Vec<i64> = (1..=8).map(|report| beyond.report(report * 10)).collect();
         assert_eq!(believed, [10, 10, 20, 20, 20, 20, 40, 40]);

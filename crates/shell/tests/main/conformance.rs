@@ -1,4 +1,4 @@
-//! The suite of crate `machine`, on real sockets and files.
+//! The conformance suite of crate `machine`, on real sockets and files.
 
 use machine::conformance::{CASES, Outcome, Rig, run};
 use machine::{Address, Machine};
@@ -44,7 +44,7 @@ fn run_one(machine: Box<dyn Machine + Send>, address: Address, post: Mailboxes) 
     Outcome { status: status.ok(), log }
 }
 
-/// An empty folder that goes away with the test.
+/// A temporary directory that is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -60,13 +60,13 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // What is left over is the temporary folder's business.
+        // Leftovers in the system's temporary directory are harmless.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
 #[test]
-fn every_promise_is_kept() {
+fn the_driver_passes_the_conformance_suite() {
     for case in CASES {
         run(case, &mut Threads);
     }

@@ -41,7 +41,7 @@ fn connect(to: &[SocketAddr]) -> Vec<Result<SocketAddr, NetError>> {
 }
 
 #[test]
-fn addresses_that_refuse_or_stay_silent_are_passed_over() {
+fn addresses_that_refuse_or_stay_silent_are_skipped() {
     let listen = || TcpListener::bind("127.0.0.1:0").expect("a port");
     let (working, full) = (listen(), listen());
     let [open, silent] = [&working, &full].map(|one| one.local_addr().expect("an address"));

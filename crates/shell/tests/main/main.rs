@@ -1,6 +1,6 @@
-//! The driver keeps the contract's promises.
+//! Tests that the driver implements the contract of crate `machine`.
 
 mod conformance;
 mod connect;
+mod event_loop;
 mod process;
-mod turns;

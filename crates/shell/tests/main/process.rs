@@ -1,9 +1,9 @@
-//! What only a real process has: signals and vitals.
+//! Signals, process metrics and resource limits of a real process.
 
 use machine::{Action, Event, Instant, Machine, Now, Out, Signal, Span};
 use shell::{Allocator, Driver, Options};
 
-/// Sends its own process a signal once it has seen its vitals, and exits when it comes.
+/// Sends SIGTERM to its own process after two metrics reports, and exits when it arrives.
 #[derive(Default)]
 struct Patient {
     vitals: u32,
@@ -23,7 +23,7 @@ impl Machine for Patient {
                 assert_eq!(memory, [7, 8, 9]);
                 assert_eq!(out.memory(), Some(7));
                 self.vitals += 1;
-                // The second ones come of themselves.
+                // The second report comes from the periodic timer.
                 if self.vitals == 2 {
                     let own = rustix::process::getpid();
                     rustix::process::kill_process(own, rustix::process::Signal::TERM)
@@ -45,7 +45,7 @@ impl Machine for Patient {
 }
 
 #[test]
-fn vitals_come_every_second_and_signals_when_they_come() {
+fn process_metrics_arrive_every_second_and_signals_are_delivered() {
     let allocator = Allocator { report: || [7, 8, 9], allocated: || 7, purge: || {} };
     let options = Options { signals: true, memory: Some(allocator), ..Options::default() };
     let mut driver = Driver::new(Patient::default(), options).expect("a driver");

@@ -37,7 +37,7 @@ impl Rig for Hosts {
 }
 
 #[test]
-fn every_promise_is_kept() {
+fn the_simulator_passes_the_conformance_suite() {
     for seed in 0..8 {
         for case in CASES {
             run(case, &mut Hosts { seed });

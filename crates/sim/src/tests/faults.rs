@@ -151,7 +151,7 @@ impl Pair {
 }
 
 #[test]
-fn the_same_seed_tells_the_same_story() {
+fn the_same_seed_gives_the_same_run() {
     let story = |seed| {
         let mut pair = pair(seed);
         pair.world.cut(pair.hosts[0], pair.hosts[1]);
@@ -169,7 +169,7 @@ fn the_same_seed_tells_the_same_story() {
 }
 
 #[test]
-fn after_a_kill_what_was_sent_still_arrives_and_then_the_end() {
+fn after_a_kill_sent_data_arrives_before_the_close() {
     for seed in 0..20 {
         let mut pair = pair(seed);
         pair.world.run_for(Span::micros(seed * 97));
@@ -196,7 +196,7 @@ fn a_killed_listener_refuses_until_it_is_restarted() {
 }
 
 #[test]
-fn a_cut_stalls_and_loses_nothing() {
+fn a_partition_stalls_and_loses_nothing() {
     let mut pair = pair(2);
     pair.world.cut(pair.hosts[0], pair.hosts[1]);
     pair.world.run_for(Span::millis(5));
@@ -211,7 +211,7 @@ fn a_cut_stalls_and_loses_nothing() {
 }
 
 #[test]
-fn a_connect_across_a_cut_times_out() {
+fn a_connect_across_a_partition_times_out() {
     let mut pair = pair(2);
     pair.world.reset(pair.hosts[0], pair.hosts[1]);
     pair.world.cut_one_way(pair.hosts[1], pair.hosts[0]);
@@ -222,7 +222,7 @@ fn a_connect_across_a_cut_times_out() {
 }
 
 #[test]
-fn a_reset_in_the_middle_of_a_connect_is_told() {
+fn a_reset_during_a_connect_is_reported() {
     for part in 0..40 {
         let mut pair = pair(3);
         pair.world.reset(pair.hosts[0], pair.hosts[1]);
@@ -238,7 +238,7 @@ fn a_reset_in_the_middle_of_a_connect_is_told() {
 }
 
 #[test]
-fn a_crash_tells_nobody_until_the_host_is_up_again() {
+fn peers_notice_a_crash_only_when_the_host_is_up_again() {
     let mut pair = pair(5);
     pair.world.crash(pair.hosts[0]);
     pair.world.run_for(Span::secs(5));

@@ -342,7 +342,7 @@ mod tests {
     const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
     #[test]
-    fn whole_commands_are_sound() {
+    fn complete_commands_are_valid() {
         assert_eq!(checked(b"", None), (0, 0, None));
         let all = [PING, b"#TS:12\r\n#any\n*0\r\n", MULTI, PING, EXEC].concat();
         assert_eq!(checked(&all, None), (all.len() as u64, 13, None));
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_told_by_where_it_is() {
+    fn truncation_is_reported_with_its_offset() {
         let two = PING.repeat(2);
         for (cut, at, why) in [
             (1, 14, Reason::MissingCrlf([0, 0])),
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_by_where_it_is() {
+    fn corruption_is_reported_with_its_offset() {
         for (text, at, why) in [
             (&b"?"[..], 14, Reason::UnexpectedByte(b'?')),
             (b"*1\n", 14, Reason::MissingCrlf([b'\n', 0])),
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_announced_takes_no_memory() {
+    fn a_declared_length_allocates_no_memory() {
         let len = i64::MAX as u64;
         let mut checker = Checker::new(7, None);
         checker.take(b"*1\r\n$9223372036854775805\r\n").expect("it may be that long");
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn times_end_what_is_wanted() {
+    fn checking_stops_at_the_requested_timestamp() {
         let file = [b"#TS:10\r\n", PING, b"#TS:11\r\n", PING].concat();
         assert_eq!(checked(&file, Some(11)), (file.len() as u64, 6, None));
         assert_eq!(checked(&file, Some(10)), (22, 3, stop(22, Reason::PastTimestamp)));

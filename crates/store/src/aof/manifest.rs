@@ -160,7 +160,7 @@ mod tests {
         file appendonly.aof.5.incr.aof seq 5 type i\n";
 
     #[test]
-    fn a_manifest_of_redis_comes_back_as_it_was() {
+    fn a_redis_manifest_round_trips() {
         let manifest = Manifest::parse(REDIS.as_bytes()).expect("a manifest");
         assert_eq!(manifest.to_string(), REDIS);
         let names: Vec<&str> = manifest.parts().map(|part| part.name.as_str()).collect();
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_in_redis_words() {
+    fn errors_match_redis() {
         let line =
             |name: &str, seq: &str, kind: &str| format!("file {name} seq {seq} type {kind}\n");
         let long = format!("{} note {}", line("a", "1", "b").trim_end(), "x".repeat(LONGEST));

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_have_an_end() {
+    fn counts_are_range_checked() {
         assert_eq!(parse_count(b"9223372036854775807"), Ok(i64::MAX));
         assert_eq!(parse_count(b"-16777216"), Ok(-REPEATED_MAX));
         assert_eq!(parse_count(b"-16777217"), Err("ERR value is out of range"));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_drawn_from_all() {
+    fn samples_are_uniform() {
         let mut random = Random::new(1);
         let mut seen = [0; 10];
         for _ in 0..1000 {

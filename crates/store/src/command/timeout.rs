@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fractions_count_and_nonsense_is_named() {
+    fn fractions_are_accepted_and_invalid_timeouts_reported() {
         assert_eq!(parse(b"0", 5), Ok(0));
         assert_eq!(parse(b"1.5", 5), Ok(1500));
         assert_eq!(parse(b"0.0001", 5), Ok(1));

@@ -143,7 +143,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_strip_is_a_vector(
+        fn a_gap_buffer_behaves_like_a_vector(
             steps in prop::collection::vec((0..=16usize, 0..40usize, 0..30usize), 1..300),
         ) {
             let (mut strip, mut model) = (GapBuffer::default(), Vec::new());
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_and_goes_at_an_end_moves_little() {
+    fn pushes_and_pops_at_an_end_move_few_bytes() {
         let mut strip = GapBuffer::from(b"ab".to_vec());
         let moved = moves(&mut strip, 1600, |strip, _| {
             strip.splice(0..0, b"12345");

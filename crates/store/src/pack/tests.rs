@@ -94,7 +94,7 @@ fn what_is_no_canonical_integer_is_a_string() {
 }
 
 #[test]
-fn a_listpack_of_redis_is_a_pack_and_back() {
+fn a_redis_listpack_round_trips() {
     // What DUMP shows of `RPUSH l 1 -1 abc`.
     let listpack = *b"\x11\0\0\0\x03\0\x01\x01\xDF\xFF\x02\x83abc\x04\xFF";
     let (entries, count) = from_listpack(&listpack).expect("a listpack");
@@ -118,7 +118,7 @@ fn a_listpack_of_redis_is_a_pack_and_back() {
 }
 
 #[test]
-fn a_length_for_coming_back_has_one_spelling() {
+fn a_backlen_has_one_encoding() {
     // 99 with a needless byte of zeros before it leads back to the same place.
     let mut bytes = encode(&[b'x'; 98]);
     let last = bytes.len() - 1;
@@ -130,7 +130,7 @@ fn a_length_for_coming_back_has_one_spelling() {
 }
 
 #[test]
-fn find_passes_over_values() {
+fn find_skips_values() {
     let mut bytes = vec![];
     let mut pack = PackMut::new(&mut bytes);
     for text in ["a", "b", "b", "7", "7", "a", &"long".repeat(30), "c"] {

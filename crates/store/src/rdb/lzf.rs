@@ -195,7 +195,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_compressed_comes_back(inputs in prop::collection::vec(input(), 1..5)) {
+        fn compression_round_trips(inputs in prop::collection::vec(input(), 1..5)) {
             let mut compressor = Compressor::new();
             for input in inputs {
                 let mut packed = b"before".to_vec();
@@ -214,7 +214,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_survived(
+        fn arbitrary_input_does_not_panic(
             bytes in prop::collection::vec(any::<u8>(), 0..300),
             len in 0usize..600,
         ) {

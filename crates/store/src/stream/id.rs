@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_carry() {
+    fn next_and_previous_carry_between_sequence_and_milliseconds() {
         let (last, first) = (Id { ms: 1, seq: u64::MAX }, Id { ms: 2, seq: 0 });
         assert_eq!((last.next(), first.previous()), (Some(first), Some(last)));
         assert_eq!((Id::MAX.next(), Id::MIN.previous()), (None, None));

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crowd_of_consumers_takes_few_tours() {
+    fn visiting_many_consumers_takes_few_calls() {
         let (mut stream, mut group) = (Stream::default(), Group::default());
         (0..20_000u32).for_each(|n| drop(group.touch_consumer(&n.to_be_bytes(), 0)));
         stream.groups.insert(b"g"[..].into(), group);

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_come_back_and_take_what_was_said() {
+    fn elements_round_trip_with_the_predicted_size() {
         let edges = (0..63).flat_map(|bit| [1i64 << bit, (1 << bit) - 1, -1 << bit, !(1 << bit)]);
         let numbers = edges.chain([i64::MIN, i64::MAX]).map(|n| n.to_string());
         for text in numbers.chain([0, 63, 64, 9000].map(|len| "x".repeat(len))) {

@@ -54,7 +54,7 @@ fn bytes_of(packet: &Packet) -> Vec<u8> {
 }
 
 #[test]
-fn fields_stand_where_redis_puts_them() {
+fn fields_are_at_the_same_offsets_as_in_redis() {
     let body =
         Body::Touch { touch: HeartbeatKind::Meet, gossip: vec![gossip(1, 6)], extensions: vec![] };
     let bytes = bytes_of(&Packet { header: header(3, 0x0102), body });
@@ -70,7 +70,7 @@ fn fields_stand_where_redis_puts_them() {
 }
 
 #[test]
-fn lengths_are_bounded_before_they_are_believed() {
+fn lengths_are_validated_before_use() {
     assert_eq!(frame(b"RC", 1 << 20), Ok(None));
     assert_eq!(frame(b"RCxb", 1 << 20), Err(BusError::Signature));
     assert_eq!(frame(b"RCmb\0\0\0\x0f", 1 << 20), Err(BusError::Length(15)));
@@ -87,7 +87,7 @@ fn lengths_are_bounded_before_they_are_believed() {
 
 /// The sender would be taken for dead.
 #[test]
-fn a_strange_extension_never_costs_the_packet() {
+fn an_unknown_extension_does_not_invalidate_the_packet() {
     let of = |kind: u16, content: &[u8]| {
         let extensions = vec![Extension::Other(kind, content.to_vec())];
         let body = Body::Touch { touch: HeartbeatKind::Ping, gossip: vec![], extensions };
@@ -224,7 +224,7 @@ proptest! {
     }
 
     #[test]
-    fn damage_is_survived(
+    fn corrupt_packets_do_not_panic(
         body in bodies(),
         cut in any::<prop::sample::Index>(),
         flips in proptest::collection::vec(any::<(prop::sample::Index, u8)>(), 0..8),

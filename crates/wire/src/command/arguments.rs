@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_is_a_command_of_ours() {
+    fn every_line_names_a_known_command() {
         for line in TABLE.lines() {
             let name = line.split(' ').next().expect("a name");
             assert!(all().iter().any(|row| row.full_name().to_string() == name), "{name}");

@@ -51,7 +51,7 @@ fn subcommands_and_parents_agree() {
 }
 
 #[test]
-fn rows_are_whole() {
+fn rows_are_complete() {
     for row in all() {
         let name = row.full_name();
         assert!(row.arity != 0 && !row.since.is_empty(), "{name}");

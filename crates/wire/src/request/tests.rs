@@ -204,7 +204,7 @@ fn endless_lines_are_refused() {
 }
 
 #[test]
-fn strangers_may_send_little() {
+fn unauthenticated_clients_may_send_only_small_requests() {
     let limits = Limits { authenticated: false, ..Limits::default() };
     let error = |bytes: &[u8]| decode_within(bytes, &limits).error;
     assert_eq!(error(b"*10\r\n"), None);

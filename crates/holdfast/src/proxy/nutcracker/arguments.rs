@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_has_nutcrackers_words() {
+    fn errors_match_nutcracker() {
         for (line, why) in [
             ("-x", "invalid option -- 'x'"),
             ("--stats", "invalid option -- '--stats'"),

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_that_process_was_writing_goes() {
+    fn only_the_temporary_files_of_that_process_are_removed() {
         let mut config = Config::default();
         for (dump, end) in [("dump.rdb", "rdb"), ("other.rdb", "other.rdb")] {
             config.dbfilename = dump.into();

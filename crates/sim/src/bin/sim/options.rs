@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_alone_is_one_run_and_a_commit_is_two_minutes() {
+    fn seed_and_duration_options_are_parsed() {
         let one = parse("--seed 7 --transcript").unwrap().unwrap();
         assert_eq!((one.first, one.count, one.transcript), (7, Some(1), true));
         let many = parse("--for 2m --seed-from ff0123456789").unwrap().unwrap();

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_with_listeners_that_once_failed_pass() {
+    fn seeds_with_subscribers_that_once_failed_pass() {
         let mut all = PubSubStats::default();
         replay(Mode::Listeners).iter().for_each(|figures| all.add(&figures.tally));
         let PubSubStats { heard, redirected, invalidated } = all;
@@ -252,7 +252,7 @@ mod tests {
 
     /// What once failed has tests of its own in crate `sentinel`.
     #[test]
-    fn sentinels_keep_their_promises() {
+    fn sentinel_invariants_hold() {
         let written = (1..=12).map(|seed| pass(seed, Mode::Sentinels).acknowledged);
         assert!(written.sum::<u64>() > 1000, "little happened");
     }

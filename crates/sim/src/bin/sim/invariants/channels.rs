@@ -41,7 +41,7 @@ mod tests {
     use crate::pubsub::SubscriberConn;
 
     #[test]
-    fn who_listens_hears_what_was_said_there() {
+    fn a_subscriber_receives_only_messages_published_to_its_channels() {
         let [plain, shard] = [false, true].map(|sharded| Channel { sharded, tag: 0 });
         let (mut record, mut channels) = (PubSubRecord::default(), Channels::default());
         let voice = record.add_publisher();

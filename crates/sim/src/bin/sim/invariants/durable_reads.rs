@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_who_asks_later_has_to_see_as_much() {
+    fn a_read_must_see_at_least_what_earlier_completed_reads_saw() {
         let look = |value, sent, at| CounterRead { client: 0, tag: 0, value, sent, at };
         let mut seen = DurableReads::default();
         let mut looks = vec![look(5, 10, 20), look(4, 15, 30)];

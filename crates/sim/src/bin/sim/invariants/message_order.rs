@@ -35,7 +35,7 @@ mod tests {
     use crate::pubsub::{Channel, SubscriberConn};
 
     #[test]
-    fn order_counts_within_two_connections() {
+    fn order_is_checked_per_publisher_and_subscriber_connection() {
         let channel = Channel { sharded: false, tag: 0 };
         let (mut record, mut order) = (PubSubRecord::default(), MessageOrder::default());
         let voices = [record.add_publisher(), record.add_publisher()];

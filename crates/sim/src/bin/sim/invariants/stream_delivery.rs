@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn disorder_always_fails_and_losses_where_none_may_be() {
+    fn reordering_always_fails_and_losses_fail_in_strict_mode() {
         for strict in [false, true] {
             let mut deliveries = Deliveries { strict, ..Deliveries::default() };
             deliveries.added(Id(1, 0));

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn who_votes_twice_is_caught_if_somebody_has_heard_of_it() {
+    fn a_double_vote_is_caught_once_a_peer_has_seen_the_first() {
         let mut lines = vec![
             "1 Warning: Sentinel ID is a",
             "2 Warning: Sentinel ID is b",

@@ -1,4 +1,4 @@
-//! How long a turn may last.
+//! The time limit of an event-loop iteration.
 
 use machine::{Action, Event, Instant, ListenOn, Machine, Now, Out, Token};
 use shell::{Driver, Options};
@@ -8,7 +8,8 @@ use std::time::Duration;
 
 const CALLERS: usize = 4;
 
-/// Takes longer for each caller than a turn should last; exits with the most callers of a turn.
+/// Exceeds the time limit for each client. Its exit status is the most clients served in one
+/// iteration.
 #[derive(Default)]
 struct Slow {
     callers: Vec<TcpStream>,
@@ -54,7 +55,7 @@ impl Machine for Slow {
 }
 
 #[test]
-fn a_long_turn_leaves_other_connections_to_the_next_one() {
+fn a_long_iteration_defers_other_connections_to_the_next_one() {
     let mut driver = Driver::new(Slow::default(), Options::default()).expect("a driver");
     assert_eq!(driver.run().expect("a run"), 1);
 }

@@ -1,4 +1,4 @@
-//! Scripts that last for seconds: what goes on beside them, and what has to wait.
+//! Scripts that run for seconds: what continues concurrently, and what has to wait.
 
 use crate::deployment::{Deployment, line, request, show};
 use machine::Span;
@@ -32,8 +32,8 @@ fn sent(d: &mut Deployment, server: usize, requests: &[Vec<u8>]) -> Client {
     client
 }
 
-/// Lets milliseconds pass in which a server has few turns: a script's share of one takes real time,
-/// and next to none on the virtual clock.
+/// Advances time while giving a server few event-loop iterations: a script's time slice costs real
+/// time, but almost no virtual time.
 fn pass(d: &mut Deployment, server: usize, millis: u64) {
     for _ in 0..millis / 100 {
         d.world.pause(d.machines[server]);
@@ -57,7 +57,7 @@ fn assert_one_link(d: &mut Deployment) {
 }
 
 #[test]
-fn a_replica_hears_its_busy_primary_and_nothing_of_the_script() {
+fn a_replica_stays_connected_to_a_busy_primary_and_sees_no_partial_script() {
     let mut d = Deployment::new(1, 2);
     d.attach(1, 0);
     let script = sent(&mut d, 0, &[eval(LONG)]);
@@ -70,7 +70,7 @@ fn a_replica_hears_its_busy_primary_and_nothing_of_the_script() {
 }
 
 #[test]
-fn a_primary_hears_its_busy_replica() {
+fn a_primary_stays_connected_to_a_busy_replica() {
     let mut d = Deployment::new(2, 2);
     d.attach(1, 0);
     let script = sent(&mut d, 1, &[eval("rest(10) return redis.call('exists', 'a')")]);
@@ -113,7 +113,7 @@ fn every_script_of_an_abandoned_transaction_ends() {
 }
 
 #[test]
-fn nobody_gets_the_replies_of_an_abandoned_transaction() {
+fn the_replies_of_an_abandoned_transaction_are_discarded() {
     let mut d = Deployment::new(5, 1);
     d.try_ask(0, request(&[b"SET", b"large", &vec![b'x'; 1 << 20]]));
     abandon(&mut d, line("GET large"));
@@ -121,7 +121,7 @@ fn nobody_gets_the_replies_of_an_abandoned_transaction() {
 }
 
 #[test]
-fn an_error_of_a_script_is_none_of_its_transaction() {
+fn a_script_error_in_a_transaction_is_counted_once() {
     let mut d = Deployment::new(6, 1);
     sent(&mut d, 0, &[line("MULTI"), eval("rest(2) error('no')"), line("EXEC")]);
     pass(&mut d, 0, 3000);
@@ -129,7 +129,7 @@ fn an_error_of_a_script_is_none_of_its_transaction() {
 }
 
 #[test]
-fn a_late_reply_is_left_out_if_its_client_wants_none() {
+fn client_reply_off_and_skip_suppress_the_reply_of_a_slow_script() {
     for mode in ["CLIENT REPLY OFF", "CLIENT REPLY SKIP"] {
         let mut d = Deployment::new(7, 1);
         let client = sent(&mut d, 0, &[line(mode), eval("rest(2)"), line("CLIENT REPLY ON")]);
@@ -139,11 +139,11 @@ fn a_late_reply_is_left_out_if_its_client_wants_none() {
 }
 
 #[test]
-fn a_script_is_answered_when_the_disk_has_what_it_wrote() {
+fn a_script_replies_only_after_its_writes_are_fsynced() {
     let mut d = Deployment::with(8, 1, |config| config.aof.on = true);
     d.wait(0, "loading", "0");
     d.ask(0, "CONFIG SET appendfsync always");
-    // The first request makes a batch of the turn in which the script writes.
+    // The first request opens a batch in the event-loop iteration in which the script writes.
     let client = sent(&mut d, 0, &[line("SET b 1"), eval("redis.call('incr', 'a') rest(3)")]);
     pass(&mut d, 0, 1000);
     assert_eq!(replies(&client), ["OK"]);
@@ -153,7 +153,7 @@ fn a_script_is_answered_when_the_disk_has_what_it_wrote() {
 }
 
 #[test]
-fn a_key_that_has_expired_for_a_script_has_for_replicas() {
+fn a_key_that_expires_in_a_script_also_expires_on_replicas() {
     let mut d = Deployment::with(9, 2, |config| config.admission.debug_command = Allowed::Yes);
     d.attach(1, 0);
     d.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
@@ -166,7 +166,7 @@ fn a_key_that_has_expired_for_a_script_has_for_replicas() {
 }
 
 #[test]
-fn a_message_reaches_replicas_behind_what_its_script_wrote() {
+fn a_message_reaches_replicas_after_the_writes_of_its_script() {
     let mut d = Deployment::new(10, 2);
     d.attach(1, 0);
     let listener = sent(&mut d, 1, &[line("SUBSCRIBE news")]);
@@ -192,7 +192,7 @@ fn a_snapshot_replaces_no_data_under_a_script() {
 }
 
 #[test]
-fn the_last_save_has_all_of_a_script() {
+fn shutdown_save_includes_all_writes_of_a_running_script() {
     let mut d = Deployment::new(12, 1);
     sent(&mut d, 0, &[eval("redis.call('incr', 'a') rest(3) redis.call('incr', 'b')")]);
     sent(&mut d, 0, &[line("SHUTDOWN SAVE")]);
@@ -203,7 +203,7 @@ fn the_last_save_has_all_of_a_script() {
 }
 
 #[test]
-fn a_busy_server_ends_although_a_replica_lags() {
+fn a_busy_server_shuts_down_although_a_replica_lags() {
     let mut d = Deployment::with(13, 2, |config| config.process.shutdown_timeout = 1);
     d.attach(1, 0);
     d.ask(0, "WAIT 1 0");
@@ -226,7 +226,7 @@ fn a_sentinel_does_not_wait_for_a_script() {
 }
 
 #[test]
-fn who_waits_for_elements_is_served_after_the_script() {
+fn a_blocked_client_is_served_after_the_script() {
     let mut d = Deployment::with(15, 1, |config| config.clients.busy_after = 20);
     let waits = sent(&mut d, 0, &[line("BLPOP l 0")]);
     sent(&mut d, 0, &[eval("redis.call('lpush', 'l', 1) rest(3) redis.call('lpush', 'l', 2)")]);

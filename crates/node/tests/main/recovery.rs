@@ -1,12 +1,12 @@
-//! A primary that is killed and started again has what its replicas have, whatever its file says.
+//! A killed primary recovers its data from its replicas on restart, even if its file is stale.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, line};
+use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
 use wire::value::Value;
 
-/// Counts one up for so many milliseconds, and says how far it was told to have come.
+/// Increments a counter for `millis` milliseconds. Returns the highest acknowledged value.
 fn count_up(d: &mut Deployment, millis: u64) -> i64 {
     let desk = d.client(0);
     for _ in 0..millis {
@@ -20,14 +20,14 @@ fn count_up(d: &mut Deployment, millis: u64) -> i64 {
     told.unwrap_or(0)
 }
 
-/// Kills the primary again and again, with one that writes, and looks what is left.
+/// Repeatedly kills the primary under write load, and checks that no acknowledged write is lost.
 fn story(seed: u64, replicas: usize, adjust: fn(&mut Config)) {
     let mut d = Deployment::with(seed, replicas + 1, adjust);
     (1..=replicas).for_each(|replica| d.attach(replica, 0));
     let mut told = 0;
     for _ in 0..6 {
         let span = d.world.rng().between(5, 900);
-        // In a short life nothing may be answered: writers wait for a replica.
+        // A short run may acknowledge nothing, because writes wait for a replica.
         told = count_up(&mut d, span).max(told);
         if d.world.rng().one_in(3) {
             d.ask(0, "SAVE");
@@ -43,7 +43,7 @@ fn story(seed: u64, replicas: usize, adjust: fn(&mut Config)) {
     (1..=replicas).for_each(|replica| d.assert_equal(replica, 0));
 }
 
-/// A primary with an old file that is killed when its replica has more.
+/// A primary whose RDB file is older than its replica's data, ready to be killed.
 fn killed(seed: u64) -> Deployment {
     let mut d = Deployment::new(seed, 2);
     d.attach(1, 0);
@@ -55,11 +55,11 @@ fn killed(seed: u64) -> Deployment {
 }
 
 #[test]
-fn a_replica_that_is_saving_gives_it_back_all_the_same() {
+fn a_primary_recovers_from_a_replica_that_is_running_bgsave() {
     let mut d = killed(30);
     assert_eq!(d.ask(1, "CONFIG SET rdb-key-save-delay 170000"), "OK");
     assert_eq!(d.ask(1, "BGSAVE"), "Background saving started");
-    // Its backlog does not reach back to the file, so that it has to send everything.
+    // The replica's backlog does not reach back to the file's offset, so it must send all data.
     assert_eq!(d.ask(1, "CONFIG SET repl-backlog-size 16384"), "OK");
     d.ask(0, &format!("SET large {}", "l".repeat(100_000)));
     assert_eq!(d.ask(0, "WAIT 1 1000"), ":1");
@@ -68,7 +68,7 @@ fn a_replica_that_is_saving_gives_it_back_all_the_same() {
 }
 
 #[test]
-fn an_end_before_the_data_is_back_saves_nothing_and_forgets_nothing() {
+fn shutdown_during_recovery_loses_no_data() {
     let mut d = killed(31);
     d.world.cut(d.hosts[0], d.hosts[1]);
     d.world.kill(d.machines[0]);
@@ -85,14 +85,14 @@ fn an_end_before_the_data_is_back_saves_nothing_and_forgets_nothing() {
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_each_restart() {
+fn acknowledged_writes_survive_each_restart() {
     for seed in 0..40 {
         story(seed, 1 + seed as usize % 2, |_| {});
     }
 }
 
 #[test]
-fn so_it_is_without_any_file_or_backlog() {
+fn acknowledged_writes_survive_without_save_points_and_with_a_small_backlog() {
     for seed in 20..26 {
         story(seed, 1, |config| {
             config.save = String::new();
@@ -102,7 +102,7 @@ fn so_it_is_without_any_file_or_backlog() {
 }
 
 #[test]
-fn an_end_in_order_is_not_followed_by_questions() {
+fn a_clean_shutdown_needs_no_recovery() {
     let mut d = Deployment::new(1, 2);
     d.attach(1, 0);
     d.ask(0, "SET a 1");
@@ -131,7 +131,7 @@ fn replicas_that_are_gone_are_not_waited_for_long() {
 }
 
 #[test]
-fn who_was_never_followed_asks_nobody() {
+fn a_primary_that_never_had_replicas_waits_for_none() {
     let mut d = Deployment::new(3, 2);
     d.chatter(0, writer(3));
     d.world.run_for(Span::secs(1));

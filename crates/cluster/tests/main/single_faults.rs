@@ -20,13 +20,13 @@ fn a_killed_primary_is_replaced_in_time() {
         let took = rig.wait("takeover", BOUND, |rig| rig.writer(0) == Some(3));
         eprintln!("seed {seed}: killed, writable after {took} ms");
         assert_eq!(rig.logged(3, "Failover election won: I'm the new master."), 1);
-        rig.wait("all is well", Span::secs(5), Rig::is_settled);
+        rig.wait("the cluster settles", Span::secs(5), Rig::is_settled);
         rig.restart(0);
         rig.wait("rejoin", Span::secs(10), |rig| rig.is_replica(0));
     }
 }
 
-/// Its system closes the links and refuses new ones: nobody waits for node-timeout.
+/// The kernel closes its connections and refuses new ones, so no node waits for the node timeout.
 #[test]
 fn a_killed_primary_is_replaced_within_half_a_second() {
     for seed in 0..4 {
@@ -39,7 +39,7 @@ fn a_killed_primary_is_replaced_within_half_a_second() {
 }
 
 #[test]
-fn a_killed_primary_is_not_replaced_before_node_timeout_where_that_is_off() {
+fn without_fast_failover_a_killed_primary_is_not_replaced_before_node_timeout() {
     let mut rig = Rig::formed_with(1, false);
     rig.kill(0);
     rig.run(Span::millis(TIMEOUT - 100));
@@ -48,7 +48,7 @@ fn a_killed_primary_is_not_replaced_before_node_timeout_where_that_is_off() {
     assert_eq!(rig.logged(1, "is gone"), 0);
 }
 
-/// The links end, but calls are answered: by the process itself.
+/// The connections break, but the process still answers on new ones.
 #[test]
 fn a_primary_whose_links_are_reset_stays() {
     let mut rig = Rig::formed(6);
@@ -70,12 +70,12 @@ fn a_paused_primary_comes_back_as_a_replica() {
         eprintln!("seed {seed}: paused, writable after {took} ms");
         rig.resume(1);
         rig.wait("concession", Span::secs(5), |rig| rig.is_replica(1));
-        rig.wait("all is well", Span::secs(10), Rig::is_settled);
+        rig.wait("the cluster settles", Span::secs(10), Rig::is_settled);
     }
 }
 
 #[test]
-fn a_primary_cut_off_alone_is_replaced_and_concedes() {
+fn a_partitioned_primary_is_replaced_and_becomes_a_replica() {
     for seed in 0..4 {
         let mut rig = Rig::formed(seed);
         rig.cut(&[2]);
@@ -85,12 +85,12 @@ fn a_primary_cut_off_alone_is_replaced_and_concedes() {
         assert!(!rig.is_replica(2));
         rig.world.heal_all();
         rig.wait("concession", Span::secs(20), |rig| rig.is_replica(2));
-        rig.wait("all is well", Span::secs(20), Rig::is_settled);
+        rig.wait("the cluster settles", Span::secs(20), Rig::is_settled);
     }
 }
 
 #[test]
-fn a_primary_cut_off_with_its_replica_is_not_replaced() {
+fn a_primary_partitioned_with_its_replica_is_not_replaced() {
     let mut rig = Rig::formed(3);
     rig.cut(&[0, 3]);
     rig.run(Span::secs(20));
@@ -98,7 +98,7 @@ fn a_primary_cut_off_with_its_replica_is_not_replaced() {
     assert!(rig.is_replica(3));
     assert_eq!(rig.servers[3].seen.borrow().promotions, 0);
     rig.world.heal_all();
-    rig.wait("all is well", Span::secs(20), Rig::is_settled);
+    rig.wait("the cluster settles", Span::secs(20), Rig::is_settled);
     assert_eq!(rig.writer(0), Some(0));
 }
 
@@ -116,7 +116,7 @@ fn without_a_majority_nothing_is_written_and_nobody_promoted() {
     assert_eq!(rig.writer(16383), None);
     rig.restart(0);
     rig.restart(1);
-    rig.wait("all is well", Span::secs(20), Rig::is_settled);
+    rig.wait("the cluster settles", Span::secs(20), Rig::is_settled);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn no_vote_is_given_twice_in_an_epoch() {
         rig.kill(0);
         let granted = "Failover auth granted to";
         rig.wait("a vote", Span::secs(8), |rig| rig.logged(1, granted) == 1);
-        // What left is on the disk.
+        // A vote is saved before it is sent.
         let epoch: u64 =
             rig.conf(1).rsplit(' ').next().and_then(|n| n.trim().parse().ok()).expect("vars");
         assert!(epoch > 0);
@@ -151,7 +151,7 @@ fn no_vote_is_given_twice_in_an_epoch() {
         rig.world.crash(host);
         rig.world.power_on(host);
         rig.restart(1);
-        rig.wait("all is well", Span::secs(30), Rig::is_settled);
+        rig.wait("the cluster settles", Span::secs(30), Rig::is_settled);
         let again = format!("for epoch {epoch}");
         assert_eq!(rig.logged(1, &format!("{granted} {} {again}", rig.id(3))), 1);
     }
@@ -214,7 +214,7 @@ fn commands_answer_as_redis_does() {
 }
 
 #[test]
-fn a_full_disk_holds_back_what_depends_on_it() {
+fn full_disks_at_the_voters_delay_a_failover() {
     let mut rig = Rig::formed(9);
     rig.kill(0);
     for index in 1..3 {
@@ -230,9 +230,9 @@ fn a_full_disk_holds_back_what_depends_on_it() {
     rig.wait("takeover", Span::secs(10), |rig| rig.writer(0) == Some(3));
 }
 
-/// nodes.conf says when each node was last heard, so that a file written anew is another.
+/// nodes.conf holds the time of each node's last pong, so any rewrite changes its content.
 #[test]
-fn the_file_is_written_when_something_changes_and_only_then() {
+fn nodes_conf_is_written_only_when_it_changes() {
     let mut rig = Rig::formed(17);
     rig.run(Span::secs(3));
     let files = |rig: &Rig| (0..6).map(|index| rig.conf(index)).collect::<Vec<_>>();

@@ -1,7 +1,7 @@
-//! The append-only file outlives its server, in the smallest deployments that show how.
+//! The append-only file across restarts, crashes and full disks.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, ip, line};
+use crate::replication::writer;
 use machine::Span;
 use node::config::{Aof, Config};
 use std::cell::Cell;
@@ -17,7 +17,7 @@ fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
     let mut d = Deployment::with(1, 1, |config: &mut Config| config.aof.on = KEPT.get());
     d.ask(0, "SET dumped 1");
     assert_eq!(d.ask(0, "SAVE"), "OK");
-    // The first base takes its time; what comes meanwhile is in the first increment.
+    // The first base file is slow to write; concurrent writes go to the first incremental file.
     assert_eq!(d.ask(0, "CONFIG SET rdb-key-save-delay 60000000 appendonly yes"), "OK");
     d.world.run_for(Span::secs(1));
     d.ask(0, "SET lost 1");
@@ -30,7 +30,7 @@ fn a_rewrite_that_was_never_finished_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_replica_knows_its_place_by_its_file_whatever_else_is_in_it() {
+fn a_replica_resyncs_partially_from_an_aof_with_timestamps() {
     for seed in 0..4 {
         let mut d = Deployment::with(seed, 2, |config: &mut Config| {
             if config.bind == ip(1).to_string() {
@@ -51,7 +51,7 @@ fn a_replica_knows_its_place_by_its_file_whatever_else_is_in_it() {
 }
 
 #[test]
-fn a_replica_knows_by_its_file_which_database_the_stream_has_selected() {
+fn a_replica_restores_the_selected_database_from_its_aof() {
     let mut d = Deployment::with(1, 2, |config: &mut Config| {
         if config.bind == ip(1).to_string() {
             config.replicaof = format!("{} 6379", ip(0));
@@ -71,7 +71,7 @@ fn a_replica_knows_by_its_file_which_database_the_stream_has_selected() {
 }
 
 #[test]
-fn everything_is_there_after_a_power_cut_whatever_was_written() {
+fn appendfsync_always_loses_nothing_in_a_power_loss() {
     for seed in 0..8 {
         let mut d = Deployment::with(seed, 1, |config: &mut Config| {
             let fsync = String::from("always");
@@ -80,7 +80,7 @@ fn everything_is_there_after_a_power_cut_whatever_was_written() {
         d.chatter(0, writer(seed));
         d.world.run_for(Span::millis(2000 + seed * 131));
         d.hush();
-        // What lives for seconds only is gone before it is compared.
+        // Let short-lived keys expire before the comparison.
         d.world.run_for(Span::secs(4));
         let before = d.content(0);
         d.crash(0);
@@ -89,7 +89,7 @@ fn everything_is_there_after_a_power_cut_whatever_was_written() {
 }
 
 #[test]
-fn on_a_full_disk_readers_hear_at_once_what_is_not_on_it() {
+fn on_a_full_disk_reads_of_unsynced_data_fail_at_once() {
     let mut d = Deployment::with(1, 1, |config: &mut Config| {
         config.aof = Aof { on: true, fsync: "always".into(), ..Aof::default() };
     });
@@ -97,14 +97,14 @@ fn on_a_full_disk_readers_hear_at_once_what_is_not_on_it() {
     assert_eq!(d.ask(0, "SET old 1"), "OK");
     // There is room for the names of files, and for little else.
     d.world.fill_disk_after(d.hosts[0], 10);
-    assert_eq!(d.try_ask(0, line("SET new 1")), None, "nobody knows what became of it");
+    assert_eq!(d.try_ask(0, line("SET new 1")), None, "its outcome is unknown");
     const WHY: &str = "-MISCONF Errors writing to the AOF file: No space left on device";
     for (words, reply) in [("GET old", "1"), ("GET new", WHY), ("DBSIZE", WHY), ("SET old 2", WHY)]
     {
         let said = d.ask(0, words);
         assert!(said.starts_with(reply), "{words}: {said}");
     }
-    // However often the new base is tried, one file is all that is made for it.
+    // However often the rewrite is retried, it creates only one incremental file.
     d.world.run_for(Span::secs(600));
     let part = |number| format!("appendonlydir/appendonly.aof.{number}.incr.aof");
     let there = (1..1000).filter(|number| d.world.file(d.hosts[0], &part(*number)).is_some());
@@ -115,13 +115,13 @@ fn on_a_full_disk_readers_hear_at_once_what_is_not_on_it() {
 }
 
 #[test]
-fn what_follows_new_data_never_stands_behind_the_old() {
+fn writes_after_a_full_resync_are_not_appended_to_the_old_aof() {
     let mut d = Deployment::with(1, 2, |config: &mut Config| config.aof.on = true);
     for (server, words) in [(0, "SET theirs 1"), (1, "SET ours 1")] {
         d.wait(server, "loading", "0");
         assert_eq!(d.ask(server, words), "OK");
     }
-    // A rewrite is prepared, and has to wait for a save. Meanwhile a primary's data comes.
+    // A scheduled rewrite has to wait for a save. Meanwhile a full sync arrives.
     d.ask(1, "CONFIG SET rdb-key-save-delay 60000000");
     d.ask(1, "BGREWRITEAOF");
     d.ask(1, "BGSAVE");
@@ -146,10 +146,10 @@ fn a_rewrite_never_writes_to_a_base() {
         d.ask(0, "INCR counter");
         d.ask(0, "BGREWRITEAOF");
         d.world.run_for(Span::millis(200));
-        // How many replicas there are is written down beside the dump, where unfinished files were.
+        // This rewrites the list of replicas, in the directory that also held the temporary files.
         d.ask(2, "REPLICAOF NO ONE");
         d.wait(0, "aof_rewrite_in_progress", "0");
-        // The power cut may bring names back that were there then.
+        // The power loss may bring back directory entries from that moment.
         d.crash(0);
         d.ask(0, "CONFIG SET rdb-key-save-delay 1000000 appendfsync always");
         d.ask(0, "INCR counter");

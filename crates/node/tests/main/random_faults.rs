@@ -1,16 +1,16 @@
-//! Many seeds, each with a tree of servers and faults of its own choice; in the end all are equal.
+//! Seeded random faults in a replication tree. In the end all servers must have the same data.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, line};
+use crate::replication::writer;
 use machine::Span;
 use node::config::Config;
 
 const SERVERS: usize = 4;
 
-/// Who follows whom.
+/// The replication topology.
 struct Tree {
     primary: usize,
-    /// Whom each server follows; the primary itself.
+    /// Each server's primary; the root points to itself.
     above: [usize; SERVERS],
     writers: u64,
     /// A dump that some server once saved.
@@ -21,7 +21,7 @@ struct Tree {
 }
 
 impl Tree {
-    /// Whether `server` gets its stream by way of `other`.
+    /// Whether `server` is `other` or replicates from it, directly or indirectly.
     fn is_below(&self, server: usize, other: usize) -> bool {
         let mut at = server;
         while at != other && self.above[at] != at {
@@ -30,14 +30,14 @@ impl Tree {
         at == other
     }
 
-    /// The writers go to the primary.
+    /// Points the load generator at the primary.
     fn write(&mut self, d: &mut Deployment) {
         d.hush();
         self.writers += 1;
         d.chatter(self.primary, writer(self.writers * 31));
     }
 
-    /// Another server is the primary now, and the old one follows it.
+    /// Records that `new` is the primary, and that the old primary replicates from it.
     fn turn(&mut self, new: usize, d: &mut Deployment) {
         let old = std::mem::replace(&mut self.primary, new);
         self.crashed = false;
@@ -51,7 +51,7 @@ fn draw(d: &mut Deployment, n: usize) -> usize {
     d.world.rng().between(0, n as u64) as usize
 }
 
-/// An order that may have to wait for the end of a load.
+/// Sends a command, retrying while the server is loading.
 fn order(d: &mut Deployment, server: usize, words: &str) {
     for _ in 0..400 {
         let reply = d.ask(server, words);
@@ -69,7 +69,7 @@ fn follow(d: &mut Deployment, tree: &Tree, server: usize) {
     order(d, server, &format!("REPLICAOF {} 6379", crate::deployment::ip(above)));
 }
 
-/// One fault, or the end of some.
+/// Injects one random fault, or heals the network.
 fn disturb(d: &mut Deployment, tree: &mut Tree) {
     let (a, b) = (draw(d, SERVERS), draw(d, SERVERS));
     match draw(d, 20) {
@@ -98,7 +98,7 @@ fn disturb(d: &mut Deployment, tree: &mut Tree) {
             follow(d, tree, old);
         }
         9 | 10 => {
-            // A save that runs already does as well.
+            // A save that is already running is good enough.
             d.ask(a, "SAVE");
             let dump = d.world.file(d.hosts[a], "dump.rdb").map(<[u8]>::to_vec);
             tree.backup = tree.backup.take().or(dump);
@@ -132,7 +132,7 @@ fn disturb(d: &mut Deployment, tree: &mut Tree) {
     }
 }
 
-/// The primary is stopped, and starts from a backup: what was written since stays away.
+/// Restarts the primary from a backup. Writes made since the backup must not reappear.
 fn restore(d: &mut Deployment, tree: &mut Tree) {
     let (primary, Some(backup)) = (tree.primary, &tree.backup) else { return };
     let key = format!("after-backup:{}", d.world.time());

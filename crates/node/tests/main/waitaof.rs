@@ -1,4 +1,4 @@
-//! WAITAOF: what a client was told to be on so many disks is there after a power cut.
+//! WAITAOF: a write that was confirmed as fsynced survives a power loss.
 
 use crate::deployment::{Deployment, ip, line, show};
 use machine::Span;
@@ -14,13 +14,13 @@ fn files(seed: u64, count: usize) -> Deployment {
     d
 }
 
-/// Lets time pass until a file has its base.
+/// Advances time until the AOF has its base file.
 fn await_base(d: &mut Deployment, server: usize) {
     d.wait(server, "aof_rewrite_scheduled", "0");
     d.wait(server, "aof_rewrite_in_progress", "0");
 }
 
-/// A client that has sent this, and what it hears.
+/// Returns a new client that has sent this command.
 fn sent(d: &mut Deployment, server: usize, words: &str) -> Rc<RefCell<ClientQueue>> {
     let client = d.client(server);
     client.borrow_mut().outgoing.push_back(line(words));
@@ -33,7 +33,7 @@ fn heard(client: &Rc<RefCell<ClientQueue>>) -> Option<String> {
 }
 
 #[test]
-fn what_is_said_to_be_on_disks_outlives_them() {
+fn writes_confirmed_by_waitaof_survive_a_power_loss() {
     for seed in 0..8 {
         let mut d = files(seed, 2);
         d.attach(1, 0);
@@ -51,7 +51,7 @@ fn what_is_said_to_be_on_disks_outlives_them() {
 }
 
 #[test]
-fn who_asks_hears_of_a_replicas_disk_as_soon_as_that_has_it() {
+fn waitaof_returns_as_soon_as_the_replica_has_fsynced() {
     let mut d = files(1, 2);
     d.attach(1, 0);
     d.ask(1, "CONFIG SET appendfsync always");
@@ -59,12 +59,12 @@ fn who_asks_hears_of_a_replicas_disk_as_soon_as_that_has_it() {
     d.ask(0, "SET a 1");
     let before = d.world.time();
     assert!(d.ask(0, "WAITAOF 0 1 0").ends_with(":1"));
-    // Between two acknowledgements that nobody asks for there is a second.
+    // Unsolicited acknowledgements would be a second apart.
     assert!(d.world.time() - before < 100_000_000);
 }
 
 #[test]
-fn disks_that_are_never_told_to_write_are_not_counted() {
+fn servers_with_appendfsync_no_are_not_counted() {
     let mut d = files(2, 2);
     d.attach(1, 0);
     await_base(&mut d, 1);
@@ -76,7 +76,7 @@ fn disks_that_are_never_told_to_write_are_not_counted() {
     assert_eq!(d.ask(0, "WAITAOF 1 1 3000"), ":0 :0");
     assert!(d.world.time() - before >= 3_000_000_000);
     assert_eq!(d.ask(0, "WAIT 1 0"), ":1");
-    // A rewrite makes sure of what it leaves behind.
+    // A rewrite fsyncs the earlier writes.
     d.ask(0, "BGREWRITEAOF");
     assert_eq!(d.ask(0, "WAITAOF 1 0 0"), ":1 :0");
     d.ask(1, "CONFIG SET appendfsync everysec");
@@ -84,7 +84,7 @@ fn disks_that_are_never_told_to_write_are_not_counted() {
 }
 
 #[test]
-fn a_replica_without_a_file_is_not_counted_and_one_with_a_file_from_its_first_base_on() {
+fn a_replica_is_counted_only_once_its_aof_has_a_base() {
     let mut d = Deployment::new(3, 2);
     d.ask(0, "SET early 1");
     d.attach(1, 0);
@@ -98,9 +98,9 @@ fn a_replica_without_a_file_is_not_counted_and_one_with_a_file_from_its_first_ba
 }
 
 #[test]
-fn a_file_of_other_data_does_not_count() {
+fn an_aof_from_before_a_full_resync_is_not_counted() {
     let mut d = files(4, 2);
-    // Its own stream is longer than that of its primary to be.
+    // Its own replication offset is higher than that of its future primary.
     for n in 0..50 {
         d.ask(1, &format!("SET own{n} {n}"));
     }
@@ -115,7 +115,7 @@ fn a_file_of_other_data_does_not_count() {
 }
 
 #[test]
-fn who_waits_for_a_file_that_is_turned_off_is_told() {
+fn disabling_the_aof_fails_a_pending_local_waitaof() {
     let mut d = files(5, 1);
     const WHY: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
     d.ask(0, "CONFIG SET appendfsync no");
@@ -157,7 +157,7 @@ fn requests_are_checked_in_valkeys_order() {
 }
 
 #[test]
-fn a_transaction_does_not_wait_and_a_wait_can_be_ended() {
+fn waitaof_does_not_block_in_a_transaction_and_can_be_unblocked() {
     let mut d = files(7, 1);
     d.ask(0, "CONFIG SET appendfsync no");
     for (before, expected) in [("PING", "OK :1 :0"), ("SET a 1", "OK :0 :0")] {
@@ -165,7 +165,7 @@ fn a_transaction_does_not_wait_and_a_wait_can_be_ended() {
         for words in ["MULTI", "SET b 1", "WAITAOF 1 1 0"] {
             d.ask(0, words);
         }
-        // It tells of what was written before the transaction.
+        // WAITAOF reports on the writes before the transaction.
         assert_eq!(d.ask(0, "EXEC"), expected, "after {before}");
         assert_eq!(d.ask(0, "WAITAOF 1 0 10"), ":0 :0");
     }
@@ -183,7 +183,7 @@ fn a_transaction_does_not_wait_and_a_wait_can_be_ended() {
 }
 
 #[test]
-fn who_waits_is_let_go_when_its_server_becomes_a_replica() {
+fn waitaof_is_unblocked_when_the_server_becomes_a_replica() {
     let mut d = files(8, 2);
     let waiting = sent(&mut d, 0, "WAITAOF 0 1 0");
     assert_eq!(heard(&waiting), None);

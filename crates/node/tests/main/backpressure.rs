@@ -26,7 +26,7 @@ fn written(desk: &Rc<RefCell<ClientQueue>>) -> usize {
 }
 
 #[test]
-fn a_replica_that_takes_nothing_slows_writers_and_is_then_given_up() {
+fn a_stalled_replica_throttles_writers_and_is_then_disconnected() {
     let mut d = Deployment::with(7, 2, |config| {
         config.repl_backlog_size = 1 << 30;
         config.rdb.compression = false;
@@ -48,7 +48,7 @@ fn a_replica_that_takes_nothing_slows_writers_and_is_then_given_up() {
     assert!((64 * MIB..80 * MIB).contains(&held), "{held} {}", d.tail());
     let slowed = written(&writer);
     assert!((1..KEYS).contains(&slowed), "{slowed}");
-    // Who only reads is not slowed.
+    // Readers are not throttled.
     assert_eq!(d.ask(0, "DBSIZE"), format!(":{KEYS}"));
     d.world.run_for(Span::secs(1));
     assert_eq!(written(&writer), slowed, "nothing was taken, so nothing may be written");
@@ -63,7 +63,7 @@ fn a_replica_that_takes_nothing_slows_writers_and_is_then_given_up() {
 }
 
 #[test]
-fn a_client_that_waits_is_not_read_without_end() {
+fn the_input_read_from_a_paused_client_is_bounded() {
     let mut d = Deployment::with(8, 1, |_| {});
     let writer = d.client(0);
     d.world.run_for(Span::secs(1));

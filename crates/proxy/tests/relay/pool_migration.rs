@@ -1,8 +1,8 @@
-//! A pool that moves into the cluster of server 3.
+//! Migration of a pool into a cluster, which consists of server 3.
 
 use crate::rig::{Client, Rig};
 
-/// With a client, and one who moves the data.
+/// Returns the rig, a normal client and the migration tool's client.
 fn moving(lines: &str) -> (Rig, Client, Client) {
     let mut rig = Rig::pool(&format!("cluster: 127.0.0.1:3\n  {lines}"));
     rig.owner(3);
@@ -13,7 +13,7 @@ fn moving(lines: &str) -> (Rig, Client, Client) {
 }
 
 #[test]
-fn clients_are_held_and_go_on_in_the_cluster() {
+fn clients_are_paused_and_resume_on_the_cluster() {
     let (mut rig, client, mover) = moving("");
     assert!(rig.ask(&mover, "PROXY POOL").starts_with("p 2 0 "));
     assert_eq!(rig.ask(&mover, "PROXY TICKET"), "3");
@@ -33,7 +33,7 @@ fn clients_are_held_and_go_on_in_the_cluster() {
 }
 
 #[test]
-fn a_mover_that_hangs_loses_its_ticket_before_clients_go_on() {
+fn a_hung_migration_loses_its_ticket_before_clients_resume() {
     let (mut rig, client, mover) = moving("");
     assert_eq!(rig.ask(&mover, "PROXY HOLD"), "OK");
     rig.answers(3, "DEL {holdfast}:moving:p", "-CLUSTERDOWN The cluster is down");
@@ -43,7 +43,7 @@ fn a_mover_that_hangs_loses_its_ticket_before_clients_go_on() {
 }
 
 #[test]
-fn a_proxy_that_starts_again_does_not_return_to_the_pool() {
+fn a_restarted_proxy_does_not_return_to_the_pool() {
     let (mut rig, ..) = moving("");
     rig.answers(3, "EXISTS", ":1");
     rig.world.kill(rig.servers[2]);
@@ -56,7 +56,7 @@ fn a_proxy_that_starts_again_does_not_return_to_the_pool() {
 }
 
 #[test]
-fn a_switch_lets_nobody_in_and_ends_what_was_watched() {
+fn the_switch_keeps_authentication_and_aborts_watched_transactions() {
     let (mut rig, client, mover) = moving("redis_auth: secret");
     let stranger = rig.client();
     assert!(rig.ask(&stranger, "PROXY HOLD").starts_with("-NOAUTH"));
@@ -65,7 +65,7 @@ fn a_switch_lets_nobody_in_and_ends_what_was_watched() {
     rig.answers(3, "EXISTS", ":1");
     mover.borrow_mut().disconnect = true;
     assert_eq!(rig.ask(&client, "INCR a; EXEC"), "QUEUED; (null)");
-    // Over new connections, only one of them comes with the password.
+    // After reconnecting, the proxy sends AUTH only for the client that authenticated.
     rig.answers(3, "AUTH", "-WRONGPASS");
     rig.world.kill(rig.servers[2]);
     rig.world.restart(rig.servers[2]);

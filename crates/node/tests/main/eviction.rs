@@ -1,11 +1,11 @@
-//! A limit on memory: kept by evicting, told to replicas, and refused where nothing may go.
+//! `maxmemory`: eviction, its replication, and OOM errors when nothing can be evicted.
 
 use crate::deployment::{Deployment, line};
 use machine::Span;
 
 const LIMIT: u64 = 200_000;
 
-/// A writer of ever new keys over three databases, of which every other one expires some day.
+/// Generates writes of new keys in three databases, half of them with a TTL.
 fn writer() -> impl FnMut() -> Vec<u8> {
     let mut n = 0;
     move || {
@@ -29,7 +29,7 @@ fn limit(d: &mut Deployment, server: usize, policy: &str) {
 }
 
 #[test]
-fn replicas_have_what_the_primary_has_left_under_every_policy() {
+fn evictions_are_replicated_under_every_policy() {
     for (seed, policy) in (0..).zip([
         "allkeys-lru",
         "allkeys-lfu",
@@ -49,7 +49,7 @@ fn replicas_have_what_the_primary_has_left_under_every_policy() {
         d.world.run_for(Span::secs(1));
         assert!(number(&mut d, 0, "evicted_keys") > 500, "{policy}");
         let used = number(&mut d, 0, "used_memory");
-        // What was written last is looked at with the next command.
+        // The last write triggers eviction only with the next command.
         assert!((LIMIT / 2..=LIMIT + 1000).contains(&used), "{used} under {policy}");
         d.assert_equal(1, 0);
         // A replica evicts nothing by itself, and uses what its primary uses.
@@ -61,7 +61,7 @@ fn replicas_have_what_the_primary_has_left_under_every_policy() {
 }
 
 #[test]
-fn without_a_policy_nothing_goes_and_writes_are_refused() {
+fn noeviction_evicts_nothing_and_rejects_writes() {
     const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
     let mut d = Deployment::new(3, 1);
     d.ask(0, "SET kept 1");
@@ -95,7 +95,7 @@ fn without_a_policy_nothing_goes_and_writes_are_refused() {
 }
 
 #[test]
-fn only_what_expires_goes_under_a_volatile_policy() {
+fn volatile_policies_evict_only_keys_with_a_ttl() {
     for policy in ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"] {
         let mut d = Deployment::new(5, 1);
         for n in 0..200 {
@@ -112,7 +112,7 @@ fn only_what_expires_goes_under_a_volatile_policy() {
         for n in 0..200 {
             assert_eq!(d.ask(0, &format!("EXISTS kept:{n}")), ":1");
         }
-        // With nothing left that expires, it is as without a policy.
+        // With no volatile keys left, the policy behaves like `noeviction`.
         let mut n = 0;
         while !d.ask(0, &format!("SET more:{n} {}", "v".repeat(300))).starts_with("-OOM") {
             n += 1;
@@ -124,7 +124,7 @@ fn only_what_expires_goes_under_a_volatile_policy() {
 }
 
 #[test]
-fn a_much_lower_limit_is_reached_while_nobody_asks() {
+fn an_idle_server_evicts_down_to_a_lowered_maxmemory() {
     let mut d = Deployment::new(9, 1);
     for n in 0..8000 {
         d.ask(0, &format!("SET key:{n} {}", "v".repeat(100)));
@@ -135,7 +135,7 @@ fn a_much_lower_limit_is_reached_while_nobody_asks() {
     assert!(number(&mut d, 0, "used_memory") <= limit);
     let evicted = number(&mut d, 0, "evicted_keys");
     assert!((5000..7500).contains(&evicted), "{evicted} keys of about 130 bytes for 800,000");
-    // Nothing goes while clients are paused.
+    // Nothing is evicted while clients are paused.
     d.ask(0, "CLIENT PAUSE 2000 WRITE");
     d.ask(0, "CONFIG SET maxmemory 1");
     d.world.run_for(Span::secs(1));

@@ -1,6 +1,6 @@
 //! The end of a slot migration, and primaries that have no slot yet.
 
-use crate::moving::opened;
+use crate::migration::opened;
 use crate::rig::{Rig, TIMEOUT};
 use machine::{Instant, Span};
 
@@ -68,7 +68,7 @@ fn the_target_takes_no_slot_that_the_source_has_not_released() {
 }
 
 #[test]
-fn a_migration_ends_when_only_the_source_is_told() {
+fn a_migration_ends_when_only_the_source_gets_setslot_node() {
     let mut rig = opened(4);
     assert_eq!(rig.set_slot(0, &format!("7 node {}", rig.id(1))), "+OK");
     all_agree(&mut rig, 7, 1);

@@ -1,10 +1,10 @@
-//! Syncs, positions and effects between servers that nobody disturbs.
+//! Full and partial resyncs, replication offsets, propagation of writes, and WAIT.
 
 use crate::deployment::{Deployment, line, request};
 use machine::Span;
 use wire::value::Value;
 
-/// A writer of numbered keys over three databases, with some of all effects.
+/// Generates a mix of write commands on numbered keys in three databases.
 pub(crate) fn writer(mut n: u64) -> impl FnMut() -> Vec<u8> {
     move || {
         n += 1;
@@ -107,7 +107,7 @@ fn a_large_value_goes_through_the_stream() {
 }
 
 #[test]
-fn a_link_reset_within_a_large_value_goes_on_at_its_beginning() {
+fn a_link_reset_within_a_large_value_causes_a_partial_resync() {
     let mut partial = 0;
     for seed in 0..10 {
         let mut d = Deployment::with(seed, 3, |config| config.repl_backlog_size = 4 << 20);
@@ -131,7 +131,7 @@ fn a_link_reset_within_a_large_value_goes_on_at_its_beginning() {
 }
 
 #[test]
-fn a_chain_carries_everything_to_its_end() {
+fn chained_replicas_receive_all_writes() {
     for seed in 0..5 {
         let mut d = Deployment::new(seed, 3);
         d.chatter(0, writer(seed));
@@ -161,7 +161,7 @@ fn the_leaf_of_a_chain_starts_in_the_database_of_the_stream() {
 }
 
 #[test]
-fn a_promoted_replica_takes_its_peers_and_its_old_primary_partially() {
+fn a_promoted_replica_accepts_partial_resyncs() {
     for seed in 0..5 {
         let mut d = Deployment::new(seed, 3);
         d.chatter(0, writer(seed));
@@ -177,7 +177,7 @@ fn a_promoted_replica_takes_its_peers_and_its_old_primary_partially() {
         assert_eq!(d.info(1, "master_replid2"), old);
         d.ask(1, "SET promoted 1");
         d.attach(2, 1);
-        // Its own heartbeats have moved the old primary on, beyond what the new one shares.
+        // The old primary's PINGs may have advanced its offset beyond the promotion point.
         d.attach(0, 1);
         d.assert_equal(2, 1);
         d.assert_equal(0, 1);
@@ -213,7 +213,7 @@ fn wait_counts_replicas() {
 }
 
 #[test]
-fn a_waiting_client_is_let_go_when_its_server_becomes_a_replica() {
+fn wait_is_unblocked_when_the_server_becomes_a_replica() {
     let mut d = Deployment::new(7, 2);
     let waiting = d.client(0);
     waiting.borrow_mut().outgoing.push_back(line("WAIT 1 0"));
@@ -225,7 +225,7 @@ fn a_waiting_client_is_let_go_when_its_server_becomes_a_replica() {
 }
 
 #[test]
-fn a_replica_hides_what_has_expired_and_refuses_writes() {
+fn a_replica_hides_expired_keys_and_rejects_writes() {
     let mut d = Deployment::new(8, 2);
     d.attach(1, 0);
     assert_eq!(d.ask(1, "SET a 1"), "-READONLY You can't write against a read only replica.");
@@ -241,7 +241,7 @@ fn a_replica_hides_what_has_expired_and_refuses_writes() {
 }
 
 #[test]
-fn a_transaction_goes_into_the_stream_as_one_piece() {
+fn a_transaction_is_replicated_atomically() {
     let mut d = Deployment::new(31, 3);
     d.attach(1, 0);
     d.attach(2, 1);
@@ -252,7 +252,7 @@ fn a_transaction_goes_into_the_stream_as_one_piece() {
     let offset =
         |d: &mut Deployment| -> u64 { d.info(0, "master_repl_offset").parse().expect("a number") };
     run(&mut d, &["SELECT 0", "SET first 1"]);
-    // Reads and failures leave nothing in it; one effect needs no brackets.
+    // Reads and errors are not propagated; a single write needs no MULTI/EXEC.
     let before = offset(&mut d);
     assert_eq!(run(&mut d, &["MULTI", "GET k", "GET l", "EXEC"]), "(null) (null)");
     assert_eq!(offset(&mut d), before);
@@ -286,7 +286,7 @@ fn a_key_that_had_expired_when_it_was_watched_may_be_removed() {
         let other = d.client(0);
         d.ask(0, "FLUSHALL");
         d.ask(0, "SET k 1 PX 3");
-        // Less than until the search for expired keys.
+        // Too short for the active expiry cycle to run.
         d.world.run_for(Span::millis(8));
         assert_eq!(d.ask(0, "DBSIZE"), ":1", "{between:?}");
         d.ask(0, "WATCH k");

@@ -1,4 +1,4 @@
-//! Slots that are moved from hand to hand.
+//! Slot migration with CLUSTER SETSLOT.
 
 use crate::rig::{Rig, TIMEOUT};
 use machine::Span;
@@ -6,7 +6,7 @@ use machine::Span;
 const SECOND: Span = Span::secs(1);
 
 impl Rig {
-    /// What a server answers to CLUSTER.
+    /// Sends a CLUSTER subcommand to a server and returns the reply.
     pub(crate) fn say(&mut self, index: usize, words: &str) -> String {
         let before = self.servers[index].seen.borrow().replies.len();
         self.command(index, &words.split(' ').collect::<Vec<_>>());
@@ -21,7 +21,8 @@ impl Rig {
         self.say(index, &format!("SETSLOT {words}"))
     }
 
-    /// The open slots of a server, as CLUSTER NODES shows them, with names as numbers.
+    /// The migrating and importing slots of a server as in CLUSTER NODES, with node IDs replaced by
+    /// server indexes.
     pub(crate) fn open(&self, index: usize) -> String {
         let seen = self.servers[index].seen.borrow();
         let moving = seen.topology.as_ref().and_then(|topology| topology.moving.as_ref());
@@ -34,13 +35,13 @@ impl Rig {
 
     pub(crate) fn owner(&self, index: usize, slot: u16) -> String {
         let seen = self.servers[index].seen.borrow();
-        let topology = seen.topology.as_ref().expect("it began");
+        let topology = seen.topology.as_ref().expect("it has started");
         topology.owner(slot).map_or(String::new(), |owner| owner.id.to_string())
     }
 
     pub(crate) fn epoch(&self, index: usize) -> u64 {
         let seen = self.servers[index].seen.borrow();
-        seen.topology.as_ref().expect("it began").me().config_epoch
+        seen.topology.as_ref().expect("it has started").me().config_epoch
     }
 }
 
@@ -85,8 +86,8 @@ fn a_slot_is_moved() {
     assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
     assert_eq!(rig.logged(1, "configEpoch updated after importing slot 7"), 1);
     assert!(Some(rig.epoch(1)) > highest, "its claim counts for more");
-    rig.wait("all know", SECOND, |rig| (0..6).all(|index| rig.owner(index, 7) == one));
-    // Nobody told the old owner, and there is nothing left to give away.
+    rig.wait("all nodes agree", SECOND, |rig| (0..6).all(|index| rig.owner(index, 7) == one));
+    // The old owner got no SETSLOT NODE, but its migrating state is cleared too.
     assert_eq!((rig.open(0), rig.open(1)), (String::new(), String::new()));
     assert_eq!(rig.set_slot(0, &format!("7 node {one}")), "+OK");
     // It has the highest epoch now, and needs no higher one.
@@ -94,7 +95,7 @@ fn a_slot_is_moved() {
     let epoch = rig.epoch(1);
     rig.set_slot(1, &format!("8 node {one}"));
     assert_eq!(rig.epoch(1), epoch);
-    rig.wait("all is well", SECOND, Rig::is_settled);
+    rig.wait("the cluster settles", SECOND, Rig::is_settled);
 }
 
 #[test]
@@ -102,7 +103,7 @@ fn a_claim_does_not_end_an_import_but_a_takeover_moves_it() {
     let mut rig = Rig::formed(3);
     let (zero, three) = (rig.id(0), rig.id(3));
     rig.set_slot(1, &format!("7 importing {zero}"));
-    // An owner that takes the slot without us: its claim is newer, and does not count here.
+    // A third node takes the slot. Its claim is newer, but the importing node ignores it.
     let two = rig.id(2);
     rig.set_slot(2, &format!("7 importing {zero}"));
     rig.set_slot(2, &format!("7 node {two}"));
@@ -110,14 +111,14 @@ fn a_claim_does_not_end_an_import_but_a_takeover_moves_it() {
     assert_eq!((rig.owner(1, 7), rig.open(1)), (zero.clone(), " [7-<-0]".into()));
     rig.set_slot(1, "7 stable");
     rig.wait("it knows", Span::secs(3), |rig| rig.owner(1, 7) == two);
-    // The source dies: its successor is the source, and the owner.
+    // The source dies: its successor becomes the source and the owner.
     rig.set_slot(1, &format!("8 importing {zero}"));
     rig.kill(0);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(1, 8) == three);
     assert_eq!(rig.open(1), " [8-<-3]");
 }
 
-/// Opens a slot of the first primary towards the second.
+/// Starts migrating slot 7 from the first primary to the second.
 pub(crate) fn opened(seed: u64) -> Rig {
     let mut rig = Rig::formed(seed);
     let (zero, one) = (rig.id(0), rig.id(1));
@@ -127,18 +128,18 @@ pub(crate) fn opened(seed: u64) -> Rig {
 }
 
 #[test]
-fn who_takes_over_from_the_source_goes_on_with_the_move() {
+fn a_promoted_replica_of_the_source_continues_the_migration() {
     let mut rig = opened(6);
     let (one, three) = (rig.id(1), rig.id(3));
     rig.kill(0);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(1, 7) == three);
     assert_eq!((rig.open(3), rig.open(1)), (" [7->-1]".into(), " [7-<-3]".into()));
     assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
-    rig.wait("all know", SECOND, |rig| (1..6).all(|index| rig.owner(index, 7) == one));
+    rig.wait("all nodes agree", SECOND, |rig| (1..6).all(|index| rig.owner(index, 7) == one));
 }
 
 #[test]
-fn who_takes_over_from_the_target_goes_on_with_the_move() {
+fn a_promoted_replica_of_the_target_continues_the_migration() {
     let mut rig = opened(7);
     let (zero, four) = (rig.id(0), rig.id(4));
     rig.kill(1);
@@ -148,18 +149,18 @@ fn who_takes_over_from_the_target_goes_on_with_the_move() {
 }
 
 #[test]
-fn a_slot_that_was_given_away_is_not_served_without_its_keys() {
+fn a_released_slot_is_not_served_without_its_keys() {
     let mut rig = opened(8);
     let one = rig.id(1);
-    // The source is told first, and dies before anybody tells the target.
+    // The source gets SETSLOT NODE first, and dies before the target gets it.
     rig.world.cut(rig.servers[0].host, rig.servers[1].host);
     assert_eq!(rig.set_slot(0, &format!("7 node {one}")), "+OK");
     rig.kill(0);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(2, 8) == rig.id(3));
-    // The successor has the slot, and sends clients to the target for what is not here.
+    // The successor owns the slot, and redirects clients to the target for missing keys.
     assert_eq!(rig.open(3), " [7->-1]");
     assert_eq!(rig.set_slot(1, &format!("7 node {one}")), "+OK");
-    rig.wait("all know", SECOND, |rig| (1..6).all(|index| rig.owner(index, 7) == one));
+    rig.wait("all nodes agree", SECOND, |rig| (1..6).all(|index| rig.owner(index, 7) == one));
 }
 
 #[test]
@@ -170,15 +171,15 @@ fn a_slot_stays_with_the_shard_that_was_given_it_when_its_primary_dies() {
     rig.kill(1);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(2, 6000) == four);
     rig.wait("with the slot", SECOND, |rig| rig.owner(2, 7) == four);
-    // It comes back with a nodes.conf that says the slot is its own.
+    // It restarts with a nodes.conf in which it owns the slot.
     rig.restart(1);
-    rig.wait("it follows", Span::secs(10), |rig| rig.is_replica(1));
+    rig.wait("it is a replica", Span::secs(10), |rig| rig.is_replica(1));
     assert!((0..6).all(|index| rig.owner(index, 7) == four));
 }
 
-/// Nobody may hear of the new owner's claim, in whatever packet, before its file holds it: those
-/// who had would take it for given up by the next packet, and its replica would leave the slot
-/// behind.
+/// No packet may carry the new owner's claim before its nodes.conf does. Otherwise the receivers
+/// would treat the claim as withdrawn by the next packet, and its replica would take over without
+/// the slot.
 #[test]
 fn a_slot_stays_with_the_shard_that_was_given_it_while_its_primarys_disk_was_full() {
     let mut rig = opened(10);
@@ -187,14 +188,14 @@ fn a_slot_stays_with_the_shard_that_was_given_it_while_its_primarys_disk_was_ful
     rig.command(1, &["SETSLOT", "7", "NODE", &one]);
     // The source itself releases the slot without a claim.
     let known = |rig: &Rig| [2, 3, 4, 5].iter().any(|index| rig.owner(*index, 7) != zero);
-    assert!(!rig.until(SECOND, known), "it was said before it was saved");
+    assert!(!rig.until(SECOND, known), "the claim was announced before it was saved");
     rig.kill(1);
     rig.wait("takeover", Span::secs(10), |rig| rig.owner(2, 6000) == four);
     rig.wait("with the slot", SECOND, |rig| rig.owner(2, 7) == four);
 }
 
 #[test]
-fn who_was_cut_off_takes_nothing_back_that_its_successor_has_given_on() {
+fn a_partitioned_primary_does_not_reclaim_a_slot_that_its_successor_migrated() {
     for seed in 100..110 {
         let mut rig = opened(seed);
         let (zero, one, four) = (rig.id(0), rig.id(1), rig.id(4));
@@ -218,7 +219,7 @@ fn who_was_cut_off_takes_nothing_back_that_its_successor_has_given_on() {
 }
 
 #[test]
-fn the_last_slot_that_goes_takes_its_owner_along() {
+fn a_primary_that_loses_its_last_slot_becomes_a_replica() {
     let mut rig = Rig::formed(4);
     let one = rig.id(1);
     rig.say(0, "DELSLOTSRANGE 1 5460");
@@ -228,15 +229,15 @@ fn the_last_slot_that_goes_takes_its_owner_along() {
     assert_eq!(rig.open(0), "");
     assert_eq!(rig.set_slot(0, "0 stable"), "-ERR Please use SETSLOT only with masters.");
     assert_eq!(rig.set_slot(1, &format!("0 node {one}")), "+OK");
-    rig.wait("all know", SECOND, |rig| rig.owner(2, 0) == one);
-    // Whoever is forgotten takes part in no move.
+    rig.wait("all nodes agree", SECOND, |rig| rig.owner(2, 0) == one);
+    // CLUSTER FORGET cancels migrations that involve the forgotten node.
     rig.set_slot(2, &format!("5 importing {one}"));
     assert_eq!(rig.open(2), " [5-<-1]");
     assert_eq!(rig.say(2, &format!("FORGET {one}")), "+OK");
     assert_eq!(rig.open(2), "");
 }
 
-/// Two primaries that share the slots, and nobody else: each needs the other for its lease.
+/// A cluster of only two primaries: each needs the other for its lease.
 fn two_primaries() -> Rig {
     let mut rig = Rig::apart(4);
     for (index, range) in [(0, "0 8191"), (1, "8192 16383")] {
@@ -251,13 +252,13 @@ fn two_primaries() -> Rig {
     rig
 }
 
-/// Lets time pass in which both must be able to write.
+/// Advances time and asserts that both primaries keep their leases.
 fn both_write(rig: &mut Rig) {
     let silent = |rig: &Rig| (rig.writer(0), rig.writer(16383)) != (Some(0), Some(1));
     assert!(!rig.until(Span::millis(3 * TIMEOUT), silent), "a lease ran out");
 }
 
-/// Who gives a slot away hears of that only when the new owner has saved it.
+/// The old owner learns that it has lost the slot only once the new owner has saved that.
 #[test]
 fn a_slow_disk_at_the_new_owner_of_a_slot_costs_no_lease() {
     let mut rig = two_primaries();
@@ -269,8 +270,8 @@ fn a_slow_disk_at_the_new_owner_of_a_slot_costs_no_lease() {
     rig.wait("it is known", Span::secs(5), |rig| rig.owner(0, 1) == to);
 }
 
-/// That a slot is gone is said before it is saved, and what was not elected need not be saved at
-/// once for its lease.
+/// The loss of a slot is announced before it is saved, and a claim that did not come from an
+/// election need not be saved at once to keep the lease.
 #[test]
 fn a_slow_disk_at_the_old_owner_of_slots_costs_no_lease() {
     let mut rig = two_primaries();
@@ -288,17 +289,17 @@ fn a_slow_disk_at_the_old_owner_of_slots_costs_no_lease() {
 }
 
 #[test]
-fn a_node_whose_bus_cannot_be_reached_is_named() {
+fn an_unreachable_cluster_bus_is_logged() {
     let mut rig = Rig::apart(6);
     rig.world.host("elsewhere", std::net::Ipv4Addr::new(10, 0, 0, 99).into());
     assert_eq!(rig.say(0, "MEET 10.0.0.99 7000"), "+OK");
     let line = "Cannot reach the node at 10.0.0.99:7000 on its cluster bus, port 17000";
-    rig.wait("it is said", Span::secs(5), |rig| rig.logged(0, line) == 1);
+    rig.wait("the warning is logged", Span::secs(5), |rig| rig.logged(0, line) == 1);
 }
 
-/// Tools go from node to node and tell each to forget; the nodes are faster.
+/// Tools send CLUSTER FORGET to each node in turn, but gossip spreads it faster.
 #[test]
-fn who_has_been_told_to_forget_by_others_does_not_mind() {
+fn forget_succeeds_for_a_node_already_forgotten_through_gossip() {
     let mut rig = Rig::formed(5);
     let five = rig.id(5);
     assert_eq!(rig.say(0, &format!("FORGET {five}")), "+OK");

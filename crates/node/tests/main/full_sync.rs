@@ -1,8 +1,8 @@
-//! The ways a snapshot can take: straight from memory or by way of a file, into a file or beside
-//! the data it replaces.
+//! Full syncs: diskless or disk-based on the primary, and each `repl-diskless-load` mode on the
+//! replica.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, request};
+use crate::replication::writer;
 use machine::Span;
 
 /// Keys that take the primary a second to save.
@@ -30,7 +30,7 @@ fn replicas_that_come_within_the_delay_share_a_snapshot() {
     d.assert_equal(1, 0);
     d.assert_equal(2, 0);
     assert_eq!(d.count(0, "sync_full"), 2);
-    // As many as may come are not waited for.
+    // The delay ends once the maximum number of replicas is waiting.
     d.ask(0, "CONFIG SET repl-diskless-sync-max-replicas 1");
     d.follow(3, 0);
     d.world.run_for(Span::millis(1200));
@@ -39,7 +39,7 @@ fn replicas_that_come_within_the_delay_share_a_snapshot() {
 }
 
 #[test]
-fn nobody_is_waited_for_while_clients_cannot_write() {
+fn the_sync_delay_is_skipped_while_min_replicas_blocks_writes() {
     let mut d = Deployment::with(1, 3, |config| config.repl.diskless_delay = 3);
     d.ask(0, "CONFIG SET min-replicas-to-write 1");
     for (replica, count) in [(1, 1), (2, 1)] {
@@ -51,7 +51,7 @@ fn nobody_is_waited_for_while_clients_cannot_write() {
 }
 
 #[test]
-fn a_snapshot_by_way_of_a_file_is_joined_by_who_comes_while_it_is_made() {
+fn a_second_replica_joins_a_running_disk_based_sync() {
     for seed in 0..4 {
         let mut d = Deployment::with(seed, 3, |config| {
             config.repl.diskless_sync = false;
@@ -80,7 +80,7 @@ fn a_snapshot_by_way_of_a_file_is_joined_by_who_comes_while_it_is_made() {
 }
 
 #[test]
-fn a_file_that_no_replica_waits_for_any_more_is_not_made() {
+fn the_bgsave_of_a_sync_is_aborted_when_no_replica_waits_for_it() {
     let mut d = Deployment::with(2, 3, |config| config.repl.diskless_sync = false);
     fill_slowly(&mut d);
     d.follow(1, 0);
@@ -96,7 +96,7 @@ fn a_file_that_no_replica_waits_for_any_more_is_not_made() {
 }
 
 #[test]
-fn files_made_for_a_sync_alone_are_removed_when_so_wanted() {
+fn rdb_del_sync_files_removes_the_files_of_a_sync() {
     let mut d = Deployment::with(3, 2, |config| {
         config.repl.diskless_sync = false;
         config.repl.delete_files = true;
@@ -105,16 +105,16 @@ fn files_made_for_a_sync_alone_are_removed_when_so_wanted() {
     d.attach(1, 0);
     d.assert_equal(1, 0);
     assert_eq!(d.logged(0, "DB saved on disk"), 1);
-    // The replica first: it would give the primary back what that one lost.
+    // Restart the replica first, or the primary would recover its data from it.
     for server in [1, 0] {
         d.restart(server);
-        // Nothing but what the sync itself loads.
+        // No RDB file is left to load.
         assert_eq!(d.ask(server, "DBSIZE"), ":0", "{server}");
     }
 }
 
 #[test]
-fn a_snapshot_of_another_history_is_read_beside_the_data_that_it_replaces() {
+fn swapdb_with_another_replication_id_keeps_the_old_data_until_loaded() {
     for seed in 0..4 {
         let mut d = Deployment::with(seed, 3, |config| {
             config.repl.diskless_load = String::from("swapdb");
@@ -148,7 +148,7 @@ fn a_snapshot_of_another_history_is_read_beside_the_data_that_it_replaces() {
 }
 
 #[test]
-fn data_of_the_same_history_is_served_while_its_successor_is_read() {
+fn swapdb_with_the_same_replication_id_serves_reads_while_loading() {
     let mut d = Deployment::with(5, 2, |config| {
         config.repl.diskless_load = String::from("swapdb");
     });
@@ -173,7 +173,7 @@ fn data_of_the_same_history_is_served_while_its_successor_is_read() {
 }
 
 #[test]
-fn an_empty_database_is_filled_straight_from_the_link() {
+fn on_empty_db_loads_from_the_socket_only_when_empty() {
     let mut d = Deployment::with(6, 2, |config| {
         config.repl.diskless_load = String::from("on-empty-db");
     });
@@ -190,7 +190,7 @@ fn an_empty_database_is_filled_straight_from_the_link() {
 }
 
 #[test]
-fn cuts_anywhere_in_a_sync_leave_no_half_data() {
+fn a_disconnect_during_a_full_sync_leaves_no_partial_data() {
     for seed in 0..12 {
         let mut d = Deployment::with(seed, 3, |config| {
             let second = config.bind.ends_with('2');
@@ -246,7 +246,7 @@ fn a_sync_under_load_ends_when_the_link_carries_the_load() {
         d.follow(1, 0);
         d.world.run_for(Span::secs(30));
         assert_eq!(d.info(1, "master_link_status"), "up", "{}", d.tail());
-        // A cut that the backlog bridges.
+        // A disconnect that the backlog covers.
         d.world.reset(d.hosts[0], d.hosts[1]);
         d.world.run_for(Span::secs(10));
         assert_eq!(d.count(0, "sync_full"), 1, "{load} {straight} {}", d.tail());
@@ -278,7 +278,7 @@ fn a_load_takes_the_time_that_key_load_delay_asks_for() {
 }
 
 #[test]
-fn a_save_that_takes_the_place_of_a_promised_one_is_nobodys_snapshot() {
+fn a_shutdown_save_that_replaces_the_bgsave_of_a_sync_is_not_sent_to_replicas() {
     for seed in 0..4 {
         let mut d = Deployment::with(seed, 2, |config| {
             config.repl.diskless_sync = false;

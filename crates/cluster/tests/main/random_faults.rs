@@ -1,9 +1,10 @@
-//! Faults drawn from a seed, with the checkers looking on; then peace, and all is well again.
+//! Seeded random faults. The invariants must hold throughout, and the cluster must recover once the
+//! faults stop.
 
 use crate::rig::Rig;
 use machine::Span;
 
-/// What is wrong at present.
+/// The servers that are currently killed or paused.
 #[derive(Default)]
 struct Troubles {
     killed: Vec<usize>,
@@ -60,13 +61,13 @@ fn swarm(seed: u64) {
     while !troubles.killed.is_empty() || !troubles.paused.is_empty() {
         heal_one(&mut rig, &mut troubles);
     }
-    let took = rig.wait(&format!("peace after seed {seed}"), Span::secs(60), Rig::is_settled);
+    let took = rig.wait(&format!("recovery in seed {seed}"), Span::secs(60), Rig::is_settled);
     eprintln!("seed {seed}: all slots writable {took} ms after the last fault");
 }
 
 /// More with `HOLDFAST_SEEDS=n`.
 #[test]
-fn promises_hold_whatever_happens() {
+fn invariants_hold_under_random_faults() {
     let seeds = std::env::var("HOLDFAST_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(8);
     for seed in 0..seeds {
         swarm(seed);

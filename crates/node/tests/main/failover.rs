@@ -1,7 +1,7 @@
-//! FAILOVER between servers of ours.
+//! The FAILOVER command between Holdfast servers.
 
-use crate::cases::writer;
 use crate::deployment::{Deployment, ip, line};
+use crate::replication::writer;
 use machine::Span;
 use sim::local_client::ClientQueue;
 use std::cell::RefCell;
@@ -13,7 +13,7 @@ fn roles(d: &mut Deployment, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_role_is_handed_over_under_writes_and_nothing_is_lost() {
+fn failover_under_write_load_loses_nothing() {
     for seed in 0..8 {
         let mut d = Deployment::new(seed, 3);
         d.ask(0, "CONFIG SET repl-backlog-size 1mb");
@@ -40,7 +40,7 @@ fn a_role_is_handed_over_under_writes_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_pause_keeps_clients_from_being_refused_until_they_are_sent_away() {
+fn client_pause_defers_readonly_errors_after_a_failover() {
     let mut d = Deployment::new(9, 2);
     d.attach(1, 0);
     let waiting = d.client(0);
@@ -58,7 +58,7 @@ fn a_pause_keeps_clients_from_being_refused_until_they_are_sent_away() {
     for client in [&waiting, &writing, &late] {
         assert_eq!(client.borrow().replies.len(), 0);
     }
-    // Who is not sent away is refused in the end.
+    // Clients that are still connected get READONLY when the pause ends.
     assert_eq!(d.ask(0, "CLIENT UNPAUSE"), "OK");
     d.world.run_for(Span::millis(50));
     for client in [&waiting, &writing, &late] {
@@ -66,14 +66,14 @@ fn a_pause_keeps_clients_from_being_refused_until_they_are_sent_away() {
         let is_refused = |text: &[u8]| text.starts_with(b"READONLY ");
         assert!(matches!(&reply, Some(Value::Error(text)) if is_refused(text)), "{reply:?}");
     }
-    // The stream goes on as well. Another pause hides nothing.
+    // Replication resumes too. A later pause does not defer the error.
     d.assert_equal(0, 1);
     assert_eq!(d.ask(0, "CLIENT PAUSE 2500 WRITE"), "OK");
     assert!(d.ask(0, "SET a 1").starts_with("-READONLY "));
 }
 
 #[test]
-fn who_writes_is_refused_when_there_is_another_primary() {
+fn writes_get_readonly_only_after_the_target_is_promoted() {
     for seed in 0..10 {
         let mut d = Deployment::new(seed, 2);
         d.attach(1, 0);
@@ -102,7 +102,7 @@ fn who_writes_is_refused_when_there_is_another_primary() {
 }
 
 #[test]
-fn a_replica_that_does_not_catch_up_in_time_ends_it() {
+fn failover_is_aborted_if_the_replica_does_not_catch_up_in_time() {
     let mut d = Deployment::with(2, 2, |config| config.repl_timeout = 60);
     d.attach(1, 0);
     d.world.pause(d.machines[1]);
@@ -130,7 +130,7 @@ fn a_replica_that_does_not_catch_up_in_time_ends_it() {
 }
 
 #[test]
-fn a_forced_handover_waits_for_its_target_and_there_is_never_a_second_primary() {
+fn a_forced_failover_waits_for_its_target_and_never_has_two_primaries() {
     for seed in 0..6 {
         let mut d = Deployment::with(seed, 2, |config| config.repl_timeout = 60);
         d.attach(1, 0);
@@ -184,7 +184,7 @@ fn a_lost_answer_makes_no_second_primary() {
 }
 
 #[test]
-fn what_failover_refuses_and_how() {
+fn invalid_failover_requests_are_rejected() {
     let mut d = Deployment::new(5, 2);
     let target = format!("FAILOVER TO {} 6379", ip(1));
     assert_eq!(d.ask(0, &target), "-ERR FAILOVER requires connected replicas.");

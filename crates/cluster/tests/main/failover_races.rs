@@ -1,4 +1,4 @@
-//! Two faults at a time: where one owner's lease ends and the next one's begins.
+//! Races and double faults between the end of one owner's lease and the start of the next.
 
 use crate::rig::{Rig, TIMEOUT};
 use cluster::message::PacketFilter;
@@ -9,19 +9,19 @@ fn two_replicas(seed: u64) -> Rig {
     let mut rig = Rig::formed(seed);
     let id = rig.id(0);
     rig.command(4, &["REPLICATE", &id]);
-    rig.wait("it follows", Span::secs(5), |rig| {
+    rig.wait("it is a replica", Span::secs(5), |rig| {
         rig.servers.iter().all(|server| {
             let seen = server.seen.borrow();
-            let nodes = &seen.topology.as_ref().expect("it began").nodes;
+            let nodes = &seen.topology.as_ref().expect("it has started").nodes;
             nodes.iter().filter(|n| n.primary.is_some_and(|p| p.to_string() == id)).count() == 2
         })
     });
     rig
 }
 
-/// Nobody else's voice counts there, and its own obeys the same rules.
+/// The primary is the only voter, and its own vote follows the usual rules.
 #[test]
-fn a_lone_primary_hands_over_without_two_writers() {
+fn manual_failover_of_a_single_shard_never_has_two_writers() {
     for mode in [&["FAILOVER", "TAKEOVER"][..], &["FAILOVER", "FORCE"], &["FAILOVER"]] {
         let mut rig = Rig::apart(11);
         rig.command(0, &["ADDSLOTSRANGE", "0", "16383"]);
@@ -35,27 +35,28 @@ fn a_lone_primary_hands_over_without_two_writers() {
         rig.wait("they know each other", Span::secs(5), known);
         let id = rig.id(0);
         rig.command(1, &["REPLICATE", &id]);
-        rig.wait("it follows", Span::secs(5), |rig| rig.is_replica(1));
+        rig.wait("it is a replica", Span::secs(5), |rig| rig.is_replica(1));
         rig.run(Span::secs(3));
         rig.command(1, mode);
-        rig.wait("handed over", Span::millis(2 * TIMEOUT), |rig| rig.writer(0) == Some(1));
+        rig.wait("manual failover", Span::millis(2 * TIMEOUT), |rig| rig.writer(0) == Some(1));
         rig.wait("concession", Span::secs(5), |rig| rig.is_replica(0));
     }
 }
 
 const ASKED: &str = "Manual failover requested by replica";
 
-/// That it writes no more it says before it has saved that: its successor waits for nothing else.
+/// The old primary announces that it has stepped down before saving that. Its successor waits only
+/// for the announcement.
 #[test]
-fn a_handover_does_not_wait_for_the_old_primarys_disk() {
+fn a_manual_failover_does_not_wait_for_the_old_primarys_disk() {
     let mut rig = Rig::formed(12);
     let host = rig.servers[0].host;
     rig.run(Span::secs(3));
     rig.world.fill_disk(host, true);
     rig.command(3, &["FAILOVER"]);
     rig.wait("it stops", Span::secs(1), |rig| rig.logged(0, ASKED) > 0);
-    rig.wait("handed over", Span::millis(200), |rig| rig.writer(0) == Some(3));
-    // Who forgets that it has conceded gets no lease: others know better.
+    rig.wait("manual failover", Span::millis(200), |rig| rig.writer(0) == Some(3));
+    // A primary that restarts without having saved its demotion gets no lease from the voters.
     rig.kill(0);
     rig.world.fill_disk(host, false);
     rig.restart(0);
@@ -64,9 +65,9 @@ fn a_handover_does_not_wait_for_the_old_primarys_disk() {
     assert!(rig.is_replica(0));
 }
 
-/// Writers wait for no disk before there is anything to save about them.
+/// Writes are paused only after the replica has saved the new epoch.
 #[test]
-fn a_handover_stops_nobody_while_its_epoch_is_saved() {
+fn a_manual_failover_pauses_no_writes_while_its_epoch_is_saved() {
     let mut rig = Rig::formed(13);
     let host = rig.servers[3].host;
     rig.run(Span::secs(3));
@@ -78,12 +79,12 @@ fn a_handover_stops_nobody_while_its_epoch_is_saved() {
     assert_eq!(rig.logged(0, ASKED), 0, "its writers wait");
     rig.world.fill_disk(host, false);
     rig.wait("it stops", Span::secs(2), |rig| rig.logged(0, ASKED) > 0);
-    rig.wait("handed over", Span::millis(200), |rig| rig.writer(0) == Some(3));
+    rig.wait("manual failover", Span::millis(200), |rig| rig.writer(0) == Some(3));
 }
 
-/// Voters would save it, and have the vote to save when it comes.
+/// Otherwise voters would save the epoch, and then save again for the vote.
 #[test]
-fn the_epoch_of_a_handover_is_not_spoken_of_before() {
+fn the_epoch_of_a_manual_failover_is_not_gossiped_before_the_election() {
     let mut rig = Rig::formed(14);
     rig.run(Span::secs(3));
     let epoch = |rig: &Rig, index: usize| {
@@ -96,13 +97,13 @@ fn the_epoch_of_a_handover_is_not_spoken_of_before() {
     rig.run(Span::millis(1500));
     assert_eq!([3, 1, 2].map(|index| epoch(&rig, index)), [before + 1, before, before]);
     rig.resume(0);
-    rig.wait("handed over", Span::millis(200), |rig| rig.writer(0) == Some(3));
+    rig.wait("manual failover", Span::millis(200), |rig| rig.writer(0) == Some(3));
     assert_eq!([3, 1, 2].map(|index| epoch(&rig, index)), [before + 1; 3]);
 }
 
-/// Whoever wins an election writes nothing while votes for the next candidate may elect that one.
+/// An election winner accepts no writes while votes may still elect the next candidate.
 #[test]
-fn a_winner_that_is_slow_to_say_so_waits_for_its_rival() {
+fn an_election_winner_that_announces_late_waits_for_its_rival() {
     let mut rig = two_replicas(3);
     let granted = |rig: &Rig, index: usize| {
         let text = format!("Failover auth granted to {}", rig.id(index));
@@ -117,16 +118,16 @@ fn a_winner_that_is_slow_to_say_so_waits_for_its_rival() {
     rig.world.fill_disk(rival, true);
     rig.world.fill_disk(slow, false);
     let claimed = rig.until(Span::secs(1), |rig| rig.servers[first].seen.borrow().promotions > 0);
-    assert!(claimed, "the first winner never said so");
+    assert!(claimed, "the first winner was never promoted");
     assert!(!rig.until(Span::secs(1), |rig| rig.writer(0).is_some()), "it writes");
     rig.world.fill_disk(rival, false);
     rig.wait("one of them writes", Span::secs(10), |rig| rig.writer(0) == Some(second));
     rig.wait("the other follows", Span::secs(5), |rig| rig.is_replica(first));
 }
 
-/// Only its word of newer data is left of a replica that has died for good.
+/// The replica reports newer data and then dies permanently.
 #[test]
-fn a_recovering_primary_does_not_wait_for_the_dead() {
+fn a_recovering_primary_does_not_wait_for_a_dead_replica() {
     let mut rig = Rig::formed(5);
     rig.kill(0);
     rig.kill(3);
@@ -146,10 +147,10 @@ fn a_recovering_primary_does_not_wait_for_the_dead() {
     rig.wait("it serves again", Span::millis(2 * TIMEOUT), |rig| rig.writer(0) == Some(0));
 }
 
-/// It was asked while recovering, and that answer does not count. Links that are made anew lose
-/// what is published meanwhile.
+/// A reply that the primary sent while recovering does not count. The links must still stay open,
+/// because reconnecting loses Pub/Sub messages.
 #[test]
-fn links_to_a_primary_that_has_started_again_stay() {
+fn bus_links_to_a_restarted_primary_stay_open() {
     let mut rig = Rig::formed(11);
     rig.kill(0);
     rig.run(Span::millis(20));
@@ -167,9 +168,9 @@ fn links_to_a_primary_that_has_started_again_stay() {
     (0..6).for_each(|index| assert_eq!(links(&mut rig, index), before[index], "at {index}"));
 }
 
-/// Its host crashed once, and nobody has closed the link it had to others.
+/// The node's host crashed earlier, so its old connections were never closed.
 #[test]
-fn what_a_crash_left_of_a_link_hides_no_later_death() {
+fn a_stale_bus_link_does_not_delay_a_later_fast_failover() {
     let mut rig = Rig::formed(6);
     let host = rig.servers[3].host;
     rig.servers[3].alive = false;
@@ -179,21 +180,21 @@ fn what_a_crash_left_of_a_link_hides_no_later_death() {
     rig.wait("it is back", Span::secs(10), |rig| rig.is_replica(3) && rig.is_settled());
     rig.run(Span::secs(2));
     rig.command(3, &["FAILOVER"]);
-    rig.wait("handed over", Span::secs(5), |rig| rig.writer(0) == Some(3));
+    rig.wait("manual failover", Span::secs(5), |rig| rig.writer(0) == Some(3));
     rig.run(Span::secs(2));
     rig.kill(3);
     rig.wait("takeover", Span::millis(500), |rig| rig.writer(0) == Some(0));
 }
 
-/// When something was logged first, by one of the two replicas.
+/// The time at which either of the two replicas first logged `text`.
 fn logged_at(rig: &Rig, text: &str) -> Option<u64> {
     let replica = |host: &str| host == "s3" || host == "s4";
     let entries = rig.world.transcript().iter();
     entries.filter(|e| replica(&e.host) && e.text.contains(text)).map(|e| e.time).next()
 }
 
-/// Its shard needs it more than the orphan does. The twin, where the primary lives, shows when it
-/// would have left.
+/// Its own shard needs the replica more than the orphaned primary does. A twin run, in which the
+/// primary survives, shows when the replica would have migrated.
 #[test]
 fn no_replica_migrates_away_from_a_dead_primary() {
     const MOVES: &str = "Migrating to orphaned master";
@@ -219,23 +220,23 @@ fn no_replica_migrates_away_from_a_dead_primary() {
             between += 1;
         }
         let moved = logged_at(&rig, MOVES);
-        // Who left before the death was noted did nothing wrong.
+        // Migrating before the failure was detected is allowed.
         assert!(moved.is_none_or(|at| at <= noted), "{before} ms before it was due");
     }
     assert!(between > 0, "no death shortly before a migration was due");
 }
 
-/// A primary that is back, and writes, may die while its replica still stands for election and
-/// applies nothing.
+/// A primary that is reachable again and accepts writes may die while its replica is still a
+/// candidate and applies nothing.
 #[test]
-fn a_candidate_reads_what_was_written_while_it_stood() {
+fn a_candidate_applies_the_writes_received_during_its_election() {
     const PONG: u16 = 1;
     let mut rig = Rig::formed(15);
     let id = rig.id(0);
     rig.run(Span::secs(3));
     rig.cut(&[0]);
     rig.wait("a candidate", Span::secs(5), |rig| rig.logged(3, "Start of election") > 0);
-    // It shall not hear that its primary has a lease.
+    // The replica must not learn that its primary has a lease.
     let filter = PacketFilter { packet_type: Some(PONG), closes: false };
     rig.servers[3].seen.borrow_mut().filter = Some(filter);
     rig.run(Span::millis(300));
@@ -251,9 +252,10 @@ fn a_candidate_reads_what_was_written_while_it_stood() {
     assert!(rig.servers[3].seen.borrow().offset >= end(&rig), "writes are lost");
 }
 
-/// Some device may keep the link open, or its end waits behind what a paused client does not take.
+/// A middlebox may keep the link open, or the EOF may be queued behind data that is not read during
+/// a pause.
 #[test]
-fn a_stream_without_an_end_is_not_waited_for_twice() {
+fn a_replication_link_that_never_closes_is_waited_for_only_once() {
     let mut rig = Rig::formed(16);
     rig.run(Span::secs(3));
     rig.servers[3].seen.borrow_mut().endless = Some(0);
@@ -261,14 +263,15 @@ fn a_stream_without_an_end_is_not_waited_for_twice() {
     rig.wait("takeover", Span::millis(2 * TIMEOUT + 1000), |rig| rig.writer(0) == Some(3));
 }
 
-/// Who gives a role away may be heard before who takes it: no slot is missed meanwhile.
+/// The old primary's packet may arrive before the new primary's. No slot may be uncovered in
+/// between.
 #[test]
-fn a_role_is_handed_over_and_no_slot_is_missed() {
+fn all_slots_stay_covered_during_a_manual_failover() {
     for seed in 0..60 {
         let mut rig = Rig::formed(seed);
         rig.command(3, &["FAILOVER"]);
         rig.wait("the new role", Span::secs(5), |rig| rig.writer(0) == Some(3));
-        rig.wait("all is well", Span::secs(5), Rig::is_settled);
+        rig.wait("the cluster settles", Span::secs(5), Rig::is_settled);
         for index in 0..6 {
             assert_eq!(rig.logged(index, "Cluster state changed: fail"), 0, "{index}, seed {seed}");
         }

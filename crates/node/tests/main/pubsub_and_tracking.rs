@@ -1,4 +1,4 @@
-//! What clients are told without asking.
+//! Pub/Sub messages and client tracking invalidations.
 
 use crate::deployment::{Deployment, ip, line, request, show};
 use machine::Span;
@@ -10,7 +10,7 @@ use wire::value::Value;
 
 type Client = Rc<RefCell<ClientQueue>>;
 
-/// What a client has got since it was last asked.
+/// The replies and pushes that a client has received since the last call.
 fn heard(d: &mut Deployment, client: &Client) -> Vec<String> {
     d.world.run_for(Span::millis(20));
     client.borrow_mut().replies.drain(..).map(|value| show_all(&value)).collect()
@@ -28,7 +28,7 @@ fn say(client: &Client, words: &str) {
 }
 
 #[test]
-fn messages_reach_the_replicas_listeners_behind_what_they_are_about() {
+fn messages_reach_subscribers_on_replicas_in_order() {
     let mut d = Deployment::new(61, 3);
     d.attach(1, 0);
     d.attach(2, 1);
@@ -41,7 +41,7 @@ fn messages_reach_the_replicas_listeners_behind_what_they_are_about() {
     }
     let expected = ["message news 0", "message news 1", "message news 2"];
     listeners.iter().for_each(|client| assert_eq!(heard(&mut d, client), expected));
-    // A replica's own clients are heard there, and nowhere else.
+    // A message published on a replica reaches only that replica's subscribers.
     assert_eq!(d.ask(1, "PUBLISH news here"), ":1");
     assert_eq!(heard(&mut d, &listeners[1]), ["message news here"]);
     assert!(heard(&mut d, &listeners[2]).is_empty());
@@ -56,7 +56,7 @@ fn messages_reach_the_replicas_listeners_behind_what_they_are_about() {
 }
 
 #[test]
-fn messages_are_no_data() {
+fn messages_are_not_written_to_the_aof() {
     let mut d = Deployment::with(62, 2, |config| config.aof.on = true);
     (0..2).for_each(|server| d.wait(server, "loading", "0"));
     d.attach(1, 0);
@@ -65,21 +65,21 @@ fn messages_are_no_data() {
         d.ask(0, "PUBLISH news secret");
     }
     d.assert_equal(1, 0);
-    // A replica has begun a new increment with the snapshot.
+    // The replica started a new incremental AOF file with the full sync.
     for (server, increment) in [(0, 1), (1, 2)] {
         let path = format!("appendonlydir/appendonly.aof.{increment}.incr.aof");
         let file = d.world.file(d.hosts[server], &path).expect("an increment");
         let text = String::from_utf8_lossy(file);
         assert!(text.contains("k4") && !text.contains("secret"), "{text}");
     }
-    // The place in the history is right all the same: nothing has to be sent anew.
+    // The saved replication offset is still correct, so no full resync is needed.
     d.restart(1);
     d.attach(1, 0);
     d.assert_equal(1, 0);
     assert_eq!(d.count(0, "sync_full"), 1, "{}", d.tail());
 }
 
-/// Command lines of all kinds, from the table that says which events follow from them.
+/// Commands of all kinds, mostly from the table of expected keyspace notifications.
 fn lines() -> Vec<&'static str> {
     let table = include_str!("../../../store/tests/main/events.txt");
     let lines = table.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -95,7 +95,7 @@ fn lines() -> Vec<&'static str> {
     lines.map(|line| line.split(" -> ").next().unwrap_or(line)).chain(more).collect()
 }
 
-/// Takes from a cache what its owner is told of.
+/// Applies the invalidation messages that `reader` has received to its cache.
 fn invalidate(d: &mut Deployment, reader: &Client, cache: &mut BTreeMap<String, String>) {
     d.world.run_for(Span::millis(20));
     for value in reader.borrow_mut().replies.drain(..) {
@@ -107,8 +107,8 @@ fn invalidate(d: &mut Deployment, reader: &Client, cache: &mut BTreeMap<String, 
     }
 }
 
-/// A client reads keys and keeps them until it is told that they have changed; another changes keys
-/// in all ways there are. Whatever is in the cache is what the server has.
+/// One client caches keys until they are invalidated, while another changes them with all kinds of
+/// commands. The cache must always match the server.
 fn caches_are_right(seed: u64, server: usize, words: &str) {
     let mut d = Deployment::new(seed, 3);
     if server == 1 {
@@ -133,7 +133,7 @@ fn caches_are_right(seed: u64, server: usize, words: &str) {
         invalidate(&mut d, &reader, &mut cache);
         told += before - cache.len();
         for key in ["k", "none", "l", "s", "z", "c", "a"] {
-            // Whoever asks finds out that a key's time has come.
+            // The read triggers lazy expiry.
             let now = d.ask(server, &format!("DUMP {key}"));
             invalidate(&mut d, &reader, &mut cache);
             if let Some(cached) = cache.get(key) {
@@ -150,7 +150,7 @@ fn caches_are_right(seed: u64, server: usize, words: &str) {
 }
 
 #[test]
-fn whoever_caches_what_it_reads_is_told_of_every_change() {
+fn tracking_invalidates_every_changed_key() {
     for seed in 0..4 {
         caches_are_right(seed, 0, "CLIENT TRACKING ON");
         caches_are_right(seed, 1, "CLIENT TRACKING ON");
@@ -158,14 +158,14 @@ fn whoever_caches_what_it_reads_is_told_of_every_change() {
 }
 
 #[test]
-fn whoever_names_beginnings_of_keys_is_told_of_every_change() {
+fn broadcast_tracking_invalidates_every_changed_key() {
     for seed in 10..13 {
         caches_are_right(seed, 0, "CLIENT TRACKING ON BCAST");
     }
 }
 
 #[test]
-fn what_clients_hear_after_a_failover_of_their_server_is_what_they_ask_for_anew() {
+fn subscriptions_survive_the_promotion_of_their_server() {
     let mut d = Deployment::new(63, 2);
     d.attach(1, 0);
     let listener = d.client(1);
@@ -173,13 +173,13 @@ fn what_clients_hear_after_a_failover_of_their_server_is_what_they_ask_for_anew(
     assert_eq!(heard(&mut d, &listener), ["psubscribe n* :1"]);
     assert_eq!(d.ask(0, &format!("FAILOVER TO {} 6379", ip(1))), "OK");
     d.wait(1, "role", "master");
-    // Its connection stands, and so does what it listens to.
+    // The connection and its subscriptions survive.
     assert_eq!(d.ask(1, "PUBLISH news 1"), ":1");
     assert_eq!(heard(&mut d, &listener), ["pmessage n* news 1"]);
 }
 
 #[test]
-fn whoever_caches_is_told_when_all_data_is_another_primary_s() {
+fn a_full_resync_invalidates_all_tracked_keys() {
     for load in ["disabled", "swapdb"] {
         let mut d = Deployment::new(65, 2);
         d.ask(0, &format!("CONFIG SET repl-diskless-load {load}"));
@@ -198,7 +198,7 @@ fn whoever_caches_is_told_when_all_data_is_another_primary_s() {
 }
 
 #[test]
-fn who_listened_to_very_much_leaves_bit_by_bit() {
+fn a_client_with_many_patterns_is_unsubscribed_incrementally() {
     let mut d = Deployment::new(64, 1);
     let (many, one) = (d.client(0), d.client(0));
     let names: Vec<String> = (0..4500).map(|n| format!("n{n}*")).collect();
@@ -216,7 +216,7 @@ fn who_listened_to_very_much_leaves_bit_by_bit() {
 }
 
 #[test]
-fn messages_among_changes_spoil_neither_the_file_nor_the_place_in_the_history() {
+fn messages_between_writes_keep_the_aof_and_the_replication_offset_valid() {
     for seed in 70..82 {
         let mut d = Deployment::with(seed, 2, |config| config.aof.on = true);
         (0..2).for_each(|server| d.wait(server, "loading", "0"));
@@ -245,7 +245,7 @@ fn messages_among_changes_spoil_neither_the_file_nor_the_place_in_the_history() 
             d.assert_equal(1, 0);
         }
         assert_eq!(d.count(0, "sync_full"), 1, "seed {seed}{}", d.tail());
-        // What the primary has written is whole, too.
+        // The primary's AOF is complete, too.
         let before = d.content(0);
         d.restart(0);
         assert!(before.len() > 10 && d.content(0) == before, "seed {seed}");
