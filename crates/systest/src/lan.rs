@@ -1,5 +1,5 @@
-//! Hosts with an address each, and a switch between them: network namespaces. Where these are not
-//! allowed, two addresses of one host.
+//! Simulated hosts on a switch, built from network namespaces. Without permission to create
+//! namespaces, the hosts are two addresses of the local machine.
 
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -138,23 +138,22 @@ impl Lan {
         command
     }
 
-    /// Takes a host's cable out of the switch: what it sends is gone without a word.
+    /// Disconnects a host from the switch, so that its packets are silently dropped.
     pub(crate) fn unplug(&self, host: Host) -> Result<()> {
         self.port(host, "nomaster")
     }
 
-    /// Puts it in again.
+    /// Reconnects a host.
     pub(crate) fn plug(&self, host: Host) -> Result<()> {
         self.port(host, "master switch")
     }
 
-    /// Closes the way between two hosts: what they send to each other goes to a card that nobody
-    /// has.
+    /// Partitions two hosts, by sending their packets to a nonexistent MAC address.
     pub(crate) fn part(&self, hosts: [Host; 2]) -> Result<()> {
         self.neighbours(hosts, "replace", " lladdr 02:00:00:00:00:99 nud permanent")
     }
 
-    /// Opens it again.
+    /// Heals the partition.
     pub(crate) fn join(&self, hosts: [Host; 2]) -> Result<()> {
         self.neighbours(hosts, "del", "")
     }

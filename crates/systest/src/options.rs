@@ -11,7 +11,7 @@ pub(crate) struct Options {
     pub(crate) ours: PathBuf,
     #[arg(skip)]
     pub(crate) rounds: u32,
-    /// Of a test that prints a table, only the rows whose name contains this
+    /// Run only the table rows whose name contains this
     #[arg(long, value_name = "PART", default_value = "")]
     pub(crate) only: String,
     /// The seed of a test with random faults
@@ -38,7 +38,7 @@ pub(crate) struct Options {
     /// interop/applications: the server to run them on: holdfast, redis or valkey
     #[arg(long, value_parser = program, default_value = "holdfast")]
     pub(crate) server: Program,
-    /// simulation/new-seeds: for how long
+    /// simulation/new-seeds: the duration of the run
     #[arg(long, default_value_t = 1.0)]
     pub(crate) hours: f64,
 }

@@ -1,4 +1,4 @@
-//! The long runs, and what those that measure latency share.
+//! The long-running tests, and helpers for those that measure latency.
 
 pub(crate) mod aof_kill;
 pub(crate) mod aof_load;
@@ -36,7 +36,7 @@ use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 use testkit::measured::CommandLine;
 
-/// No turn may take longer, in microseconds.
+/// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 2000;
 /// Nothing may take longer than this.
 const TIMEOUT: Duration = Duration::from_secs(120);

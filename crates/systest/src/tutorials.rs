@@ -1,8 +1,6 @@
-//! What readers of the classic Redis tutorials type, and what they must see.
-//!
-//! Each tutorial starts what it needs, types, and states facts. With `--compare` it runs on
-//! Debian's programs too, and fails on any fact that differs, unless it declares the difference to
-//! be deliberate. The ports are those of the tutorials.
+//! Runs the commands of the classic Redis tutorials and checks their output. ¶ Each tutorial starts
+//! its servers on the original ports, runs commands, and records facts. With `--compare` it also
+//! runs on Debian's programs, and fails on any difference that it does not declare as deliberate.
 
 mod ask;
 mod checker;

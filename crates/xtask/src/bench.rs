@@ -25,11 +25,11 @@ use std::fs::File;
 use anyhow::{Context, Result, bail};
 use testkit::{cores, measured};
 
-/// Other work on the machine takes time on both cores and empties the caches.
+/// Warns if the machine is busy: other processes use both cores and evict the CPU caches.
 fn warn_if_busy() -> Result<()> {
     let load = cpu::machine_load()?;
     if load > 0.5 {
-        eprintln!("the machine is busy (load {load:.1}): figures will be too high and unsteady");
+        eprintln!("the machine is busy (load {load:.1}): results will be inflated and noisy");
     }
     Ok(())
 }
@@ -50,7 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     cores::check()?;
     let cases = options.cases();
     if cases.is_empty() && !options.collections {
-        bail!("--only names no case; there are: {}", options.case_names());
+        bail!("--only matches no case; the cases are: {}", options.case_names());
     }
     let _turn = lock_benchmark()?;
     if options.stages {

@@ -39,11 +39,10 @@ pub(crate) struct Options {
     verbose: bool,
 }
 
-/// The files that `cargo xtask test` runs.
-///
-/// Those of `runtest-cluster` start twenty nodes each, those of `runtest-sentinel` five servers and
-/// five Sentinels. In neither list: what Redis has disabled (cluster/20 and 21), what needs ACL
-/// (sentinel/09), and a file without tests (sentinel/04).
+/// The files that `cargo xtask test` runs. ¶ Those of `runtest-cluster` start twenty nodes each,
+/// those of `runtest-sentinel` five servers and five Sentinels. Neither list has the files that
+/// Redis has disabled (cluster/20 and 21), that need ACL (sentinel/09), or that have no tests
+/// (sentinel/04).
 const FAST: &[&str] = &[
     "unit/auth",
     "unit/quit",
@@ -130,7 +129,7 @@ const FAST: &[&str] = &[
     "sentinel/12-master-reboot",
     "sentinel/13-info-command",
 ];
-/// Files that run for minutes, draw random seeds or assert durations. Valkey's cover WAITAOF and
+/// Files that run for minutes, use random seeds or assert durations. Valkey's cover WAITAOF and
 /// consumer groups, which have changed since Redis 7.0.
 const SLOW: &[&str] = &[
     "unit/maxmemory",
@@ -183,9 +182,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.shrink {
         exceptions.write()?;
     }
-    println!("{passed} as Redis, {excused} excused, {unexpected} unexpected");
+    println!("{passed} passed, {excused} expected failures, {unexpected} unexpected");
     if unexpected > 0 {
-        bail!("{unexpected} outcomes differ from what is expected");
+        bail!("{unexpected} unexpected test results");
     }
     Ok(())
 }
@@ -227,7 +226,7 @@ impl Tally {
                 (Outcome::Passed, None) => self.passed += 1,
                 (Outcome::Passed, Some(_)) if shrink => self.exceptions.remove(file, test),
                 (Outcome::Passed, Some(_)) => {
-                    unexpected.push(format!("passes, and is still on the list: {test}"));
+                    unexpected.push(format!("PASSED but listed as an exception: {test}"));
                 }
                 (Outcome::Failed(_), Some(_)) => self.excused += 1,
                 (Outcome::Failed(why), None) => {
@@ -238,7 +237,7 @@ impl Tally {
         if let Some(why) = &report.aborted
             && self.exceptions.reason(file, "*").is_none()
         {
-            unexpected.push(format!("ENDED EARLY: {why}"));
+            unexpected.push(format!("ABORTED: {why}"));
         }
         let (count, took) = (report.tests.len(), report.took);
         println!("{file}: {count} tests in {took:.0?}, {} unexpected", unexpected.len());

@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "Developers' tasks of Holdfast")]
+#[command(name = "cargo xtask", about = "Development tasks for Holdfast")]
 struct Arguments {
     #[command(subcommand)]
     task: Task,

@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use testkit::tree;
 
 /// The error of a step that was cancelled because another failed.
-const CANCELLED: &str = "given up";
+const CANCELLED: &str = "cancelled because another step failed";
 
 struct Step {
     name: &'static str,
@@ -46,11 +46,11 @@ impl Step {
         let took = begun.elapsed();
         match outcome {
             Ok(status) if status.success() => {
-                println!("== {}: green in {took:.1?}", self.name);
+                println!("== {}: passed in {took:.1?}", self.name);
                 Ok(())
             }
-            Ok(status) => bail!("{}: red after {took:.1?} ({status})", self.name),
-            Err(error) => Err(error).context(format!("{}: red after {took:.1?}", self.name)),
+            Ok(status) => bail!("{}: failed after {took:.1?} ({status})", self.name),
+            Err(error) => Err(error).context(format!("{}: failed after {took:.1?}", self.name)),
         }
     }
 }
@@ -60,11 +60,11 @@ pub(crate) fn run() -> Result<()> {
     prerequisites::check()?;
     let (mut steps, (mut simulations, told)) = (steps()?, simulations()?);
     let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-    println!("steps: {}; beside the last three: simulations", names.join(", "));
+    println!("steps: {}; simulations run concurrently with the last three", names.join(", "));
     let start = Instant::now();
     let (count, stop) = (steps.len(), AtomicBool::new(false));
     let mut run = |(index, step): (usize, &mut Step)| {
-        println!("\n== {}/{count} {} (at most {:.0?})", index + 1, step.name, step.limit);
+        println!("\n== {}/{count} {} (timeout {:.0?})", index + 1, step.name, step.limit);
         step.run(&stop)
     };
     let mut steps = steps.iter_mut().enumerate();
@@ -83,7 +83,7 @@ pub(crate) fn run() -> Result<()> {
         let played = beside.join().unwrap_or_else(|panic| resume_unwind(panic));
         first_cause(others, played)
     })?;
-    println!("\n== all {} steps green in {:.1?}", count + simulations.len(), start.elapsed());
+    println!("\n== all {} steps passed in {:.1?}", count + simulations.len(), start.elapsed());
     Ok(())
 }
 
@@ -110,7 +110,7 @@ fn simulations() -> Result<([Step; 6], PathBuf)> {
     };
     let steps = [
         seeds("simulation", &["--seed", "1", "--count", "500"])?,
-        seeds("listeners", &["--listeners", "--seed", "1", "--count", "100"])?,
+        seeds("subscribers", &["--listeners", "--seed", "1", "--count", "100"])?,
         seeds("proxies", &["--proxies", "--seed", "1", "--count", "100"])?,
         seeds("streams", &["--streams", "--seed", "1", "--count", "20"])?,
         seeds("outages", &["--outages", "--seed", "1", "--count", "60"])?,
@@ -137,7 +137,7 @@ fn steps() -> Result<Vec<Step>> {
         Step::cargo("clippy on the other tests", 20, &clippy(&["--test", "*"])),
         fuzz_targets()?,
         Step::cargo("cargo test", 45, &["test", "--no-fail-fast"]),
-        // Not during the steps below: compiling keeps the disk busy, and clusters wait for it.
+        // Builds before the steps below, because the disk I/O of compiling stalls their clusters.
         Step::cargo("build", 20, &["build", "--bin=sim", "--test=peers", "--test=runbooks"]),
         Step::cargo("peers", 30, &["test", "--no-fail-fast", "--test", "peers"]),
         Step::cargo("runbooks", 30, &["test", "--test", "runbooks"]),
@@ -145,8 +145,8 @@ fn steps() -> Result<Vec<Step>> {
     ])
 }
 
-/// They are a workspace of their own. With the same versions and target directory, Cargo uses the
-/// dependencies that it has compiled already.
+/// Lints the fuzz targets, which are a separate workspace. With the same lock file and target
+/// directory, Cargo reuses the compiled dependencies.
 fn fuzz_targets() -> Result<Step> {
     let root = tree::root();
     fs::copy(root.join("Cargo.lock"), root.join("fuzz/Cargo.lock")).context("fuzz/Cargo.lock")?;
@@ -163,7 +163,7 @@ fn run_with_timeout(
     limit: Duration,
     give_up: &AtomicBool,
 ) -> Result<ExitStatus> {
-    let mut child = command.spawn().context("starting it")?;
+    let mut child = command.spawn().context("cannot start the command")?;
     let deadline = Instant::now() + limit;
     loop {
         if let Some(status) = child.try_wait()? {
@@ -181,7 +181,7 @@ fn run_with_timeout(
     }
 }
 
-/// Cargo does not pass a kill on, so whatever descends from it is found first.
+/// Kills a child and its descendants, since Cargo does not forward the signal.
 fn stop(child: &mut Child) -> Result<()> {
     let descendants = descendants(child.id());
     child.kill()?;

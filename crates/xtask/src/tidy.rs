@@ -34,7 +34,7 @@ pub(crate) struct Finding {
     rule: &'static str,
     /// Line, from 1; 0 when the whole file is meant.
     line: usize,
-    /// By how much, for rules with a budget: the length of a function and the like.
+    /// The measured size, for rules with a limit, such as lines per file.
     size: Option<usize>,
     message: String,
 }
@@ -66,16 +66,16 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     node_layers::check(&sources, &mut findings);
     doc_links::check(&sources, &mut findings);
     let unbuilt = unimplemented_commands::count_unimplemented();
-    println!("{unbuilt} rows of the command table are not built yet");
+    println!("{unbuilt} commands in the command table are not implemented");
     findings.extend(unimplemented_commands::finding(unbuilt));
     let verdict = ratchet::apply_exceptions(&findings, options.shrink)?;
     for line in &verdict {
         println!("{line}");
     }
     if !verdict.is_empty() {
-        bail!("tidy: {} complaints", verdict.len());
+        bail!("tidy: {} violations", verdict.len());
     }
-    println!("tidy: {} files are in order", sources.len());
+    println!("tidy: {} files checked, no violations", sources.len());
     Ok(())
 }
 
@@ -97,7 +97,7 @@ fn sources() -> Result<Vec<Source>> {
     let mut sources = Vec::new();
     for path in paths {
         let file: PathBuf = root.join(path);
-        // Deleted but not committed, a folder under a link, or not text: nothing to read.
+        // Skips deleted files, symbolic links to directories, and binary files.
         if let Ok(text) = std::fs::read_to_string(&file) {
             sources.push(Source::new(path, text));
         }

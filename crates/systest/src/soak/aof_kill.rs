@@ -1,10 +1,7 @@
-//! A server with an append-only file is killed at drawn moments while clients write in many ways,
-//! and started again on its folder. Every acknowledged write must be there then, nothing that was
-//! never sent, and transactions whole.
-//!
-//! Half of the kills come in the middle of a rewrite or a save, which the log tells; some come
-//! while the server starts. What is drawn follows from the seed; what the processes make of it does
-//! not.
+//! Kills a server with AOF at random times under a mixed write load, and restarts it. Every
+//! acknowledged write must survive, no unsent write may appear, and transactions must be atomic. ¶
+//! Half of the kills occur during a rewrite or a save, as shown by the log; some occur during
+//! startup. The seed determines the random choices, but not process timing.
 
 use super::Options;
 use super::ledger::{self, Ledger};

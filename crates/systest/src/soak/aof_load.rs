@@ -1,5 +1,5 @@
-//! How long a start takes with an append-only file of `--keys` mixed keys, beside Valkey if that is
-//! built: from commands, and from the base that a rewrite makes of them.
+//! Measures the time to load an AOF with `--keys` mixed keys, from commands and from a rewritten
+//! base file. Compares with Valkey if it is built.
 
 use super::{Options, TIMEOUT, ours};
 use anyhow::{Result, bail, ensure};

@@ -1,4 +1,4 @@
-//! What rewriting the append-only file costs clients, and in memory; beside Valkey if that is
+//! Measures client latency and memory overhead during an AOF rewrite. Compares with Valkey if it is
 //! built.
 
 use super::{Options, TIMEOUT, longest_pause, ours};

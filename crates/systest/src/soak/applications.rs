@@ -1,11 +1,8 @@
-//! Real programs do their work on one server, and on a cluster of three primaries and three
-//! replicas if they know clusters, through the death of a primary. `--programs redis` plays the
-//! same on Debian's redis-server: what fails there, too, is no fault of ours.
-//!
-//! The programs are those of `testkit`, as [`rows`] lists them: each checks its own work, and ends
-//! with figures. Those in [`FAULTS`] must be nought. Around the kill messages may be missed:
-//! pub/sub promises no more. In the end the scripts that the packages bring run beside Redis's
-//! server.
+//! Runs real applications on a standalone server and, if they support it, on a six-node cluster,
+//! while a primary is killed. `--programs redis` runs them on Debian's redis-server, to identify
+//! failures that are not specific to Holdfast. ¶ Each application in [`rows`] verifies its own work
+//! and prints metrics. Those in [`FAULTS`] must be zero. Pub/sub messages may be lost around the
+//! kill. Finally, the packages' Lua scripts are run on both this server and Redis, and compared.
 
 mod deployment;
 mod rows;

@@ -1,5 +1,5 @@
-//! A primary, a replica of it and a replica of that one, and what happens to them while a client
-//! writes: cuts, restarts, a promotion, a handover.
+//! Chained replication across three servers under writes, with broken links, restarts, a promotion
+//! and a manual failover.
 
 use super::compare;
 use super::servers::{BACKLOG, FullSync, sync_obstacle};
@@ -37,7 +37,7 @@ const STEPS: &[Step] = &[
     Step::new("cut lower", [NONE, PARTIAL], |chain| chain.cut(&[Place::Lower])),
     Step::new("cut both", [PARTIAL, PARTIAL], |chain| chain.cut(&[Place::Upper, Place::Lower])),
     Step::new("outgrown", [FULL, FULL], Chain::outgrow),
-    // Who saves and ends under load may have got more than it has passed on.
+    // A server that saves and exits under load may have received more than it has forwarded.
     Step {
         lenient: true,
         anew: [false, true],

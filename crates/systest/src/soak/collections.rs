@@ -1,4 +1,4 @@
-//! What a save of very large collections costs those who change them meanwhile.
+//! Measures the effect of saving very large collections on clients that modify them.
 
 use super::{LONGEST, Options, TIMEOUT, longest, longest_pause, ours};
 use anyhow::{Result, bail};

@@ -1,4 +1,4 @@
-//! A small disk for one server, in a mount namespace that nobody else sees.
+//! A small filesystem for one server, in a private mount namespace.
 
 use anyhow::{Result, bail, ensure};
 use std::fs;

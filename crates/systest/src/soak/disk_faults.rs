@@ -1,10 +1,8 @@
-//! Servers whose disk fills up, stalls or cannot be written to. Who writes hears of it, who reads
-//! does not; nothing acknowledged is missing after a kill; and with room again writes go on by
-//! themselves. What is refused is refused in Redis's words, if there is a redis-server to compare
-//! with.
-//!
-//! Each server has a small disk of its own, in a mount namespace, for which one has to be root.
-//! `--only full`, `read-only`, `stalled`, `saves` and `words` play one of the cases.
+//! Servers whose disk fills up, stalls or becomes read-only. Writers must see the fault and readers
+//! must not; acknowledged writes must survive a kill; and writes must resume once there is space.
+//! Errors must match those of redis-server, if it is installed. ¶ Each server has a small
+//! filesystem in a mount namespace, which requires root. `--only full`, `read-only`, `stalled`,
+//! `saves` and `words` select one case.
 
 use super::Options;
 use super::disk::Disk;
@@ -80,7 +78,7 @@ impl Fixture {
     fn wait_for(&self, replies: &[&str]) -> Result<()> {
         let mut said = String::new();
         let answered = try_until(&format!("the answer to a write is {replies:?}"), || {
-            // Who cannot know what became of a write is hung up on.
+            // The server disconnects a client whose write has an unknown outcome.
             said = self.ask(PROBE).unwrap_or_default();
             Ok(replies.contains(&said.as_str()).then_some(()))
         });

@@ -1,11 +1,9 @@
-//! `cargo systest failover/sentinel-layouts`: what each layout of `examples/sentinel` survives.
-//!
-//! Hosts are network namespaces. Every process is killed, every host cut off and every way between
-//! two hosts closed, one after the other, for [`FAULT`] each, while a client on a host of its own
-//! writes to whoever the Sentinels name. A layout survives what the client can write under in the
-//! end. What it does not survive stands in [`LAYOUTS`], and in docs/guarantees.md.
-//!
-//! Last, the address that `holdfast-vip` moves is asked for in a loop, in [`address`].
+//! `cargo systest failover/sentinel-layouts`: the faults that each layout of `examples/sentinel`
+//! survives. ¶ Hosts are network namespaces. In turn, every process is killed, every host is
+//! isolated and every pair of hosts is partitioned, for [`FAULT`] each, while a client on its own
+//! host writes to the primary that the Sentinels report. A layout survives a fault if writes resume
+//! during it. The faults that it does not survive are listed in [`LAYOUTS`] and in
+//! docs/guarantees.md. ¶ Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
 pub(crate) mod address;
 mod client;

@@ -1,7 +1,6 @@
-//! A client that writes in many ways, and knows what a server must have of that after a crash.
-//!
-//! Its steps are carried out in order. So there must be what the first so many of them make: all
-//! that were acknowledged, of those sent after them any number, and each of them whole.
+//! A client with a mixed write load and a model of the data that must survive a crash. ¶ Steps
+//! execute in order, so the dataset must match a prefix of them that includes all acknowledged
+//! steps. Each step must be atomic.
 
 use super::rng::Rng;
 use anyhow::{Context, Result, anyhow, bail, ensure};

@@ -1,4 +1,4 @@
-//! What very many clients cost in one turn: to let them in, to tell of them, to let them go.
+//! Measures the longest event-loop iteration while many clients connect, are listed and disconnect.
 
 use super::{Options, longest, longest_pause, ours};
 use anyhow::{Result, bail};

@@ -1,11 +1,8 @@
-//! Clusters of our nodes and of others, Redis 7.0 or Valkey 9.1, under `holdfast check`: each takes
-//! over from the other, is handed its shard, gives it slots and takes them; and a whole cluster of
-//! theirs becomes one of ours, and the other way round.
-//!
-//! A row shows for how long any slot was not served, and what the check counted. A row fails when
-//! that took longer than it may, when acknowledged writes were lost (but for the last ones of a
-//! process of theirs that died or hung), or when the nodes do not end as one whole cluster whose
-//! replicas hold what their primaries hold.
+//! Mixed clusters of Holdfast and Redis 7.0 or Valkey 9.1 nodes under `holdfast check`: automatic
+//! failover, manual failover, slot migration and rolling replacement, in both directions. ¶ A row
+//! shows the longest slot outage and the check's counters. It fails if the outage exceeds its
+//! limit, if acknowledged writes were lost (except the last writes of a Redis or Valkey process
+//! that died or hung), or if the cluster does not converge with replicas equal to their primaries.
 
 pub(super) mod cluster;
 pub(crate) mod cluster_fix;

@@ -1,7 +1,6 @@
-//! A single primary with a replica is killed under writes, and started again at once, as a
-//! supervisor does; its file is older than its data, or there is none. In every second round the
-//! replica stands still meanwhile, so that the primary serves what its file has: then the replica
-//! may not give up what it has, however much is written.
+//! Kills a primary with one replica under writes and restarts it at once, as a supervisor does,
+//! with a stale RDB file or none. In every second round the replica is paused, so that the primary
+//! serves stale data. The replica must then keep its dataset, however much is written.
 
 use super::Options;
 use super::servers::server;

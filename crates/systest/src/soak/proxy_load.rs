@@ -1,5 +1,5 @@
-//! `--case proxy`: very many clients share fifty connections to servers, and each gets its own
-//! replies; a client that takes none slows only itself.
+//! Many proxy clients share fifty server connections, and each gets its own replies. A client that
+//! does not read its replies slows only itself.
 
 use super::Options;
 use super::many_clients::raise_open_files;

@@ -1,8 +1,6 @@
-//! Every chain of three that our server, Redis 7.0 and Valkey 9.1 can form, under load, through all
-//! that may happen to it.
-//!
-//! A cell of the table shows the full and the partial syncs that the first server of the chain
-//! gave, then those that the second gave. Data is compared after every step.
+//! Runs every three-server replication chain of Holdfast, Redis 7.0 and Valkey 9.1 through all
+//! faults, under load. ¶ A table cell shows the full and partial syncs served by the first server,
+//! then by the second. The datasets are compared after every step.
 
 use super::Options;
 use super::chain::{expectations, names, play};

@@ -1,10 +1,8 @@
-//! `cargo systest failover/sentinel`: a primary with two replicas under three Sentinels is killed,
-//! stops answering, or hands over, again and again, while clients write without rest. Told are the
-//! longest time in which a client could not write, and how many acknowledged writes were lost: of
-//! our server and Sentinel, beside Redis's own.
-//!
-//! A killed server is started again with its old settings, as a service manager does; the Sentinels
-//! make a replica of it. Ours must stay within [`Fault::target`].
+//! `cargo systest failover/sentinel`: repeatedly kills, pauses or manually fails over a primary
+//! with two replicas and three Sentinels, under continuous writes. Reports the longest write outage
+//! and the lost acknowledged writes, for Holdfast and for Redis. ¶ A killed server restarts with
+//! its old configuration, as under a service manager, and the Sentinels make it a replica. Holdfast
+//! must stay within [`Fault::target`].
 
 mod group;
 mod writers;

@@ -1,5 +1,5 @@
-//! `--twemproxy`: twemproxy's own tests for Redis, unchanged, in front of Debian's redis-server.
-//! Debian's nutcracker takes them first: what fails there says nothing of us.
+//! Runs twemproxy's own Redis tests, unchanged, against Debian's redis-server. They run on Debian's
+//! nutcracker first, to identify failures that are not specific to Holdfast.
 
 use super::Options;
 use crate::twemproxy;

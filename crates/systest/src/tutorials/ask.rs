@@ -1,4 +1,4 @@
-//! A slot moves by hand, and what clients are told at every step.
+//! A manual slot migration, and the redirections that clients receive at each step.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};

@@ -1,4 +1,4 @@
-//! `holdfast check`, run beside a tutorial and read: the same program on either side.
+//! Runs `holdfast check` during a tutorial, on both Holdfast and Redis, and parses its output.
 
 use super::sandbox::Sandbox;
 use anyhow::{Context, Result, ensure};

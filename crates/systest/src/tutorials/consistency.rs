@@ -1,4 +1,4 @@
-//! The consistency check, and what it says when somebody meddles with its counters.
+//! The consistency check must report when another client modifies its counters.
 
 use super::Tutorial;
 use super::checker::Check;

@@ -1,4 +1,4 @@
-//! Clusters in folders: by create-cluster, and by hand from five lines of settings.
+//! Creates clusters with create-cluster, and manually from a five-line configuration file.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};

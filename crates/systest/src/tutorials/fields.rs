@@ -1,5 +1,5 @@
-//! What stands in each line of CLUSTER NODES, while all is well, while a slot is open and
-//! while nodes hang; and that redis-py reads it.
+//! The fields of CLUSTER NODES in a healthy cluster, during a slot migration and while nodes hang.
+//! redis-py must be able to parse them.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};

@@ -1,5 +1,5 @@
-//! A move is interrupted: the tool is killed, the hosts are cut off each other, the source or
-//! the target dies. Whatever happens, every key is there once in the end.
+//! Interrupts a slot migration by killing the tool, the source or the target, or by partitioning
+//! the hosts. Every key must exist exactly once afterwards.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};

@@ -1,4 +1,4 @@
-//! A link that breaks, gates that close, and ends that are busy.
+//! Replication with a broken link, rejected commands, and a busy primary or replica.
 
 use super::Tutorial;
 use super::replication::level;

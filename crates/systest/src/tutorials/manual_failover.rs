@@ -1,5 +1,5 @@
-//! Roles are handed over by hand, back and forth, and for an upgrade of every node, while the
-//! consistency check runs.
+//! Manual failovers, in both directions and for a rolling upgrade, while the consistency check
+//! runs.
 
 use super::Tutorial;
 use super::checker::Check;

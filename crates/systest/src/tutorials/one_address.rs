@@ -1,5 +1,5 @@
-//! What Codis promises. A client that knows one address notices nothing while slots move. The
-//! proxy is ours on either side, and the client is Redis's.
+//! As with Codis, a client that uses a single address is unaffected by slot migration. Both runs
+//! use Holdfast's proxy and Redis's client.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, free, until};

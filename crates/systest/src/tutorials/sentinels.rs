@@ -1,5 +1,4 @@
-//! What a tutorial types to have a primary watched over by three Sentinels, and what
-//! other layouts than its own survive.
+//! The Sentinel tutorial with three Sentinels, and the faults that other layouts survive.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};

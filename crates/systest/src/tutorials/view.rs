@@ -1,4 +1,4 @@
-//! What a node says of its cluster: CLUSTER NODES and CLUSTER INFO, read.
+//! Parses CLUSTER NODES and CLUSTER INFO.
 
 use super::sandbox::{Sandbox, until};
 use anyhow::{Context, Result, ensure};

@@ -1,7 +1,6 @@
-//! A pipeline of equal commands, of which only the keys change between two sendings.
-//!
-//! Building requests must cost the generator next to nothing: a batch is laid out once, and before
-//! each sending twelve digits are written over in every command.
+//! A pipeline of identical commands in which only the keys change between sends. ¶ Building
+//! requests must cost almost nothing: a batch is encoded once, and before each send only the digits
+//! of each key are overwritten.
 
 use super::options::Operation;
 
@@ -18,7 +17,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Lays out `depth` commands, all on key 0 until [`Self::draw`].
+    /// Encodes `depth` commands, all on key 0 until [`Self::draw`].
     pub(crate) fn new(operation: Operation, depth: usize, value: &[u8]) -> Self {
         let mut command = match operation {
             Operation::Set => b"*3\r\n$3\r\nSET\r\n".to_vec(),
@@ -45,7 +44,7 @@ impl Batch {
         }
     }
 
-    /// What goes out.
+    /// The encoded pipeline.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -70,7 +69,7 @@ pub(crate) fn value(size: usize) -> Vec<u8> {
     (0..size).map(|_| b'!' + (next(&mut state) >> 33) as u8 % 90).collect()
 }
 
-/// Where the keys of a run come from.
+/// The key generator of a run.
 pub(crate) struct Keys {
     order: Order,
     count: u64,
@@ -78,7 +77,7 @@ pub(crate) struct Keys {
 }
 
 enum Order {
-    /// Uniform draws.
+    /// Uniformly random keys.
     Random { state: u64 },
     /// Each key once, in scattered order.
     Each { position: u64 },
@@ -121,7 +120,7 @@ impl Keys {
     }
 }
 
-/// SplitMix64: a draw costs a nanosecond, and any seed will do.
+/// SplitMix64: it takes about a nanosecond per number, and accepts any seed.
 fn next(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = *state;

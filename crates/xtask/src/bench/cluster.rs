@@ -1,6 +1,5 @@
-//! `--cluster`: what cluster mode costs, our server beside itself.
-//!
-//! The node in cluster mode owns all slots, so that every request is routed and none redirected.
+//! `--cluster`: the CPU overhead of cluster mode, compared with standalone Holdfast. ¶ The cluster
+//! node owns all slots, so that every request is routed and none is redirected.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -15,7 +14,7 @@ use testkit::connection::Connection;
 use testkit::measured;
 use testkit::measured::CommandLine;
 
-/// The most that cluster mode may use per command, as a multiple of what it uses without.
+/// The maximum CPU time per command in cluster mode, as a multiple of standalone mode.
 const TARGET: f64 = 1.15;
 
 /// Measures both, prints them, and with `--gate` fails when the target is missed.
@@ -40,14 +39,14 @@ fn own_all_slots(port: u16) -> Result<()> {
     let deadline = Instant::now() + Duration::from_secs(10);
     while !client.query("CLUSTER INFO")?.contains("cluster_state:ok") {
         if Instant::now() > deadline {
-            bail!("the cluster of one node does not become ok");
+            bail!("the single-node cluster did not reach cluster_state:ok within 10 s");
         }
         sleep(Duration::from_millis(10));
     }
     Ok(())
 }
 
-/// Prints a line per case; how many missed the target.
+/// Prints a line per case, and returns the number of missed targets.
 fn print(cases: &[Case], figures: &[Figures]) -> usize {
     let head = ["case", "CPU µs alone", "in a cluster", "ratio", "target"];
     let mut rows = vec![head.map(str::to_string).to_vec()];

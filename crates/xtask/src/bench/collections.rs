@@ -1,8 +1,7 @@
-//! `--collections`: CPU per command on lists, sets, hashes, sorted sets and streams, and of a
-//! script; with `--memory` what collections take.
-//!
-//! Replies differ in length here, so the generator counts whole replies. What it sends is laid out
-//! before, so that the server has to wait as little as possible.
+//! `--collections`: CPU time per command on lists, sets, hashes, sorted sets, streams and a script;
+//! with `--memory`, the memory usage of collections. ¶ Replies vary in length, so the generator
+//! counts complete replies. Requests are encoded in advance, so that the server waits as little as
+//! possible.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -16,15 +15,15 @@ use testkit::connection::Connection;
 use testkit::measured::CommandLine;
 use testkit::{Server, measured};
 
-/// A server that says nothing for so long has failed.
+/// The reply timeout.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Commands in a pipeline.
 const DEPTH: usize = 16;
-/// The most of Valkey's CPU that we may take.
+/// The maximum CPU time, as a fraction of Valkey's.
 const CPU_TARGET: f64 = 0.8;
 /// The same for streams.
 const STREAM_TARGET: f64 = 0.75;
-/// The most of Valkey's memory.
+/// The maximum memory usage, as a fraction of Valkey's.
 const MEMORY_TARGET: f64 = 0.95;
 /// A collection of many elements.
 const MILLION: u64 = 1_000_000;
@@ -42,15 +41,15 @@ impl Random {
     }
 }
 
-/// A command to be measured: its words, in which `#` stands for a random number of twelve digits
-/// below `draw`, and `@` for one that counts up. Commands with `;` between them take turns.
+/// A command to measure. In its arguments, `#` is a random twelve-digit number below `draw`, and
+/// `@` is a counter. Commands separated by `;` alternate.
 struct Case {
     name: &'static str,
     words: &'static str,
     draw: u64,
     /// Commands in a round.
     requests: u64,
-    /// What must have been done before each round: words, and how often.
+    /// Setup commands for each round, with their repeat counts.
     before: &'static [(&'static str, u64)],
 }
 
@@ -125,7 +124,7 @@ const CASES: [Case; 24] = [
     case("zrank-1m", "ZRANK Z element:#", MILLION, 200_000),
 ];
 
-/// Written without blanks, which part words here.
+/// The script has no spaces, because spaces separate arguments.
 const SCRIPT: &str = "SCRIPT LOAD redis.call('get',KEYS[1])redis.call('set',KEYS[1],ARGV[1])\
                       return(redis.call('expire',KEYS[1],100))";
 
@@ -167,7 +166,7 @@ impl Links {
         }
     }
 
-    /// Lays out pipelines of so many commands altogether.
+    /// Encodes pipelines with `requests` commands in total.
     fn prepare(&mut self, words: &str, draw: u64, requests: u64) -> Vec<Pipeline> {
         let mut pipelines = Vec::new();
         let mut left = requests as usize;
@@ -183,7 +182,7 @@ impl Links {
 
     /// Sends commands and awaits the replies.
     fn run(&mut self, words: &str, draw: u64, requests: u64) -> Result<()> {
-        /// As many are laid out at a time.
+        /// The number of requests that are encoded at a time.
         const SOME: u64 = 400_000;
         let mut left = requests;
         while left > 0 {
@@ -195,8 +194,8 @@ impl Links {
         Ok(())
     }
 
-    /// Sends pipelines over all connections, each its next one when the last is answered. Nothing
-    /// but that takes time here: a server that had to wait would sleep, and pay for being woken.
+    /// Sends pipelines over all connections, with one in flight on each. It does no other work: an
+    /// idle server would sleep, and the wakeups would add to its CPU time.
     fn send(&mut self, pipelines: &[Pipeline]) -> Result<()> {
         let mut next = pipelines.iter();
         let mut left = pipelines.len();
@@ -226,7 +225,7 @@ impl Links {
     }
 }
 
-/// A connection, and what has come of the replies to its pipeline.
+/// A connection and the replies received so far for its pipeline.
 struct Link {
     stream: TcpStream,
     wanted: usize,
@@ -285,7 +284,7 @@ struct Pipeline {
     depth: usize,
 }
 
-/// Where the reply at `at` ends, if it is there as a whole.
+/// Returns the end of the reply at `at`, if it is complete.
 fn whole(bytes: &[u8], at: usize) -> Result<Option<usize>> {
     let mut left = 1usize;
     let mut at = at;
@@ -383,13 +382,13 @@ fn sample(case: &Case, server: &Server, links: &mut Links) -> Result<f64> {
     let pipelines = links.prepare(case.words, case.draw, case.requests);
     let before = cpu::used_by(server.pid())?;
     links.send(&pipelines).with_context(|| case.name.to_string())?;
-    // The scheduler brings its account up to date when a thread goes to sleep.
+    // The scheduler updates a thread's CPU time when the thread goes to sleep.
     std::thread::sleep(Duration::from_millis(2));
     let used = cpu::used_by(server.pid())?.saturating_sub(before);
     Ok(used.as_secs_f64() * 1e6 / case.requests as f64)
 }
 
-/// What is filled for `--memory`: a name, words, and how often.
+/// The datasets of `--memory`: name, command and repeat count.
 const FILLS: [(&str, &str, u64); 8] = [
     ("hashes of 5", "HSET hash:@ name alice age 30 city paris role admin score 17", MILLION),
     ("lists of 10", "RPUSH list:@ a1 b2 c3 d4 e5 f6 g7 h8 i9 j10", MILLION),
@@ -401,7 +400,7 @@ const FILLS: [(&str, &str, u64); 8] = [
     ("a stream of 5 M", "XADD stream * sensor 1234 value reading:#", 5 * MILLION),
 ];
 
-/// Bytes of memory for each key or element, by the kernel's account and by the server's own.
+/// Prints the bytes per key or element, as RSS and as `used_memory`.
 pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let head = ["filled with", "server", "RSS B", "used B", "to valkey"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
@@ -437,7 +436,7 @@ pub(crate) fn memory(options: &Options, programs: &[CommandLine]) -> Result<()> 
 /// Resident bytes, and `used_memory`.
 fn used(server: &Server) -> Result<[i64; 2]> {
     let resident = cpu::resident_bytes(server.pid())? as i64;
-    // Our own figure of what other threads use is a moment old.
+    // Holdfast reports the memory of its other threads with a short delay.
     std::thread::sleep(Duration::from_millis(300));
     let used = Connection::open(server.port)?.info_in("memory", "used_memory")?;
     Ok([resident, used.context("no used_memory")?.parse()?])

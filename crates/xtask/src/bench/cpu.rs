@@ -1,7 +1,5 @@
-//! The CPU time of another process, in nanoseconds.
-//!
-//! `/proc/PID/stat` counts in ticks of 10 ms; the scheduler's own account is exact, but kept by
-//! thread.
+//! The CPU time of another process, in nanoseconds. ¶ `/proc/PID/stat` counts in ticks of 10 ms;
+//! `schedstat` is exact, but per thread.
 
 use std::fs;
 use std::time::Duration;
@@ -31,7 +29,7 @@ pub(crate) fn resident_bytes(pid: u32) -> Result<u64> {
     Ok(kilobytes * 1024)
 }
 
-/// How many tasks of the whole machine wanted a core over the last minute.
+/// The one-minute load average.
 pub(crate) fn machine_load() -> Result<f64> {
     let text = fs::read_to_string("/proc/loadavg")?;
     Ok(text.split_whitespace().next().context("an empty /proc/loadavg")?.parse()?)

@@ -1,6 +1,5 @@
-//! `--latency`: the closed loop at depth 1, at rest and while BGSAVE runs.
-//!
-//! What a snapshot costs the clients shows in the tail, not in the mean.
+//! `--latency`: closed-loop latency without pipelining, with and without a running BGSAVE. ¶ A
+//! snapshot affects the tail latency rather than the mean.
 
 use anyhow::{Context, Result};
 use hdrhistogram::Histogram;

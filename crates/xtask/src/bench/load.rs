@@ -16,7 +16,7 @@ use rustix::fd::OwnedFd;
 use super::batch::{Batch, Keys, expected_reply};
 use super::options::Case;
 
-/// A server that says nothing for so long has failed.
+/// The reply timeout.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Connections to one server, each with the pipeline of the case at hand.
@@ -29,11 +29,11 @@ pub(crate) struct Load {
 struct Link {
     stream: TcpStream,
     batch: Batch,
-    /// How much of the batch has gone out.
+    /// Bytes of the batch that have been sent.
     written: usize,
     /// How many bytes of replies are still to come.
     awaited: usize,
-    /// When the batch began to go out; kept only when latency is asked for.
+    /// When sending began; recorded only when measuring latency.
     sent_at: Option<Instant>,
 }
 
@@ -64,8 +64,8 @@ impl Load {
         Ok(Self { epoll, links, buffer: vec![0; 256 << 10] })
     }
 
-    /// Lays the case's pipelines out, sends one over every connection and reads its replies byte
-    /// for byte, unless `loading`: then the first replies are only counted.
+    /// Encodes the case's pipelines, sends one over every connection, and checks the replies byte
+    /// for byte.
     pub(crate) fn verify(&mut self, work: &mut Work<'_>) -> Result<()> {
         let Case { operation, depth } = work.case;
         let expected = expected_reply(operation, work.value).repeat(depth);
@@ -85,8 +85,8 @@ impl Load {
         Ok(())
     }
 
-    /// Sends `requests` commands (rounded up to whole pipelines) and awaits their replies. Returns
-    /// how many there were and how long it took. [`Self::verify`] has laid the pipelines out.
+    /// Sends `requests` commands (rounded up to full pipelines) and awaits their replies. Returns
+    /// their number and the elapsed time. Call [`Self::verify`] first, to encode the pipelines.
     pub(crate) fn run(
         &mut self,
         work: &mut Work<'_>,
@@ -129,14 +129,14 @@ impl Load {
     }
 }
 
-/// What a whole pipeline is answered with.
+/// The expected replies to one pipeline.
 struct Expect {
     bytes: usize,
     first: u8,
 }
 
-/// Spins until something happens. A generator that slept would have to be woken, and the server
-/// would pay for that, most of all in a virtual machine; this core has nothing else to do.
+/// Busy-polls for events. If the generator slept, the server would spend CPU time on waking it,
+/// especially in a virtual machine. This core has no other work.
 fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
     let mut since = None;
@@ -148,7 +148,7 @@ fn wait(epoll: &OwnedFd, events: &mut Vec<epoll::Event>) -> Result<()> {
             Err(error) => return Err(error).context("waiting for replies"),
         }
         if since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
-            bail!("no reply in {PATIENCE:?}: replies of another length, or a server that hangs");
+            bail!("no reply in {PATIENCE:?}: the server hangs, or a reply has the wrong length");
         }
     }
 }

@@ -1,6 +1,5 @@
-//! Rounds: for each round, each server; for each server, each case.
-//!
-//! Rounds are interleaved so that a slow minute of the machine falls on all servers alike.
+//! Runs every case on every server, in rounds. ¶ Rounds are interleaved so that a temporary
+//! slowdown of the machine affects all servers equally.
 
 use std::time::Duration;
 
@@ -90,7 +89,7 @@ fn sample(
     let mut work = Work { case, value, keys: &mut keys };
     let requests = case.requests(shape.seconds);
     load.verify(&mut work)?;
-    // A twentieth to warm caches up, uncounted.
+    // Warms up the caches with 5% of the requests, which are not measured.
     load.run(&mut work, requests / 20, None)?;
     let before = cpu::used_by(server.pid())?;
     let (commands, elapsed) = load.run(&mut work, requests, None)?;
@@ -101,8 +100,8 @@ fn sample(
     })
 }
 
-/// The scheduler brings a thread's account up to date when it goes to sleep, which the server does
-/// a moment after its last reply.
+/// Returns the CPU time after a pause. The scheduler updates it when a thread goes to sleep, which
+/// the server does shortly after its last reply.
 fn settled(pid: u32) -> Result<Duration> {
     std::thread::sleep(Duration::from_millis(2));
     cpu::used_by(pid)

@@ -1,6 +1,5 @@
-//! `--memory`: bytes per key, by the kernel's account and by the server's own.
-//!
-//! Each server is fresh and holds nothing else.
+//! `--memory`: bytes per key, as RSS and as `used_memory`. ¶ Each server is newly started and holds
+//! no other data.
 
 use anyhow::Result;
 
@@ -21,7 +20,7 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut rows = vec![["server", "RSS B/key", "used_memory B/key"].map(str::to_string).to_vec()];
     for server in measured::start_all(programs)? {
         let mut load = Load::connect(server.port, options.shape.connections)?;
-        // One key first: what the connections and the first write need is not the keys' share.
+        // Writes one key first, to exclude the memory of the connections and of the first write.
         preload(&mut load, 1, &batch::value(VALUE_BYTES))?;
         let before = usage(&server)?;
         preload(&mut load, KEYS, &batch::value(VALUE_BYTES))?;

@@ -1,6 +1,5 @@
-//! `--messages`: what PUBLISH costs a server, by how many listen.
-//!
-//! One connection publishes; the next messages leave when every listener has the last ones.
+//! `--messages`: the CPU time of PUBLISH, by number of subscribers. ¶ One connection publishes. It
+//! sends the next batch once every subscriber has received the last.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -17,9 +16,9 @@ use super::report;
 use testkit::measured::CommandLine;
 use testkit::{Server, measured};
 
-/// How many listen, how many messages leave together, how often, and how many times a round the
-/// programs take turns at it: where a system call costs most of it, the host's unrest is more than
-/// what they differ by, and short turns share it out evenly.
+/// Subscribers, messages per batch, batches, and samples per server and round. Where system calls
+/// dominate, host noise exceeds the difference between the servers; short alternating samples
+/// spread it evenly.
 const CASES: [(usize, usize, usize, usize); 6] = [
     (1, 1, 5000, 8),
     (1, 64, 1000, 8),
@@ -28,8 +27,8 @@ const CASES: [(usize, usize, usize, usize); 6] = [
     (10_000, 1, 50, 1),
     (10_000, 64, 20, 1),
 ];
-/// The most that our server may use, as a multiple of what Valkey does: for single messages, where
-/// sending decides, and for 64.
+/// The maximum CPU time as a multiple of Valkey's: for single messages, where sending dominates,
+/// and for batches of 64.
 const TARGETS: [f64; 2] = [1.0, 0.6];
 const CHANNEL: &str = "news";
 /// Bytes in a message.
@@ -62,9 +61,9 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     Ok(())
 }
 
-/// Prints the medians; how many missed their target.
+/// Prints the medians, and returns the number of missed targets.
 fn print(servers: &[Server], samples: &mut [Vec<Vec<f64>>]) -> usize {
-    let mut head = vec![String::from("listeners"), String::from("depth")];
+    let mut head = vec![String::from("subscribers"), String::from("depth")];
     head.extend(servers.iter().map(|server| format!("{} µs", server.name)));
     head.extend([String::from("ratio"), String::from("target")]);
     let (mut rows, mut missed) = (vec![head], 0);
@@ -89,7 +88,7 @@ fn print(servers: &[Server], samples: &mut [Vec<Vec<f64>>]) -> usize {
     missed
 }
 
-/// Those who listen, and who speaks.
+/// The subscribers and the publisher.
 struct Audience {
     epoll: OwnedFd,
     listeners: Vec<TcpStream>,
@@ -146,19 +145,20 @@ impl Audience {
         Ok(used.as_secs_f64() * 1e6 / (times * depth) as f64)
     }
 
-    /// Reads so many bytes of messages.
+    /// Reads `left` bytes of messages.
     fn drain(&mut self, mut left: usize, buffer: &mut [u8]) -> Result<()> {
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
         let (began, mut events) = (Instant::now(), Vec::with_capacity(1024));
         while left > 0 {
-            ensure!(began.elapsed() < PATIENCE, "{left} bytes of messages have not come");
+            ensure!(began.elapsed() < PATIENCE, "{left} bytes of messages did not arrive");
             events.clear();
             epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&at_once))?;
             for event in &events {
                 match self.listeners[event.data.u64() as usize].read(buffer) {
-                    Ok(0) => bail!("a listener was sent away"),
+                    Ok(0) => bail!("the server disconnected a subscriber"),
                     Ok(read) => {
-                        left = left.checked_sub(read).context("more has come than was said")?;
+                        left =
+                            left.checked_sub(read).context("received more bytes than expected")?;
                     }
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                     Err(error) => return Err(error.into()),

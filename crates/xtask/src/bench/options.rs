@@ -4,22 +4,22 @@
 
 use std::path::PathBuf;
 
-/// What to measure, and on what.
+/// The options of `cargo xtask bench`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// A built `holdfast` to measure, in place of building one
+    /// The `holdfast` binary to measure. Default: build the release binary
     #[arg(long, value_name = "PATH")]
     pub(crate) ours: Option<PathBuf>,
     /// The Valkey server to compare with
     #[arg(long, value_name = "PATH")]
     pub(crate) valkey: Option<PathBuf>,
-    /// Build Valkey from Debian's source package if it is not there yet
+    /// Build Valkey from Debian's source package unless it is cached
     #[arg(long)]
     pub(crate) build_peers: bool,
-    /// One more server, as a command line in which {port} stands for the port
+    /// An additional baseline server, as a command line in which {port} is replaced by the port
     #[arg(long, value_name = "COMMAND")]
     pub(crate) floor: Option<String>,
-    /// Leave our own server out
+    /// Do not measure Holdfast
     #[arg(long)]
     pub(crate) peers_only: bool,
     #[command(flatten)]
@@ -27,22 +27,22 @@ pub(crate) struct Options {
     /// Measure only the cases whose name contains this, for example `get` or `set-16`
     #[arg(long, value_name = "CASE")]
     pub(crate) only: Option<String>,
-    /// Also write the figures to this file, as JSON
+    /// Also write the results to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
     /// Fail when a target against Valkey is missed
     #[arg(long)]
     pub(crate) gate: bool,
-    /// Print what each stage of our server costs: in full, minus without it
+    /// Print the CPU cost of each request-processing stage, measured by disabling it
     #[arg(long)]
     pub(crate) stages: bool,
-    /// Compare our server in cluster mode with itself alone
+    /// Compare Holdfast in cluster mode with standalone Holdfast
     #[arg(long)]
     pub(crate) cluster: bool,
-    /// Measure bytes per key instead: a million keys of 16 bytes with values of 32
+    /// Measure bytes per key instead, with a million 16-byte keys and 32-byte values
     #[arg(long)]
     pub(crate) memory: bool,
-    /// Measure lists, sets, hashes, sorted sets and streams instead; with --memory their size
+    /// Measure lists, sets, hashes, sorted sets and streams instead; with --memory, their size
     #[arg(long)]
     pub(crate) collections: bool,
     #[command(flatten)]
@@ -52,38 +52,38 @@ pub(crate) struct Options {
 /// What to measure in place of SET and GET.
 #[derive(clap::Args)]
 pub(crate) struct Instead {
-    /// Measure PUBLISH instead, with 1, 100 and 10,000 listeners
+    /// Measure PUBLISH instead, with 1, 100 and 10,000 subscribers
     #[arg(long)]
     pub(crate) messages: bool,
-    /// Measure our proxy beside nutcracker, in front of the same two servers
+    /// Compare Holdfast's proxy with nutcracker, in front of the same two servers
     #[arg(long)]
     pub(crate) proxies: bool,
-    /// Measure latency at depth 1 instead, at rest and while BGSAVE runs
+    /// Measure latency without pipelining instead, with and without a running BGSAVE
     #[arg(long)]
     pub(crate) latency: bool,
 }
 
-/// How much of everything.
+/// The size of the workload.
 #[derive(clap::Args)]
 pub(crate) struct Shape {
-    /// Keys loaded before, and drawn from during the measurement
+    /// Number of keys to preload and then access at random
     #[arg(long, default_value_t = 100_000)]
     pub(crate) keys: u64,
-    /// Bytes in a value
+    /// Value size in bytes
     #[arg(long, default_value_t = 256)]
     pub(crate) size: usize,
-    /// Connections of the load generator
+    /// Number of client connections
     #[arg(long, default_value_t = 50)]
     pub(crate) connections: usize,
-    /// Rounds; the median counts
+    /// Number of rounds; the median is reported
     #[arg(long, default_value_t = 5)]
     pub(crate) rounds: usize,
-    /// About how long one case lasts; every server gets the same number of requests
+    /// Approximate duration of one case; every server gets the same number of requests
     #[arg(long, default_value_t = 1.0)]
     pub(crate) seconds: f64,
 }
 
-/// What a case asks of the server.
+/// The command of a case.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Set,
@@ -98,7 +98,7 @@ pub(crate) struct Case {
 }
 
 impl Case {
-    /// `set-16` and the like, as `--only` and the tables have it.
+    /// The name in `--only` and in tables, such as `set-16`.
     pub(crate) fn name(self) -> String {
         let operation = match self.operation {
             Operation::Set => "set",
@@ -107,8 +107,8 @@ impl Case {
         format!("{operation}-{}", self.depth)
     }
 
-    /// How many requests keep a middling server busy for so long. A fixed number, the same for
-    /// every server, so that all of them do the same work.
+    /// The number of requests that keeps a typical server busy for `seconds`. It is the same for
+    /// every server, so that all do the same work.
     pub(crate) fn requests(self, seconds: f64) -> u64 {
         let per_second = match self.depth {
             1 => 120_000.0,
@@ -119,7 +119,7 @@ impl Case {
     }
 }
 
-/// From how many keys on the data no longer fits any cache.
+/// The number of keys at which the dataset no longer fits in any CPU cache.
 pub(crate) const MANY_KEYS: u64 = 5_000_000;
 
 impl Options {
@@ -137,7 +137,7 @@ impl Options {
         cases
     }
 
-    /// All names that `--only` could have meant.
+    /// The names of all cases, for error messages.
     pub(crate) fn case_names(&self) -> String {
         self.all_cases().iter().map(|case| case.name()).collect::<Vec<_>>().join(", ")
     }

@@ -1,6 +1,5 @@
-//! Where the programs to measure are found, and how they are built if they are not.
-//!
-//! The strongest peer is built from Debian's source package and kept in the user's cache.
+//! Finds or builds the servers to measure. ¶ Valkey is built from Debian's source package and kept
+//! in the user's cache.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -12,7 +11,7 @@ use testkit::Program;
 use testkit::measured::CommandLine;
 use testkit::peers::{cached_valkey, on_path};
 
-/// Ours first, then the peers that are there, then the floor.
+/// Returns Holdfast, then Valkey and Redis if available, then the `--floor` server.
 pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     let mut programs = Vec::new();
     if !options.peers_only {
@@ -20,7 +19,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     }
     match valkey(options)? {
         Some(path) => programs.push(CommandLine::server(Program::Valkey, path)),
-        None => eprintln!("no Valkey here: --build-peers builds it, --valkey names it"),
+        None => eprintln!("Valkey not found: build it with --build-peers, or pass --valkey PATH"),
     }
     match on_path("redis-server") {
         Some(path) => programs.push(CommandLine::server(Program::Redis, path)),
@@ -36,7 +35,7 @@ pub(crate) fn programs(options: &Options) -> Result<Vec<CommandLine>> {
     Ok(programs)
 }
 
-/// Our own server: the one named, or the release build of this tree.
+/// Holdfast: the binary given by `--ours`, or the release build of this tree.
 pub(crate) fn ours(options: &Options) -> Result<CommandLine> {
     let path = match &options.ours {
         Some(path) => path.canonicalize().with_context(|| format!("{}", path.display()))?,
@@ -49,7 +48,7 @@ fn build_ours() -> Result<PathBuf> {
     let mut cargo = Command::new(testkit::tree::cargo());
     cargo.current_dir(testkit::tree::root()).args(["build", "--release", "-p", "holdfast"]);
     if !cargo.status().context("starting cargo")?.success() {
-        bail!("holdfast does not build; --ours PATH measures another one");
+        bail!("cannot build holdfast; pass --ours PATH to measure an existing binary");
     }
     Ok(testkit::tree::target_dir().join("release/holdfast"))
 }

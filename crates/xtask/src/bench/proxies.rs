@@ -1,5 +1,5 @@
-//! `--proxies`: what passing requests on costs, our proxy beside nutcracker, in front of the same
-//! two servers.
+//! `--proxies`: the CPU time of Holdfast's proxy and of nutcracker, in front of the same two
+//! servers.
 
 use anyhow::{Context, Result, bail};
 
@@ -11,8 +11,7 @@ use testkit::measured;
 use testkit::measured::CommandLine;
 use testkit::peers::on_path;
 
-/// The most that our proxy may use, as a multiple of what nutcracker does: for requests one by one,
-/// and for pipelines.
+/// The maximum CPU time as a multiple of nutcracker's: without and with pipelining.
 const TARGETS: [f64; 2] = [0.8, 0.5];
 
 /// Measures both, prints them, and with `--gate` fails when a target is missed.
@@ -35,7 +34,7 @@ pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     Ok(())
 }
 
-/// A proxy that reads its file as nutcracker does, in its own folder.
+/// The command line of a proxy that reads a `nutcracker.yml` in its own directory.
 fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
     let [one, two] = servers;
     let script = format!(
@@ -48,9 +47,9 @@ fn proxy(name: &str, command: &str, servers: [u16; 2]) -> CommandLine {
     CommandLine { name: name.into(), command, environment: Vec::new() }
 }
 
-/// Prints a line per case; how many missed their target.
+/// Prints a line per case, and returns the number of missed targets.
 fn print(cases: &[Case], figures: &[Figures]) -> usize {
-    let head = ["case", "CPU µs ours", "nutcracker", "ratio", "target"];
+    let head = ["case", "CPU µs holdfast", "nutcracker", "ratio", "target"];
     let mut rows = vec![head.map(str::to_string).to_vec()];
     let mut missed = 0;
     for (index, case) in cases.iter().enumerate() {

@@ -1,6 +1,5 @@
-//! What is printed, what is written as JSON, and whether the targets are met.
-//!
-//! The targets are ratios to Valkey in the same run: absolute figures belong to one machine.
+//! Prints the results, formats them as JSON, and checks the targets. ¶ The targets are ratios to
+//! Valkey in the same run, since absolute results depend on the machine.
 
 use anyhow::{Result, bail};
 
@@ -53,7 +52,7 @@ pub(crate) fn table(rows: &[Vec<String>]) {
     }
 }
 
-/// The figures as a JSON array, one object per case and server.
+/// The results as a JSON array, one object per case and server.
 pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> String {
     let mut objects = Vec::new();
     for (index, case) in cases.iter().enumerate() {
@@ -75,22 +74,22 @@ pub(crate) fn json(options: &Options, cases: &[Case], figures: &[Figures]) -> St
     format!("{:#}\n", serde_json::Value::Array(objects))
 }
 
-/// Fails if our server misses a target against Valkey.
+/// Fails if Holdfast misses a target against Valkey.
 pub(crate) fn gate(options: &Options, cases: &[Case], figures: &[Figures]) -> Result<()> {
     if options.shape.size != 256 {
         bail!("the targets are for values of 256 bytes");
     }
     let Some(ours) = figures.iter().find(|figure| figure.server == "holdfast") else {
-        bail!("our own server did not take part");
+        bail!("--gate needs results for Holdfast: omit --peers-only");
     };
     let mut missed = 0;
     for (index, case) in cases.iter().enumerate() {
         let Some(ratio) = ratio(figures, ours, "valkey", index) else {
-            bail!("Valkey did not take part");
+            bail!("--gate needs results for Valkey: pass --build-peers or --valkey PATH");
         };
         let target = target(options.shape.keys, *case);
         if ratio > target {
-            println!("missed: {} takes {ratio:.3} of Valkey's CPU, not {target}", case.name());
+            println!("missed: {} takes {ratio:.3} of Valkey's CPU, limit {target}", case.name());
             missed += 1;
         }
     }
@@ -101,10 +100,10 @@ pub(crate) fn gate(options: &Options, cases: &[Case], figures: &[Figures]) -> Re
     Ok(())
 }
 
-/// The most our server may use per command, as a share of what Valkey uses.
+/// The maximum CPU time per command, as a fraction of Valkey's.
 fn target(keys: u64, case: Case) -> f64 {
     match (case.operation, case.depth) {
-        // Their memory is in no cache, and both wait for it.
+        // The dataset exceeds the CPU caches, so both servers wait for memory.
         (_, 64) if keys >= MANY_KEYS => 0.52,
         (Operation::Set, 1) => 0.8,
         (Operation::Get, 1) => 0.9,

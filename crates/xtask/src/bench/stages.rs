@@ -1,7 +1,6 @@
-//! `--stages`: what each stage of our server costs, as full minus without.
-//!
-//! One server runs in full and one without each stage that `holdfast server --bench-stages` names;
-//! all of them take part in the same interleaved rounds.
+//! `--stages`: the CPU cost of each request-processing stage, measured by disabling it. ¶ One
+//! server runs with all stages, and one without each stage that `holdfast server --bench-stages`
+//! lists. All run in the same interleaved rounds.
 
 use std::process::Command;
 
@@ -11,7 +10,7 @@ use super::options::{Case, Options};
 use super::{measure, peers, report};
 use testkit::measured;
 
-/// Measures our server in full and without each of its stages.
+/// Measures Holdfast with all stages and without each of them.
 pub(crate) fn run(options: &Options, cases: &[Case]) -> Result<()> {
     let full = peers::ours(options)?;
     let mut programs = vec![full.clone()];

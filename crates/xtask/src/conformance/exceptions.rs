@@ -27,7 +27,7 @@ impl Exceptions {
         for line in text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
             let parts: Vec<&str> = line.splitn(3, " | ").collect();
             let [file, test, reason] = parts[..] else {
-                bail!("not `file | test | reason`: {line}")
+                bail!("invalid exception, expected `file | test | reason`: {line}")
             };
             reasons.insert((file.to_string(), test.to_string()), reason.to_string());
         }

@@ -21,9 +21,9 @@ const OBTAIN: &str = include_str!("suite.sh");
 const DEPLOYMENT_TEST: &str = include_str!("deployment.tcl");
 /// Appended to the suite's assertion helpers.
 const ENCODING: &str = include_str!("encoding.tcl");
-/// Files in these folders are those of `runtest-cluster` and `runtest-sentinel`.
+/// The directories of the `runtest-cluster` and `runtest-sentinel` suites.
 const DEPLOYMENTS: [&str; 2] = ["cluster", "sentinel"];
-/// Files with this in front of their names are Valkey's.
+/// The prefix of Valkey's test files.
 const VALKEY: &str = "valkey/";
 /// Time limit for one test file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(900);
@@ -112,7 +112,7 @@ impl Suite {
         if make == SuiteSource::Redis {
             adapt(&folder)?;
         }
-        // Of runs before there were copies.
+        // The cached suite may contain temporary files of an earlier run.
         let _ = fs::remove_dir_all(folder.join("tests/tmp"));
         for name in ["server", "cli", "benchmark", "check-rdb", "check-aof", "sentinel"] {
             let link = folder.join("src").join(format!("redis-{name}"));
@@ -146,7 +146,7 @@ impl Suite {
             }
             reading.line(line);
         });
-        // What the suite started and did not end must not outlive it.
+        // Kills any processes that the suite left running.
         let group = Pid::from_raw(child.id() as i32).context("a child has a pid")?;
         let _ = kill_process_group(group, Signal::KILL);
         let status = child.wait()?;
@@ -166,7 +166,7 @@ impl Suite {
         Ok(command)
     }
 
-    /// The same for a file of [`DEPLOYMENTS`], each of which has a program of its own.
+    /// The command for a file of [`DEPLOYMENTS`], each of which has its own runner.
     fn deployment_command(
         &self,
         kind: &str,
@@ -175,13 +175,13 @@ impl Suite {
     ) -> Result<Command> {
         let folder = self.dir.join("tests").join(kind);
         if !folder.join("tests").join(format!("{name}.tcl")).exists() {
-            bail!("there is no {kind}/{name}");
+            bail!("no such test file: {kind}/{name}");
         }
         let program = fs::read_to_string(folder.join("run.tcl")).context("run.tcl")?;
         let program = program.replacen("proc main", "source ../ours.tcl\nproc main", 1);
         fs::write(folder.join("run-ours.tcl"), program)?;
         fs::write(folder.join("ours.tcl"), DEPLOYMENT_TEST)?;
-        // Its processes look for each other's folders here.
+        // The suite's processes look for each other's directories in `tmp`.
         fs::create_dir_all(folder.join("tmp"))?;
         let lines = |tests: &BTreeSet<String>| {
             tests.iter().map(String::as_str).collect::<Vec<&str>>().join("\n")
@@ -215,9 +215,9 @@ fn adapt(folder: &Path) -> Result<()> {
         fs::write(&path, change(text)).with_context(|| format!("{}", path.display()))
     };
     change("support/test.tcl", &|text| text + ENCODING)?;
-    // Outside of any test it asks for the debugger, and the rest of the file would be lost.
+    // This line starts the Lua debugger outside any test, which would abort the file.
     change("unit/scripting.tcl", &|text| text.replacen("    r script debug sync\n", "", 1))?;
-    // For runs under Valgrind; not in Redis's documentation.
+    // This undocumented directive is only for runs under Valgrind.
     change("integration/corrupt-dump.tcl", &|text| text.replace("use-exit-on-panic yes", ""))
 }
 
@@ -241,17 +241,17 @@ fn read_lines(child: &mut Child, mut each: impl FnMut(&str)) -> Option<String> {
             Ok(line) => each(&line),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {
-                return Some(format!("nothing was heard for {IDLE_TIMEOUT:.0?}"));
+                return Some(format!("no output for {IDLE_TIMEOUT:.0?}"));
             }
         }
     }
-    Some(format!("not done within {FILE_TIMEOUT:.0?}"))
+    Some(format!("timed out after {FILE_TIMEOUT:.0?}"))
 }
 
 /// Prefixes of lines that report an aborted file.
 const ENDS: &[&str] =
     &["[exception]: ", "FAILED: caught an error in the test", ">>>>>>>> Problems starting"];
-/// What the last line holds, in either program.
+/// Text in the final line of either runner.
 const DONE: &[&str] =
     &["All tests passed", "following tests failed", "GOOD! No errors.", "test(s) failed."];
 
@@ -283,7 +283,7 @@ impl OutputParser {
                     self.tests.push((name.to_string(), Outcome::Failed(String::new())));
                     self.explaining = true;
                 }
-                // Between tests, which ends the file.
+                // An error between tests aborts the file.
                 None => self.exception = Some(rest.to_string()),
             }
         } else if let Some(rest) = ENDS.iter().find_map(|begin| line.strip_prefix(begin)) {
@@ -295,13 +295,13 @@ impl OutputParser {
     fn aborted(&self, success: bool) -> Option<String> {
         match &self.exception {
             Some(exception) => Some(exception.clone()),
-            None if !self.done => Some(format!("it did not say that it was done ({success})")),
+            None if !self.done => Some(format!("exited without a summary (success: {success})")),
             None => None,
         }
     }
 }
 
-/// A line without the escapes of colours.
+/// Removes ANSI colour sequences from a line.
 fn strip_colors(line: &str) -> String {
     let mut text = String::new();
     let mut rest = line;

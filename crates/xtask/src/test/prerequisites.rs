@@ -1,4 +1,4 @@
-//! The programs that the full gate needs in addition to those that the build needs.
+//! The programs that `cargo xtask test` needs in addition to the build tools.
 
 use anyhow::{Result, ensure};
 use std::ffi::OsString;

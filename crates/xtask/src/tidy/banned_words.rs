@@ -18,7 +18,7 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     for (index, line) in source.text.lines().enumerate() {
         for word in UNWANTED {
             if words_in(line, word).next().is_some() {
-                let message = format!("the word {word}: say it in an issue, or not at all");
+                let message = format!("{word}: to-do markers and local paths are not allowed");
                 findings.push(Finding::new(source, "words", index + 1, message));
             }
         }

@@ -30,10 +30,10 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
             }
         }
     };
-    let why = "a test waits for an event or runs on virtual time";
+    let why = "wait for an event or use virtual time instead";
     let may_sleep = source.crate_name().is_some_and(|name| SLEEPERS.contains(&name));
     ban("sleep", "thread::sleep", why, &|line| !may_sleep || source.in_tests(line));
-    ban("ignore", "#[ignore", "a test runs or is deleted", &|_| true);
+    ban("ignore", "#[ignore", "fix or delete the test instead", &|_| true);
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
         ban("unsafe", "unsafe", "only in shell, store::table and script::raw", &|_| true);
     }

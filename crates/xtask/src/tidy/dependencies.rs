@@ -6,8 +6,8 @@ use super::Finding;
 use anyhow::Result;
 use cargo_metadata::{DependencyKind, MetadataCommand};
 
-/// Crate, and what it may have as a normal dependency. Development dependencies are free: tests
-/// may run a machine on any driver.
+/// Each crate and its allowed dependencies. Dev-dependencies are unrestricted, so that tests can
+/// run a state machine on any driver.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("wire", &[]),
     ("machine", &[]),
@@ -73,7 +73,7 @@ pub(crate) fn check() -> Result<Vec<Finding>> {
 
 fn violations(name: &str, dependencies: &[&str]) -> Vec<String> {
     let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(row, _)| *row == name) else {
-        return vec![format!("{name} has no row in the table of dependencies")];
+        return vec![format!("{name} has no row in ALLOWED_DEPENDENCIES")];
     };
     let forbidden = dependencies.iter().filter(|dependency| !allowed.contains(dependency));
     forbidden.map(|dependency| format!("{name} may not depend on {dependency}")).collect()

@@ -17,7 +17,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
                 });
             let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
             let dead = links.filter(|link| !link_resolves(sources, page, link));
-            let dead = dead.map(|link| format!("the link {link} leads nowhere"));
+            let dead = dead.map(|link| format!("broken link: {link}"));
             for message in gone.chain(dead) {
                 findings.push(Finding::new(page, "pages", index + 1, message));
             }
@@ -25,7 +25,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     }
 }
 
-/// A file and a function, if that is what stands between two backticks.
+/// Parses the text of a code span as `file::function`.
 fn function(text: &str) -> Option<(&str, &str)> {
     let (file, name) = text.split_once("::")?;
     let plain = |word: &str| !word.is_empty() && word.chars().all(|c| c == '_' || c.is_lowercase());
@@ -33,7 +33,7 @@ fn function(text: &str) -> Option<(&str, &str)> {
     found.then_some((file, name))
 }
 
-/// How many files of that name have such a function; or whether that crate has such a module.
+/// Counts the files of that name that define the function, and the matching modules of that crate.
 fn count_definitions(sources: &[Source], file: &str, name: &str) -> usize {
     let named = |path: &str, name: &str| {
         let path = path.replace("/src/", "/");
@@ -54,7 +54,7 @@ fn count_definitions(sources: &[Source], file: &str, name: &str) -> usize {
     sources.iter().filter(|source| source.path.ends_with(".rs")).filter(is_place).count()
 }
 
-/// Whether a link to another page, a file or a heading can be followed. Other sites are not asked.
+/// Whether a link to a page, a file or a heading resolves. External links are not checked.
 fn link_resolves(sources: &[Source], page: &Source, link: &str) -> bool {
     if link.contains("://") {
         return true;
@@ -75,7 +75,7 @@ fn link_resolves(sources: &[Source], page: &Source, link: &str) -> bool {
     headings.any(|text| anchor(text) == heading)
 }
 
-/// A path that is relative to the folder of another one.
+/// Resolves `path` relative to the directory of `from`.
 fn joined(from: &str, path: &str) -> String {
     let mut parts: Vec<&str> = from.split('/').collect();
     parts.pop();
@@ -89,7 +89,7 @@ fn joined(from: &str, path: &str) -> String {
     parts.join("/")
 }
 
-/// What a heading is linked by.
+/// The anchor of a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
     kept.map(|c| if c == ' ' { '-' } else { c.to_ascii_lowercase() }).collect()

@@ -10,10 +10,10 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     let head = source.text.lines().take_while(|line| line.starts_with("//!"));
     let said = head.filter(|line| line.trim_end() != "//!").count();
     if said == 0 {
-        let message = "does not begin with //! and what the file is for";
+        let message = "missing module comment (//!) at the start of the file";
         findings.push(Finding::new(source, "file-docs", 1, message));
     } else if said < 2 && is_root(source) {
-        let message = "a crate's own documentation has two lines at least";
+        let message = "the crate comment must have at least two lines";
         findings.push(Finding::new(source, "crate-docs", 1, message));
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
     }
 }
 
-/// What stands between the braces of a struct, and where.
+/// Returns the offset and text of a struct's body.
 fn body<'s>(source: &'s Source, name: &str) -> Option<(usize, &'s str)> {
     let code = &source.code;
     let mut structs = source.find_word("struct").filter_map(|at| item(code, at + 6));

@@ -9,15 +9,15 @@ const COLUMNS: usize = 100;
 
 /// Flat tables, which are exempt from the file length limit.
 const LISTS: &str = "crates/wire/src/command/table/";
-/// Exempt from the field limit: its fields are components, as [`super::house`] checks.
+/// Exempt from the field limit: its fields are components, as [`super::node_layers`] checks.
 const PARTS: &str = "crates/node/src/node.rs";
 
-/// Checks the budgets.
+/// Checks the size limits.
 pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     for (index, line) in source.text.lines().enumerate() {
         let columns = line.chars().count();
         if columns > COLUMNS {
-            let message = format!("{columns} columns, not {COLUMNS}");
+            let message = format!("{columns} columns, limit {COLUMNS}");
             findings.push(Finding::new(source, "columns", index + 1, message));
         }
     }
@@ -26,12 +26,12 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     }
     let lines = source.product_lines();
     if lines > FILE_LINES {
-        let message = format!("{lines} lines, not {FILE_LINES}");
+        let message = format!("{lines} lines, limit {FILE_LINES}");
         findings.push(Finding::new(source, "file-lines", 0, message).sized(lines));
     }
     for (name, line, fields) in structs(source) {
         if fields > STRUCT_FIELDS && source.path != PARTS {
-            let message = format!("struct {name} has {fields} fields, not {STRUCT_FIELDS}");
+            let message = format!("struct {name} has {fields} fields, limit {STRUCT_FIELDS}");
             findings.push(Finding::new(source, "struct-fields", line, message).sized(fields));
         }
     }
@@ -68,7 +68,7 @@ pub(super) fn item(code: &str, after: usize) -> Option<(&str, usize)> {
     }
 }
 
-/// How many parts the commas of a list separate, those inside brackets aside.
+/// Counts the comma-separated items of a list, ignoring commas inside brackets.
 fn parts(list: &str) -> usize {
     let mut depth = 0i32;
     let mut count = 0;

@@ -9,7 +9,7 @@ use std::ops::Range;
 pub(crate) struct Source {
     /// From the root of the tree.
     pub(crate) path: String,
-    /// As it stands.
+    /// The unmodified text.
     pub(crate) text: String,
     /// Rust only: code without comments and literals.
     pub(crate) code: String,
@@ -40,7 +40,7 @@ impl Source {
         self.test_lines.iter().any(|lines| lines.contains(&(line - 1)))
     }
 
-    /// How many lines the file has, tests apart.
+    /// The number of lines, excluding tests.
     pub(crate) fn product_lines(&self) -> usize {
         self.text.lines().count() - self.test_lines.iter().map(Range::len).sum::<usize>()
     }
@@ -50,13 +50,13 @@ impl Source {
         self.code.as_bytes()[..offset].iter().filter(|&&byte| byte == b'\n').count() + 1
     }
 
-    /// Where this path or word stands in the code as such, not inside a longer name.
+    /// The offsets of this path or word in the code, except inside longer identifiers.
     pub(crate) fn find_word<'a>(&'a self, word: &'a str) -> impl Iterator<Item = usize> + 'a {
         words_in(&self.code, word)
     }
 }
 
-/// Where `word` stands in `text` with no letter, digit or underscore beside it.
+/// The offsets of `word` in `text` with no adjacent letter, digit or underscore.
 pub(crate) fn words_in<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
     let joins = |c: char| c.is_alphanumeric() || c == '_';
     text.match_indices(word).map(|(at, _)| at).filter(move |&at| {

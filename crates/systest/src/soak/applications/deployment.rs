@@ -1,4 +1,4 @@
-//! Where a program does its work: on one server or on a cluster, whose first primary dies.
+//! The standalone server or cluster that an application uses. Its first primary is killed.
 
 use super::super::mixed::cluster::Cluster;
 use super::super::servers::server;

@@ -1,4 +1,4 @@
-//! The programs, what they need, and what they tell.
+//! The applications, their dependencies and the metrics that they report.
 
 /// What those in JavaScript take from npm.
 pub(super) const NODE_PACKAGES: [&str; 14] = [

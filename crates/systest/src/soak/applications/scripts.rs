@@ -1,5 +1,5 @@
-//! The scripts that packages bring run beside Redis's server: scripts.py finds them, calls them on
-//! both servers, and tells where these differ.
+//! Compares the Lua scripts of third-party packages with Redis: scripts.py finds them, runs them on
+//! both servers, and reports differences.
 
 use super::super::servers::server;
 use super::{Packages, python};

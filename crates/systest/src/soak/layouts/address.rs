@@ -1,5 +1,5 @@
-//! The address that `holdfast-vip` moves: a loop of requests to it, each with a second's patience,
-//! goes on when its host is cut off, its server is killed, or the role is handed over.
+//! The virtual IP that `holdfast-vip` moves. Requests to it, with a one-second timeout, must resume
+//! after a partition of its host, a kill of its server, or a manual failover.
 
 use super::deployment::{Deployment, NAME, Role, SENTINEL, SERVER, connect};
 use super::{Fault, LAYOUTS};

@@ -1,5 +1,5 @@
-//! A client that writes to whoever the Sentinels name, as long as it can. It connects anew every
-//! second, as programs do that come and go.
+//! A client that writes to the primary that the Sentinels report. It reconnects every second, like
+//! a short-lived program.
 
 use super::deployment::{Deployment, NAME, SENTINEL, SERVER, connect};
 use crate::lan::Host;

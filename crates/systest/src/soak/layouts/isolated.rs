@@ -1,4 +1,4 @@
-//! A primary that is cut off together with a client: `min-replicas-max-lag` ends its writes.
+//! A primary that is partitioned together with a client: `min-replicas-max-lag` stops its writes.
 
 use super::deployment::{Deployment, SERVER, connect};
 use super::{Fault, LAYOUTS};

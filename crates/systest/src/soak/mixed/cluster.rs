@@ -1,4 +1,4 @@
-//! A cluster of several makes on this host.
+//! A local cluster that can mix Holdfast, Redis and Valkey nodes.
 
 use super::super::compare;
 use super::super::servers::FullSync;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use testkit::connection::Address;
 use testkit::{Program, Server, ports, try_until};
 
-/// `cluster-node-timeout` of clusters of several makes, in milliseconds.
+/// `cluster-node-timeout` of mixed clusters, in milliseconds.
 pub(super) const NODE_TIMEOUT: u16 = 3000;
 
 /// One node of it.

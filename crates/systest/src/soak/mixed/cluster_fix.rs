@@ -1,11 +1,8 @@
-//! Slots are moved, the move is interrupted at a drawn moment, and `holdfast cluster fix` mends
-//! what is left of it, while clients write to these slots all the time. No acknowledged write may
-//! be lost.
-//!
-//! What interrupts is the death of the tool, of the source or of the target, the target forgetting
-//! the move, or all connections to both being cut; `--only links` plays one of them. The mending is
-//! killed now and then, too, and run again. Faults and moments follow from the seed; what the
-//! processes make of them does not.
+//! Interrupts a slot migration at a random time and repairs it with `holdfast cluster fix`, while
+//! clients write to the slots. No acknowledged write may be lost. ¶ The fault kills the tool, the
+//! source or the target, clears the target's importing state, or closes all connections to both;
+//! `--only links` selects one fault. The repair is sometimes killed and rerun too. The seed
+//! determines the faults and their times, but not process timing.
 
 use super::super::Options;
 use super::super::rng::Rng;

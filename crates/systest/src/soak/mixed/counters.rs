@@ -1,4 +1,4 @@
-//! Clients that count in slots which move, and notice when a count goes back.
+//! Clients that increment counters in migrating slots, and detect lost increments.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,4 @@
-//! Clusters of our nodes alone, and how soon they are whole again.
+//! Measures the failover time of clusters with only Holdfast nodes.
 
 use super::super::servers::FullSync;
 use super::cluster::{Cluster, Hosts};

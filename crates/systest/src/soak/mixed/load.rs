@@ -1,4 +1,4 @@
-//! `holdfast check` beside a cluster, and what it counts.
+//! Runs `holdfast check` against a cluster, and parses its counters.
 
 use anyhow::{Context, Result, bail};
 use rustix::process::Signal;

@@ -1,9 +1,7 @@
-//! A slot is moved by hand, step by step as old tools do it, and an end of the move is killed at a
-//! drawn moment, while clients write to that slot all the time. Its replica takes over; the move is
-//! then finished. No acknowledged write may be lost.
-//!
-//! `--only source` and `--only target` play one of the ends. Who is killed starts again at once, or
-//! when it has been replaced.
+//! Migrates a slot step by step, as older tools do, and kills the source or target at a random time
+//! while clients write to the slot. After the failover the migration is completed. No acknowledged
+//! write may be lost. ¶ `--only source` and `--only target` select the node to kill. It restarts
+//! either at once or after the failover.
 
 use super::super::Options;
 use super::super::rng::Rng;

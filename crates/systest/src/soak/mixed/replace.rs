@@ -1,5 +1,5 @@
-//! A cluster of one make becomes one of another, node by node, while clients write: what
-//! `docs/operate/migrate.md` tells operators to do, and how they go back.
+//! Replaces the nodes of a cluster one by one with another implementation while clients write: the
+//! migration and rollback of `docs/operate/migrate.md`.
 
 use super::super::servers::FullSync;
 use super::cluster::Cluster;

@@ -1,4 +1,4 @@
-//! The rows: what happens to a cluster, and how long a slot may go unserved.
+//! The cluster scenarios and the maximum slot outage of each.
 
 use super::super::servers::FullSync;
 use super::cluster::{Cluster, NODE_TIMEOUT};
@@ -11,7 +11,7 @@ use testkit::{Program, try_until};
 
 /// See the module's documentation.
 pub(super) struct Row {
-    /// `THEIRS` stands for the other make.
+    /// `THEIRS` stands for Redis or Valkey.
     title: &'static str,
     theirs: Program,
     /// A slot may be unserved for so many seconds.
@@ -30,10 +30,10 @@ const HANDOVER: f64 = 1.0;
 /// What they wait for a key that is on its way.
 const MOVE: f64 = 1.0;
 
-/// Other makes answer their clients before they feed their replicas: with the process the last
-/// write of each client of the check may be gone.
+/// Redis and Valkey reply to clients before they write to replicas, so a kill may lose the last
+/// write of each client.
 const LAST_WORDS: u64 = 4;
-/// And when they go on after a while, they take writes until they hear that they were replaced.
+/// When they resume after a pause, they accept writes until they learn of the failover.
 const BEFORE_IT_HEARS: u64 = 50;
 
 /// All rows with this other make.

@@ -1,4 +1,4 @@
-//! A primary with two replicas, and the Sentinels that watch over them.
+//! A primary with two replicas, and the Sentinels that monitor them.
 
 use super::super::servers::server;
 use anyhow::{Context, Result};

@@ -1,7 +1,6 @@
-//! Clients that write without rest to whoever the Sentinels name.
-//!
-//! Each asks the Sentinels anew after every error, as client libraries do. Each write is of a key
-//! of its own, so that one that is missing later was lost.
+//! Clients that write continuously to the primary that the Sentinels report. ¶ Each queries the
+//! Sentinels again after every error, as client libraries do. Each write uses a unique key, so a
+//! missing key is a lost write.
 
 use super::group;
 use anyhow::{Context, Result, bail};

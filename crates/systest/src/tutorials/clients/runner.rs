@@ -1,4 +1,4 @@
-//! One library at play: what its three programs have said, and what was wrong with it.
+//! Runs the three programs of one client library, and checks their output.
 
 use super::libraries::{Library, Mode};
 use crate::tutorials::sandbox::Sandbox;
