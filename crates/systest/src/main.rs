@@ -1,4 +1,5 @@
-//! `cargo systest`: system tests that take too long for CI, or need an otherwise idle machine. ¶
+//! `cargo systest`: system tests that take too long for CI, or need an otherwise idle machine.
+//!
 //! [`catalog`] lists them. They run real processes, using the harness in `testkit`.
 #![forbid(unsafe_code)]
 

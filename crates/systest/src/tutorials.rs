@@ -1,6 +1,8 @@
-//! Runs the commands of the classic Redis tutorials and checks their output. ¶ Each tutorial starts
-//! its servers on the original ports, runs commands, and records facts. With `--compare` it also
-//! runs on Debian's programs, and fails on any difference that it does not declare as deliberate.
+//! Runs the commands of the classic Redis tutorials and checks their output.
+//!
+//! Each tutorial starts its servers on the original ports, runs commands, and records facts. With
+//! `--compare` it also runs on Debian's programs, and fails on any difference that it does not
+//! declare as deliberate.
 
 mod ask;
 mod checker;
@@ -151,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_differences_on_purpose_are_forgiven() {
+    fn only_deliberate_differences_are_accepted() {
         let facts = |hint: &str, slots: &str| vec![("hint", hint.into()), ("slots", slots.into())];
         let tutorial = Tutorial { better: &["hint"], ..create::TUTORIAL };
         assert!(compare(&tutorial, &facts("a", "1"), &facts("b", "1")).is_ok());

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_typed_at_and_watched() {
+    fn a_program_receives_input_and_its_output_is_read() {
         let mut command = Command::new("sh");
         command.args(["-c", "printf 'name? '; read name; echo \"it is $name\"; exit 3"]);
         let mut pty = Pty::spawn(command).unwrap();
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn control_sequences_are_taken_out() {
+    fn control_sequences_are_stripped() {
         assert_eq!(plain(b"a\x1b[0Kb\x1b[12"), ("ab".to_string(), 4));
     }
 }

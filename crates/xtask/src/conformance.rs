@@ -39,10 +39,11 @@ pub(crate) struct Options {
     verbose: bool,
 }
 
-/// The files that `cargo xtask test` runs. ¶ Those of `runtest-cluster` start twenty nodes each,
-/// those of `runtest-sentinel` five servers and five Sentinels. Neither list has the files that
-/// Redis has disabled (cluster/20 and 21), that need ACL (sentinel/09), or that have no tests
-/// (sentinel/04).
+/// The files that `cargo xtask test` runs.
+///
+/// Those of `runtest-cluster` start twenty nodes each, those of `runtest-sentinel` five servers and
+/// five Sentinels. Neither list has the files that Redis has disabled (cluster/20 and 21), that
+/// need ACL (sentinel/09), or that have no tests (sentinel/04).
 const FAST: &[&str] = &[
     "unit/auth",
     "unit/quit",

@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_takes_too_long_is_stopped_with_its_children() {
+    fn a_timeout_kills_the_command_and_its_children() {
         let mut command = Command::new("sh");
         command.args(["-c", "sleep 60 & wait"]);
         let stopped =

@@ -1,5 +1,6 @@
 //! Kills a server with AOF at random times under a mixed write load, and restarts it. Every
-//! acknowledged write must survive, no unsent write may appear, and transactions must be atomic. ¶
+//! acknowledged write must survive, no unsent write may appear, and transactions must be atomic.
+//!
 //! Half of the kills occur during a rewrite or a save, as shown by the log; some occur during
 //! startup. The seed determines the random choices, but not process timing.
 

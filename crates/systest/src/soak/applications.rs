@@ -1,8 +1,10 @@
 //! Runs real applications on a standalone server and, if they support it, on a six-node cluster,
 //! while a primary is killed. `--programs redis` runs them on Debian's redis-server, to identify
-//! failures that are not specific to Holdfast. ¶ Each application in [`rows`] verifies its own work
-//! and prints metrics. Those in [`FAULTS`] must be zero. Pub/sub messages may be lost around the
-//! kill. Finally, the packages' Lua scripts are run on both this server and Redis, and compared.
+//! failures that are not specific to Holdfast.
+//!
+//! Each application in [`rows`] verifies its own work and prints metrics. Those in [`FAULTS`] must
+//! be zero. Pub/sub messages may be lost around the kill. Finally, the packages' Lua scripts are
+//! run on both this server and Redis, and compared.
 
 mod deployment;
 mod rows;

@@ -1,8 +1,9 @@
 //! Servers whose disk fills up, stalls or becomes read-only. Writers must see the fault and readers
 //! must not; acknowledged writes must survive a kill; and writes must resume once there is space.
-//! Errors must match those of redis-server, if it is installed. ¶ Each server has a small
-//! filesystem in a mount namespace, which requires root. `--only full`, `read-only`, `stalled`,
-//! `saves` and `words` select one case.
+//! Errors must match those of redis-server, if it is installed.
+//!
+//! Each server has a small filesystem in a mount namespace, which requires root. `--only full`,
+//! `read-only`, `stalled`, `saves` and `words` select one case.
 
 use super::Options;
 use super::disk::Disk;

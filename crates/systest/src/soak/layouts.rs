@@ -1,9 +1,12 @@
 //! `cargo systest failover/sentinel-layouts`: the faults that each layout of `examples/sentinel`
-//! survives. ¶ Hosts are network namespaces. In turn, every process is killed, every host is
-//! isolated and every pair of hosts is partitioned, for [`FAULT`] each, while a client on its own
-//! host writes to the primary that the Sentinels report. A layout survives a fault if writes resume
-//! during it. The faults that it does not survive are listed in [`LAYOUTS`] and in
-//! docs/guarantees.md. ¶ Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
+//! survives.
+//!
+//! Hosts are network namespaces. In turn, every process is killed, every host is isolated and every
+//! pair of hosts is partitioned, for [`FAULT`] each, while a client on its own host writes to the
+//! primary that the Sentinels report. A layout survives a fault if writes resume during it. The
+//! faults that it does not survive are listed in [`LAYOUTS`] and in docs/guarantees.md.
+//!
+//! Finally, [`address`] tests the virtual IP that `holdfast-vip` moves.
 
 pub(crate) mod address;
 mod client;

@@ -1,6 +1,7 @@
-//! A client with a mixed write load and a model of the data that must survive a crash. ¶ Steps
-//! execute in order, so the dataset must match a prefix of them that includes all acknowledged
-//! steps. Each step must be atomic.
+//! A client with a mixed write load and a model of the data that must survive a crash.
+//!
+//! Steps execute in order, so the dataset must match a prefix of them that includes all
+//! acknowledged steps. Each step must be atomic.
 
 use super::rng::Rng;
 use anyhow::{Context, Result, anyhow, bail, ensure};

@@ -1,6 +1,7 @@
 //! Mixed clusters of Holdfast and Redis 7.0 or Valkey 9.1 nodes under `holdfast check`: automatic
-//! failover, manual failover, slot migration and rolling replacement, in both directions. ¶ A row
-//! shows the longest slot outage and the check's counters. It fails if the outage exceeds its
+//! failover, manual failover, slot migration and rolling replacement, in both directions.
+//!
+//! A row shows the longest slot outage and the check's counters. It fails if the outage exceeds its
 //! limit, if acknowledged writes were lost (except the last writes of a Redis or Valkey process
 //! that died or hung), or if the cluster does not converge with replicas equal to their primaries.
 

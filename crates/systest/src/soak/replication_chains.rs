@@ -1,6 +1,8 @@
 //! Runs every three-server replication chain of Holdfast, Redis 7.0 and Valkey 9.1 through all
-//! faults, under load. ¶ A table cell shows the full and partial syncs served by the first server,
-//! then by the second. The datasets are compared after every step.
+//! faults, under load.
+//!
+//! A table cell shows the full and partial syncs served by the first server, then by the second.
+//! The datasets are compared after every step.
 
 use super::Options;
 use super::chain::{expectations, names, play};

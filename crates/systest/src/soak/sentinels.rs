@@ -1,8 +1,9 @@
 //! `cargo systest failover/sentinel`: repeatedly kills, pauses or manually fails over a primary
 //! with two replicas and three Sentinels, under continuous writes. Reports the longest write outage
-//! and the lost acknowledged writes, for Holdfast and for Redis. ¶ A killed server restarts with
-//! its old configuration, as under a service manager, and the Sentinels make it a replica. Holdfast
-//! must stay within [`Fault::target`].
+//! and the lost acknowledged writes, for Holdfast and for Redis.
+//!
+//! A killed server restarts with its old configuration, as under a service manager, and the
+//! Sentinels make it a replica. Holdfast must stay within [`Fault::target`].
 
 mod group;
 mod writers;

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_excuse_holds_for_its_own_failure_only() {
+    fn an_expected_failure_matches_only_its_own_error() {
         let excuses = [Excuse { test: "quit", fails_with: "+OK", reason: "" }];
         let wrong = |report| judge(report, &excuses).ok();
         assert_eq!(wrong("passed\tget\t\nfailed\tquit\tgot +OK\n"), Some(0));

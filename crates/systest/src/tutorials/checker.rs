@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn its_line_is_read() {
+    fn a_status_line_is_parsed() {
         let seen = |line| Seen::read(line).unwrap();
         let clean = seen("12 R (0 err) | 34 W (0 err) |");
         assert!(clean.is_clean() && clean.writes == 34);

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_story_is_read_in_its_order() {
+    fn failover_log_lines_must_appear_in_order() {
         let log = |offset: &str| {
             let lines = STORY.map(|line| match line.strip_suffix('#') {
                 Some(text) => format!("1:M 1 Jan # {text}{offset}).\n"),

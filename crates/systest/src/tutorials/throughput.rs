@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_found_between_the_progress_lines() {
+    fn results_are_parsed_between_progress_lines() {
         let printed =
             "SET: rps=0.0 (overall: nan)\r   \rSET: 81.50 requests per second, p50=1 msec\n";
         assert_eq!(rate(printed, "SET").unwrap(), 81.5);

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_read() {
+    fn a_cluster_nodes_line_is_parsed() {
         let line = "07c3 127.0.0.1:30004@31004,host slave,fail? e7d1 0 1426238317239 4 connected";
         let node = Node::read(line).unwrap();
         assert_eq!((node.port, node.primary.as_str(), node.epoch), (30004, "e7d1", 4));

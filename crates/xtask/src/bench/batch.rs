@@ -1,6 +1,7 @@
-//! A pipeline of identical commands in which only the keys change between sends. ¶ Building
-//! requests must cost almost nothing: a batch is encoded once, and before each send only the digits
-//! of each key are overwritten.
+//! A pipeline of identical commands in which only the keys change between sends.
+//!
+//! Building requests must cost almost nothing: a batch is encoded once, and before each send only
+//! the digits of each key are overwritten.
 
 use super::options::Operation;
 
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_commands_on_drawn_keys() {
+    fn a_batch_encodes_commands_with_generated_keys() {
         let mut batch = Batch::new(Operation::Set, 2, b"xy");
         batch.draw(&mut Keys::each(1));
         let one = "*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000000\r\n$2\r\nxy\r\n";

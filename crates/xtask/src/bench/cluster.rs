@@ -1,5 +1,6 @@
-//! `--cluster`: the CPU overhead of cluster mode, compared with standalone Holdfast. ¶ The cluster
-//! node owns all slots, so that every request is routed and none is redirected.
+//! `--cluster`: the CPU overhead of cluster mode, compared with standalone Holdfast.
+//!
+//! The cluster node owns all slots, so that every request is routed and none is redirected.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -1,7 +1,8 @@
 //! `--collections`: CPU time per command on lists, sets, hashes, sorted sets, streams and a script;
-//! with `--memory`, the memory usage of collections. ¶ Replies vary in length, so the generator
-//! counts complete replies. Requests are encoded in advance, so that the server waits as little as
-//! possible.
+//! with `--memory`, the memory usage of collections.
+//!
+//! Replies vary in length, so the generator counts complete replies. Requests are encoded in
+//! advance, so that the server waits as little as possible.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};

@@ -1,5 +1,6 @@
-//! The CPU time of another process, in nanoseconds. ¶ `/proc/PID/stat` counts in ticks of 10 ms;
-//! `schedstat` is exact, but per thread.
+//! The CPU time of another process, in nanoseconds.
+//!
+//! `/proc/PID/stat` counts in ticks of 10 ms; `schedstat` is exact, but per thread.
 
 use std::fs;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! `--latency`: closed-loop latency without pipelining, with and without a running BGSAVE. ¶ A
-//! snapshot affects the tail latency rather than the mean.
+//! `--latency`: closed-loop latency without pipelining, with and without a running BGSAVE.
+//!
+//! A snapshot affects the tail latency rather than the mean.
 
 use anyhow::{Context, Result};
 use hdrhistogram::Histogram;

@@ -1,5 +1,6 @@
-//! Runs every case on every server, in rounds. ¶ Rounds are interleaved so that a temporary
-//! slowdown of the machine affects all servers equally.
+//! Runs every case on every server, in rounds.
+//!
+//! Rounds are interleaved so that a temporary slowdown of the machine affects all servers equally.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! `--memory`: bytes per key, as RSS and as `used_memory`. ¶ Each server is newly started and holds
-//! no other data.
+//! `--memory`: bytes per key, as RSS and as `used_memory`.
+//!
+//! Each server is newly started and holds no other data.
 
 use anyhow::Result;
 

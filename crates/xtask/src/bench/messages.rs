@@ -1,5 +1,6 @@
-//! `--messages`: the CPU time of PUBLISH, by number of subscribers. ¶ One connection publishes. It
-//! sends the next batch once every subscriber has received the last.
+//! `--messages`: the CPU time of PUBLISH, by number of subscribers.
+//!
+//! One connection publishes. It sends the next batch once every subscriber has received the last.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};

@@ -1,5 +1,6 @@
-//! Finds or builds the servers to measure. ¶ Valkey is built from Debian's source package and kept
-//! in the user's cache.
+//! Finds or builds the servers to measure.
+//!
+//! Valkey is built from Debian's source package and kept in the user's cache.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,5 +1,6 @@
-//! Prints the results, formats them as JSON, and checks the targets. ¶ The targets are ratios to
-//! Valkey in the same run, since absolute results depend on the machine.
+//! Prints the results, formats them as JSON, and checks the targets.
+//!
+//! The targets are ratios to Valkey in the same run, since absolute results depend on the machine.
 
 use anyhow::{Result, bail};
 

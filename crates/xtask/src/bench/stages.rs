@@ -1,6 +1,7 @@
-//! `--stages`: the CPU cost of each request-processing stage, measured by disabling it. ¶ One
-//! server runs with all stages, and one without each stage that `holdfast server --bench-stages`
-//! lists. All run in the same interleaved rounds.
+//! `--stages`: the CPU cost of each request-processing stage, measured by disabling it.
+//!
+//! One server runs with all stages, and one without each stage that `holdfast server
+//! --bench-stages` lists. All run in the same interleaved rounds.
 
 use std::process::Command;
 

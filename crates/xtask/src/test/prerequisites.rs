@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_that_is_missing_is_named_at_once() {
+    fn all_missing_prerequisites_are_reported_together() {
         assert!(missing(|_, _| true).is_empty());
         let some = missing(|program, words| {
             program != "tclsh" && program != "npm" && words[0] != "clippy"

@@ -17,7 +17,7 @@ pub(crate) fn check(sources: &[Source], findings: &mut Vec<Finding>) {
                 });
             let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
             let dead = links.filter(|link| !link_resolves(sources, page, link));
-            let dead = dead.map(|link| format!("broken link: {link}"));
+            let dead = dead.map(|link| format!("the link {link} leads nowhere"));
             for message in gone.chain(dead) {
                 findings.push(Finding::new(page, "pages", index + 1, message));
             }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_gone_is_found() {
+    fn broken_links_and_function_references_are_reported() {
         let page = "`a::run`, `a::walk`, `Type::new`, `b::a`, `a::two`, `b/a::two`\n\
                     [1](../x.md#a-b), [2](../x.md#c)\n\
                     [3](gone.md) [4](https://example.org/gone) [5](../crates)\n";

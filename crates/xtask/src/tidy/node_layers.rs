@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_neither_names_the_node_nor_shows_its_fields() {
+    fn a_component_may_not_use_node_or_have_public_fields() {
         let source =
             |place: &str, text: &str| Source::new(&format!("{NODE_SRC}{place}"), text.into());
         let sources = [

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_forgives_exactly_what_there_is() {
+    fn an_exception_must_match_the_violation_exactly() {
         let found = [finding("columns", None), finding("columns", None), finding("f", Some(90))];
         let judge = |list: &str| violations(&parse(list).unwrap(), &found).len();
         assert_eq!(judge("a.rs columns 2\na.rs f 90"), 0);

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inline_test_module_is_no_product() {
+    fn an_inline_test_module_is_not_counted_as_product_code() {
         let text = "fn a() {}\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\nfn c() {}\n";
         let source = Source::new("crates/x/src/y.rs", text.to_string());
         assert_eq!(source.product_lines(), 2);

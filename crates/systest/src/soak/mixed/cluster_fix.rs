@@ -1,8 +1,9 @@
 //! Interrupts a slot migration at a random time and repairs it with `holdfast cluster fix`, while
-//! clients write to the slots. No acknowledged write may be lost. ¶ The fault kills the tool, the
-//! source or the target, clears the target's importing state, or closes all connections to both;
-//! `--only links` selects one fault. The repair is sometimes killed and rerun too. The seed
-//! determines the faults and their times, but not process timing.
+//! clients write to the slots. No acknowledged write may be lost.
+//!
+//! The fault kills the tool, the source or the target, clears the target's importing state, or
+//! closes all connections to both; `--only links` selects one fault. The repair is sometimes killed
+//! and rerun too. The seed determines the faults and their times, but not process timing.
 
 use super::super::Options;
 use super::super::rng::Rng;

@@ -1,7 +1,9 @@
 //! Migrates a slot step by step, as older tools do, and kills the source or target at a random time
 //! while clients write to the slot. After the failover the migration is completed. No acknowledged
-//! write may be lost. ¶ `--only source` and `--only target` select the node to kill. It restarts
-//! either at once or after the failover.
+//! write may be lost.
+//!
+//! `--only source` and `--only target` select the node to kill. It restarts either at once or after
+//! the failover.
 
 use super::super::Options;
 use super::super::rng::Rng;

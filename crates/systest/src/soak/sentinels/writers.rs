@@ -1,6 +1,7 @@
-//! Clients that write continuously to the primary that the Sentinels report. ¶ Each queries the
-//! Sentinels again after every error, as client libraries do. Each write uses a unique key, so a
-//! missing key is a lost write.
+//! Clients that write continuously to the primary that the Sentinels report.
+//!
+//! Each queries the Sentinels again after every error, as client libraries do. Each write uses a
+//! unique key, so a missing key is a lost write.
 
 use super::group;
 use anyhow::{Context, Result, bail};
