@@ -9,7 +9,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
-/// One of them.
+/// A host on the network.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Host {
     A,
@@ -29,9 +29,9 @@ impl Host {
     }
 }
 
-/// See the module's documentation. Gone when it is dropped; what runs in it must have ended.
+/// The network. Dropping it removes the namespaces; their processes must have exited.
 pub(crate) struct Lan {
-    /// What the names of its namespaces begin with; none: there are none.
+    /// The prefix of the namespace names; `None` if namespaces are unavailable.
     prefix: Option<String>,
     hosts: Vec<Host>,
 }
@@ -61,15 +61,15 @@ impl Lan {
         self.prefix.is_some()
     }
 
-    /// Does something on a host: what it connects to, binds and starts is there. Without
-    /// namespaces that is this host.
+    /// Runs a closure in a host's namespace, including its sockets and child processes. Without
+    /// namespaces it runs on the local machine.
     pub(crate) fn inside<T: Send>(
         &self,
         host: Host,
         work: impl FnOnce() -> Result<T> + Send,
     ) -> Result<T> {
         let path = self.is_wired().then(|| format!("/run/netns/{}", self.namespace(host.name())));
-        // A namespace is entered by a thread, for good.
+        // Entering a namespace permanently affects the thread.
         let work = || {
             if let Some(path) = path {
                 let space = File::open(&path).with_context(|| path)?;
@@ -118,7 +118,7 @@ impl Lan {
         }
     }
 
-    /// What a line begins with that is typed at a host.
+    /// The prefix that runs a shell command on a host.
     pub(crate) fn at(&self, host: Host) -> String {
         match self.is_wired() {
             true => format!("ip netns exec {} ", self.namespace(host.name())),

@@ -38,10 +38,10 @@ use testkit::measured::CommandLine;
 
 /// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 2000;
-/// Nothing may take longer than this.
+/// The general timeout.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Our server. A server runs in a folder of its own, where a relative path leads elsewhere.
+/// Holdfast's command line. The path is absolute, because a server runs in its own directory.
 fn ours(options: &Options) -> Result<CommandLine> {
     let path = options.ours.canonicalize();
     let path = path.with_context(|| format!("no server at {}", options.ours.display()))?;
@@ -62,7 +62,7 @@ fn write(stream: &mut TcpStream, keys: std::ops::Range<u64>, all: u64) -> Result
     Ok(())
 }
 
-/// Writes at the rate asked for, in portions of a hundredth of a second; how many.
+/// Writes at `--rate` in 10 ms batches, and returns the number of writes.
 fn pace(stream: &mut TcpStream, options: &Options, stop: &AtomicBool) -> Result<u64> {
     let began = Instant::now();
     let portion = options.rate / 100;
@@ -76,7 +76,7 @@ fn pace(stream: &mut TcpStream, options: &Options, stop: &AtomicBool) -> Result<
     Ok(written)
 }
 
-/// The longest time for which the system or its host held up a thread that only looks at the clock.
+/// The longest scheduling pause of a thread that only reads the clock.
 fn longest_pause(time: Duration) -> Duration {
     on_server_core(|| {
         let began = Instant::now();

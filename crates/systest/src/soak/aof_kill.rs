@@ -13,35 +13,35 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use testkit::{Program, Server, ServerOptions};
 
-/// How many write at the same time.
+/// The number of concurrent writers.
 const WRITERS: usize = 4;
-/// A server is written to for less than this before anything else happens, in microseconds.
+/// The maximum duration of the initial writes to a server, in microseconds.
 const LIFE: usize = 60_000;
-/// For how long each key holds up a rewrite or a save, in microseconds.
+/// The delay per key during a rewrite or a save, in microseconds.
 const SLOW: [&str; 3] = ["0", "20", "100"];
 /// About as many keys as there are.
 const KEYS: usize = 2000;
 /// A rewrite takes about this long besides, in microseconds.
 const REWRITE: usize = 6000;
-/// A start does, too.
+/// The approximate startup time, in microseconds.
 const START: usize = 15_000;
 
-/// What a rewrite and a save say when they begin and when they have ended.
+/// The log lines at the start and end of a rewrite or a save.
 const REWRITES: [&str; 2] = ["Creating AOF incr file", "AOF rewrite finished successfully"];
 const SAVES: [&str; 2] = ["Background saving started", "Background saving terminated"];
 
-/// What the kills have met.
+/// Counts of what the kills interrupted.
 #[derive(Default)]
 struct Totals {
     rewrites: u32,
     saves: u32,
     starts: u32,
-    /// Rewrites that began by themselves.
+    /// Automatic rewrites.
     automatic: usize,
     slowest: Duration,
 }
 
-/// Plays as many rounds as the options want.
+/// Runs `--rounds` rounds.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
     let ledger = |writer| Ledger::new(format!("w{writer}"), rng.fork());
@@ -84,8 +84,8 @@ fn server_options(round: u32, slow: &str) -> ServerOptions {
     server(Program::Holdfast).args(&[log, sync, size, slow].concat())
 }
 
-/// Clients write to the server until it is killed; `busy`: in the middle of what this command
-/// begins, to which each key adds so much.
+/// Writes to the server until it is killed. `busy` is a command to interrupt, with its delay per
+/// key.
 fn live(
     server: &mut Server,
     ledgers: &mut [Ledger],
@@ -108,7 +108,7 @@ fn live(
 }
 
 impl Totals {
-    /// Takes what a server logged in its life.
+    /// Updates the counts from the log of one server process.
     fn note(&mut self, log: &str) {
         let in_the_middle = |[begins, ends]: [&str; 2]| log.rfind(begins) > log.rfind(ends);
         self.rewrites += u32::from(in_the_middle(REWRITES));
@@ -116,7 +116,7 @@ impl Totals {
         self.automatic += log.matches("Starting automatic rewriting").count();
     }
 
-    /// The command for what was met less often.
+    /// The command whose operation has been interrupted less often.
     fn rarer(&self) -> &'static str {
         if self.saves < self.rewrites { "BGSAVE" } else { "BGREWRITEAOF" }
     }

@@ -69,7 +69,7 @@ impl Folder {
         let server = start(program, &self.0)?;
         let mut client = Connection::open(server.port)?;
         while client.query("PING").is_err() {
-            ensure!(began.elapsed() < TIMEOUT, "it does not come to an end");
+            ensure!(began.elapsed() < TIMEOUT, "timed out loading the AOF");
             thread::sleep(Duration::from_millis(5));
         }
         let took = began.elapsed().as_secs_f64();

@@ -14,11 +14,11 @@ use testkit::measured::CommandLine;
 use testkit::peers::cached_valkey;
 use testkit::{Program, Server};
 
-/// Clients wait no longer, in microseconds.
+/// The maximum client latency, in microseconds.
 const LONGEST: u128 = 5000;
-/// Memory grows by no more, in per cent.
+/// The maximum memory growth, in percent.
 const MOST: u64 = 10;
-/// So many writes go together each time.
+/// Writes per batch.
 const TOGETHER: u64 = 20;
 const VALUE: usize = 256;
 
@@ -132,7 +132,7 @@ fn write(stream: &mut TcpStream, numbers: std::ops::Range<u64>, all: u64) -> Res
     Ok(())
 }
 
-/// Bytes of a server's memory, and of the processes that it has forked, that are nobody else's too.
+/// The memory of a server and its forked children, in bytes, counting shared pages once.
 fn resident(server: &Server) -> Result<u64> {
     let children = format!("/proc/{0}/task/{0}/children", server.pid());
     let children = fs::read_to_string(children).unwrap_or_default();
@@ -140,7 +140,7 @@ fn resident(server: &Server) -> Result<u64> {
     pids.extend(children.split_whitespace().map(str::to_string));
     let mut kib = 0;
     for pid in pids {
-        // Its share of what several have. One that has ended has none.
+        // The proportional set size; zero for a process that has exited.
         let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap_or_default();
         let share = text.lines().find_map(|line| line.strip_prefix("Pss:"));
         kib += share

@@ -24,7 +24,7 @@ struct Packages {
     python: PathBuf,
 }
 
-/// Plays all programs that the options want on servers of this kind, and prints a row for each.
+/// Runs the selected applications, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let kind = options.server;
     kind.locate()?;
@@ -66,11 +66,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     faults.iter().for_each(|fault| println!("{fault}"));
     let count = rows.len() + usize::from(compares);
     ensure!(faults.is_empty(), "{} faults in {count} rows", faults.len());
-    println!("{count} rows, all as they must be");
+    println!("{count} rows, all passed");
     Ok(())
 }
 
-/// Each program with a name, in each place that it knows; whether that is a cluster.
+/// Each named combination of application and deployment, and whether that is a cluster.
 fn everywhere() -> impl Iterator<Item = (String, &'static Application, bool)> {
     let places = [("one server", false), ("cluster", true)];
     ALL.iter().flat_map(move |program| {
@@ -81,7 +81,7 @@ fn everywhere() -> impl Iterator<Item = (String, &'static Application, bool)> {
     })
 }
 
-/// Runs a program while a primary dies; its line of figures.
+/// Runs an application while a primary is killed, and returns its line of metrics.
 fn play(program: &Application, packages: &Packages, mut deployment: Deployment) -> Result<String> {
     let (file, more) = program.command.split_first().context("it has a file")?;
     let mut command = interpreter(file);
@@ -120,7 +120,7 @@ fn metric(said: &str, name: &str) -> Option<String> {
     Some(serde_json::from_str::<serde_json::Value>(json).ok()?.get(name)?.to_string())
 }
 
-/// Figures below one another.
+/// Formats aligned table cells.
 fn cells(names: &[&str], show: impl Fn(&str) -> String) -> String {
     names.iter().map(|name| format!("  {:>1$}", show(name), name.len().max(7))).collect()
 }

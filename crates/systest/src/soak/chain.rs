@@ -8,19 +8,19 @@ use anyhow::{Context, Result, bail};
 use testkit::connection::Connection;
 use testkit::{Program, Relay, Server, try_until};
 
-/// Full and partial syncs that a server gave.
+/// The number of full and partial syncs that a server served.
 type Syncs = [u64; 2];
 
-/// Something that happens, and what syncs it must cost.
+/// A fault or role change, and the syncs that it must cause.
 struct Step {
     name: &'static str,
     /// Given by the first server, and by the second.
     syncs: [Syncs; 2],
-    /// The second may give full syncs instead, unless it is ours.
+    /// The second server may serve full syncs instead, unless it is Holdfast.
     lenient: bool,
     /// The first server needs a snapshot of the second.
     feeds: bool,
-    /// Which servers are started again, and count from zero.
+    /// The servers that restart, which resets their counters.
     anew: [bool; 2],
     run: fn(&mut Chain) -> Result<()>,
 }
@@ -103,7 +103,7 @@ struct Chain {
     keys: usize,
 }
 
-/// Plays a chain of these kinds. Its cells of the table, and what was wrong.
+/// Tests a chain of these programs, and returns its table cells and failures.
 pub(super) fn play(sync: FullSync, programs: [Program; 3]) -> (Vec<String>, Vec<String>) {
     let (mut cells, mut faults) = (Vec::new(), Vec::new());
     let mut chain = match Chain::new(sync, programs) {
@@ -194,14 +194,14 @@ impl Chain {
         Ok(())
     }
 
-    /// Who is the primary.
+    /// Returns the primary.
     fn head(&self) -> Result<&Server> {
         for server in [&self.top, &self.middle] {
             if server.connect()?.info("role")? == "master" {
                 return Ok(server);
             }
         }
-        bail!("nobody is the primary")
+        bail!("no server is the primary")
     }
 
     fn syncs(&self) -> Result<[Syncs; 2]> {
@@ -243,7 +243,7 @@ impl Chain {
         expect(&self.top, &format!("CONFIG SET repl-backlog-size {BACKLOG}"), "OK")
     }
 
-    /// Cuts links, and mends them after a while.
+    /// Breaks links, and restores them after a while.
     fn cut(&mut self, places: &[Place]) -> Result<()> {
         let ends =
             [(Place::Upper, &self.upper, &self.middle), (Place::Lower, &self.lower, &self.leaf)];
@@ -278,8 +278,8 @@ impl Chain {
         self.writer.go_on()
     }
 
-    /// While nobody writes: a primary with writes that the middle has not got could not go on in
-    /// its history.
+    /// Promotes the middle server with writes paused: a primary that is ahead of it could not
+    /// resync partially.
     fn promote(&mut self) -> Result<()> {
         self.writer.rest();
         compare::check(self.top.port, &[self.middle.port, self.leaf.port])?;
@@ -289,7 +289,7 @@ impl Chain {
         follow(&self.top, self.lower.port)
     }
 
-    /// The middle, which is the primary, hands its role back; WAIT then counts it.
+    /// Fails over manually from the middle server to the old primary; WAIT must then count it.
     fn hand_over(&mut self) -> Result<()> {
         let words = format!("FAILOVER TO 127.0.0.1 {} TIMEOUT 20000", self.top.port);
         expect(&self.middle, &words, "OK")?;
@@ -307,8 +307,8 @@ impl Chain {
         Ok(())
     }
 
-    /// The middle is promoted while the client still writes to its primary, whose last writes are
-    /// then in nobody's history.
+    /// Promotes the middle server while the client still writes to the old primary, whose last
+    /// writes diverge.
     fn split(&mut self) -> Result<()> {
         expect(&self.middle, "REPLICAOF NO ONE", "OK")?;
         self.writer.go_on()?;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 
-/// The facts about the process come ten times a second.
+/// Process statistics are updated ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
 /// Connections that send at the same time.
 const CONNECTIONS: usize = 16;
@@ -33,7 +33,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     });
     let (metrics, changes) = metrics?;
     println!("{} members each, {changes:.0} changes a second,", options.keys);
-    println!("longest turn in microseconds (target: {LONGEST}):");
+    println!("longest event-loop iteration in microseconds (target: {LONGEST}):");
     println!("{:>10} {:>10} {:>10}", "at rest", "saving", "seconds");
     for Round { at_rest, saving, took } in &metrics {
         println!("{at_rest:>10} {saving:>10} {:>10.1}", took.as_secs_f64());
@@ -41,7 +41,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let pause = longest_pause(Duration::from_secs(5)).as_micros();
     println!("a loop that does nothing was interrupted for up to {pause} just after");
     if metrics.iter().map(|round| round.saving).min() > Some(LONGEST) {
-        bail!("the longest turn during a save is over the target in every round");
+        bail!("the longest event-loop iteration during a save exceeds the target in every round");
     }
     Ok(())
 }

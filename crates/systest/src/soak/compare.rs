@@ -1,4 +1,4 @@
-//! Whether servers hold the same: every key of every database with type, value and expiry.
+//! Compares the datasets of servers: every key of every database, with type, value and expiry.
 
 use super::writer::{DATABASES, touches};
 use anyhow::{Context, Result, bail};
@@ -10,15 +10,15 @@ use wire::value::Value;
 /// Type, value and expiry by database and key.
 type Content = BTreeMap<(u64, String), [String; 3]>;
 
-/// Removes what lives for moments only, waits until all are at the same position, and compares.
-/// Nobody may write meanwhile. How many keys there are.
+/// Expires the short-lived keys, waits for equal replication offsets, and compares. Writes must be
+/// paused. Returns the number of keys.
 pub(super) fn check(primary: u16, replicas: &[u16]) -> Result<usize> {
     settle(primary)?;
     let replicas: Vec<Address> = replicas.iter().map(|port| Address::from(*port)).collect();
     settled(primary.into(), &replicas)
 }
 
-/// The same where no key lives for moments only.
+/// Like [`check`], for datasets without short-lived keys.
 pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
     level(primary, replicas)?;
     let wanted = content(primary)?;
@@ -37,7 +37,7 @@ pub(super) fn settled(primary: Address, replicas: &[Address]) -> Result<usize> {
     Ok(wanted.len())
 }
 
-/// Waits until all are at the same position.
+/// Waits until all servers have the same replication offset.
 pub(super) fn level(primary: Address, replicas: &[Address]) -> Result<()> {
     let offset = |at: Address| Connection::open(at)?.info("master_repl_offset");
     try_until("all are at the same position", || {
@@ -62,7 +62,7 @@ fn settle(primary: u16) -> Result<()> {
 
 fn content(at: Address) -> Result<Content> {
     let mut connection = Connection::open(at)?;
-    // Replicas of a cluster would send us to their primary; others refuse it.
+    // Cluster replicas redirect reads without READONLY; other servers reject the command.
     connection.ask("READONLY")?;
     let mut content = Content::new();
     for db in 0..DATABASES {

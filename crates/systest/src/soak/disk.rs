@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use testkit::{Script, TIMEOUT};
 
-/// Where some of the programs are that root alone needs.
+/// Adds the directories of administration tools.
 const PATH: &str = "PATH=$PATH:/sbin:/usr/sbin";
 
 /// See the module's documentation. Gone when it is dropped.
@@ -19,12 +19,12 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// One in memory, mounted on `dir`.
+    /// An in-memory filesystem, mounted on `dir`.
     pub(super) fn small(dir: &Path) -> Result<Self> {
         Self::new(dir, "mount -t tmpfs -o size=4m none \"$0\"")
     }
 
-    /// One that the system takes for a real one: it can fail.
+    /// A journaling filesystem, which can simulate a disk failure.
     pub(super) fn with_journal(dir: &Path) -> Result<Self> {
         let script = "truncate -s 64m \"$1\" && mkfs.ext4 -q \"$1\" && \
                       mount -o loop,errors=remount-ro \"$1\" \"$0\"";
@@ -51,12 +51,12 @@ impl Disk {
         self.run(&format!("mount -o remount,{how} \"$0\""))
     }
 
-    /// One that has failed is taken out and put in again; nobody may use it.
+    /// Remounts a failed filesystem, which must not be in use.
     pub(super) fn repair(&self) -> Result<()> {
         self.run("umount \"$0\" && mount -o loop,errors=remount-ro \"$1\" \"$0\"")
     }
 
-    /// Whoever writes to it meanwhile waits until that is over.
+    /// Blocks all writes while `meanwhile` runs.
     pub(super) fn stall(&self, meanwhile: impl FnOnce() -> Result<()>) -> Result<()> {
         self.run("fsfreeze --freeze \"$0\"")?;
         let done = meanwhile();
@@ -75,7 +75,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Something else takes all the room.
+    /// Fills the free space with a file.
     pub(super) fn fill(&self) -> Result<()> {
         let mut file = fs::File::create(self.seen().join("ballast"))?;
         // The last bytes one by one.
@@ -85,7 +85,7 @@ impl Disk {
         Ok(())
     }
 
-    /// That is gone.
+    /// Frees the space that [`Self::fill`] used.
     pub(super) fn empty(&self) -> Result<()> {
         Ok(fs::remove_file(self.seen().join("ballast"))?)
     }
@@ -107,7 +107,7 @@ impl Disk {
         Ok(names)
     }
 
-    /// Where it is for who is not in the namespace.
+    /// The path of the filesystem from outside the namespace.
     fn seen(&self) -> PathBuf {
         let dir = self.dir.strip_prefix("/").unwrap_or(&self.dir);
         Path::new("/proc").join(self.holder().to_string()).join("root").join(dir)

@@ -36,7 +36,7 @@ const CASES: [(&str, Case); 5] = [
     ("words", compare_words),
 ];
 
-/// Plays each case as often as the options want, or those that they name.
+/// Runs the selected cases for `--rounds` rounds.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
     let cases = CASES.iter().filter(|(name, _)| name.contains(&options.only));
@@ -115,7 +115,7 @@ fn fill_up_with(fsync: &'static str, rng: &mut Rng) -> Result<()> {
     let mut fixture = Fixture::new(Program::Holdfast, &directives, Disk::small)?;
     let (mut ledgers, at) = (ledgers(rng), fixture.server.address());
     fixture.live(&mut ledgers)?;
-    // Until all are refused, or hung up on.
+    // Writes until every client is rejected or disconnected.
     write_all(&mut ledgers, at, || Ok(()))?;
     fixture.wait_for(&[FULL])?;
     fixture.wait("aof_last_write_status", "err")?;
@@ -142,11 +142,11 @@ fn turn_read_only(rng: &mut Rng) -> Result<()> {
         fixture.ask("CLIENT KILL TYPE normal")?;
         Ok(())
     })?;
-    // Nothing is being synced meanwhile: Linux confirms what comes to nothing because of this.
+    // Waits for pending fsyncs: Linux would report success for data that this fault discards.
     fixture.wait("aof_pending_bio_fsync", "0")?;
     fixture.disk.remount("abort")?;
     let said = fixture.ask("SET probe 1");
-    ensure!(said.is_err(), "nobody knows what became of it, but: {said:?}");
+    ensure!(said.is_err(), "expected a disconnect, but got: {said:?}");
     fixture.wait_for(&READ_ONLY)?;
     fixture.server.process.kill();
     fixture.disk.repair()?;
@@ -167,7 +167,7 @@ fn turn_read_only(rng: &mut Rng) -> Result<()> {
     fixture.live(&mut ledgers)
 }
 
-/// While the disk does not answer, reads do.
+/// Reads must succeed while the disk is stalled.
 fn stall(rng: &mut Rng) -> Result<()> {
     let mut fixture =
         Fixture::new(Program::Holdfast, &["--appendonly", "yes"], Disk::with_journal)?;
@@ -190,7 +190,7 @@ fn stall(rng: &mut Rng) -> Result<()> {
     settle_all(&mut ledgers, at)
 }
 
-/// What fails leaves nothing that keeps the disk full.
+/// A failed save must leave no files that keep the disk full.
 fn save_on_a_full_disk(_: &mut Rng) -> Result<()> {
     let mut fixture = Fixture::new(Program::Holdfast, &["--appendonly", "yes"], Disk::small)?;
     write(&mut fixture.server.connect()?, 10)?;

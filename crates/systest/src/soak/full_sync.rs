@@ -43,9 +43,9 @@ fn full_sync(options: &Options) -> Result<()> {
     let ((took, of_primary, of_replica), writes) = metrics?;
     compare(&primary, &replica, options.keys)?;
     let seconds = took.as_secs_f64();
-    println!("synced in {seconds:.1} s under {writes} writes, longest turn in microseconds:");
+    println!("synced in {seconds:.1} s under {writes} writes, longest iteration in microseconds:");
     println!("primary {of_primary}, replica {of_replica} (target: {LONGEST})");
-    // On a machine that does this to an idle loop, no turn can be shorter for sure.
+    // Scheduling pauses of an idle loop are a lower bound for the measurement.
     let pause = longest_pause(Duration::from_secs(5)).as_micros();
     println!("a loop that does nothing was interrupted for up to {pause} just after");
     let longest = match options.measured {
@@ -53,12 +53,12 @@ fn full_sync(options: &Options) -> Result<()> {
         Measured::Replica => of_replica,
     };
     if longest > LONGEST {
-        bail!("the longest turn of the measured end is over the target");
+        bail!("the longest event-loop iteration of the measured server exceeds the target");
     }
     Ok(())
 }
 
-/// Attaches the replica; how long it took, and the longest turns meanwhile.
+/// Attaches the replica, and returns the sync time and each server's longest event-loop iteration.
 fn attach(primary: &Server, replica: &Server) -> Result<(Duration, u64, u64)> {
     let (mut a, mut b) = (Connection::open(primary.port)?, Connection::open(replica.port)?);
     // The writer has found its pace.
@@ -74,7 +74,7 @@ fn attach(primary: &Server, replica: &Server) -> Result<(Duration, u64, u64)> {
         thread::sleep(Duration::from_millis(20));
     }
     let took = began.elapsed();
-    // The facts about the process come ten times a second.
+    // Process statistics are updated ten times a second.
     thread::sleep(Duration::from_secs(1));
     Ok((took, longest(&mut a)?, longest(&mut b)?))
 }

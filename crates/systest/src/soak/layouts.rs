@@ -24,9 +24,9 @@ use std::time::{Duration, Instant};
 /// How long a fault lasts, and in which last part of it the client must have written.
 const FAULT: Duration = Duration::from_secs(20);
 const LAST: Duration = Duration::from_secs(4);
-/// The row of the address.
+/// The name of the virtual IP test.
 const ADDRESS: &str = "address";
-/// As many are played at the same time: they mostly wait.
+/// The number of concurrent cases; they mostly wait.
 const AT_ONCE: usize = 3;
 
 /// What happens to a layout.
@@ -104,7 +104,7 @@ struct Outcome {
     lost: usize,
 }
 
-/// Plays what has this in its name: faults first, then the address.
+/// Runs the cases that match `--only`: the faults first, then the virtual IP.
 pub(crate) fn run(options: &super::Options) -> Result<()> {
     let only = options.only.as_str();
     if only != ADDRESS {
@@ -116,7 +116,7 @@ pub(crate) fn run(options: &super::Options) -> Result<()> {
     Ok(())
 }
 
-/// Plays the faults, and prints a row for each.
+/// Runs the faults, and prints a row for each.
 pub(crate) fn survive(only: &str) -> Result<()> {
     let mut cases: Vec<(&'static Layout, Fault)> = Vec::new();
     for layout in &LAYOUTS {
@@ -149,7 +149,7 @@ fn take<'a, T>(cases: &Mutex<std::slice::Iter<'a, T>>) -> Option<&'a T> {
     cases.lock().ok()?.next()
 }
 
-/// Plays one and prints it; whether it went as it should.
+/// Runs and prints one case, and returns whether the result was as expected.
 fn shown(layout: &'static Layout, fault: Fault) -> bool {
     let name = format!("{:<21} {:<24}", layout.name, fault.name());
     match play(layout, fault) {

@@ -37,7 +37,7 @@ pub(super) struct Ledger {
     pub(super) unanswered: u64,
 }
 
-/// What is done as a whole: a change, or a transaction of several.
+/// An atomic change: one command or a transaction.
 struct Step(Vec<Change>);
 
 struct Change {
@@ -61,7 +61,7 @@ impl Ledger {
         Ledger { name, rng, number: 0, data, sent, acknowledged: 0, unanswered: 0 }
     }
 
-    /// Writes until the connection ends or a write is refused: with which words.
+    /// Writes until the connection closes or a write is rejected, and returns the error reply.
     fn write(&mut self, at: Address) -> Result<Option<String>> {
         let Ok(mut connection) = Connection::open(at) else { return Ok(None) };
         loop {
@@ -87,7 +87,7 @@ impl Ledger {
         }
     }
 
-    /// Takes its keys out of what a server has, and goes on from there.
+    /// Verifies and removes this client's keys from `found`, and updates the model to match.
     fn settle(&mut self, found: &mut Data) -> Result<()> {
         let ours = format!("{}:", self.name);
         let others = found.extract_if(.., |(_, key), _| key.starts_with(&ours));
@@ -193,7 +193,7 @@ impl Change {
     }
 }
 
-/// All write while something is done; the first refusal that came.
+/// Writes from all clients while an action runs, and returns the first error reply.
 pub(super) fn write_all(
     ledgers: &mut [Ledger],
     at: Address,

@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 use testkit::connection::Connection;
 use testkit::cores::on_server_core;
 
-/// No turn may take longer, in microseconds.
+/// The maximum duration of an event-loop iteration, in microseconds.
 const LONGEST: u64 = 5000;
 /// Nothing may take longer than this.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The facts about the process come ten times a second.
+/// Process statistics are updated ten times a second.
 const REPORTED: Duration = Duration::from_millis(250);
 
-/// Has each thing done in each round by a new server. What the server itself causes comes in every
-/// round, what the host does to it does not: the least of the rounds counts.
+/// Measures each operation on a new server in each round. The minimum counts, since delays caused
+/// by the server recur in every round and host noise does not.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut least: Vec<(&str, u64)> = Vec::new();
     for _ in 0..options.rounds {
@@ -29,12 +29,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             least.iter_mut().zip(metrics).for_each(|(least, (_, new))| least.1 = least.1.min(new));
         }
     }
-    println!("{} clients, longest turn in microseconds (target: {LONGEST}):", options.clients);
+    println!("{} clients, longest iteration in microseconds (target: {LONGEST}):", options.clients);
     least.iter().for_each(|(what, longest)| println!("{what:<20} {longest:>6}"));
     let pause = longest_pause(Duration::from_secs(5)).as_micros();
     println!("a loop that does nothing was interrupted for up to {pause} just after");
     if let Some((what, _)) = least.iter().find(|(_, longest)| *longest > LONGEST) {
-        bail!("the longest turn of '{what}' is over the target");
+        bail!("the longest event-loop iteration of '{what}' exceeds the target");
     }
     Ok(())
 }

@@ -56,7 +56,7 @@ fn run(options: &Options, sync: FullSync, rows: Vec<Row>) -> Result<()> {
     if !faults.is_empty() {
         bail!("{} of {} rows failed", faults.len(), wanted.len());
     }
-    println!("{} rows, all as they must be", wanted.len());
+    println!("{} rows, all passed", wanted.len());
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use crate::options::Options;
 use anyhow::{Result, bail};
 use std::process::Command;
 
-/// Seeds that follow from the time, so that no two runs play the same.
+/// Derives the seeds from the time, so that each run differs.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let now = std::time::SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
     let (first, minutes) = (now * 1000, (options.hours * 60.0).ceil().max(1.0));
@@ -12,10 +12,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     properties.args(["test", "-q", "-p", "store", "-p", "wire"]);
     properties.env("PROPTEST_RNG_SEED", first.to_string());
     if !properties.status()?.success() {
-        bail!("the property tests have found something; PROPTEST_RNG_SEED was {first}");
+        bail!("a property test failed; PROPTEST_RNG_SEED was {first}");
     }
-    // The usual faults, with and without listeners, streams and proxies, outages of servers with
-    // append-only files, and servers that Sentinels watch.
+    // The usual faults, with and without subscribers, streams and proxies; outages of servers with
+    // AOF; and servers that Sentinels monitor.
     for (mode, share) in [
         (None, 0.3),
         (Some("--proxies"), 0.15),
@@ -29,7 +29,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         command.args(["run", "--release", "-q", "-p", "sim", "--bin", "sim", "--"]).args(mode);
         command.args(["--for", &format!("{seconds}s"), "--seed", &first.to_string()]);
         if !command.status()?.success() {
-            bail!("the simulator has found something");
+            bail!("a simulation failed");
         }
     }
     Ok(())

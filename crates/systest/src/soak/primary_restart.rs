@@ -16,14 +16,14 @@ const LIFE: u64 = 900;
 /// How long a refused primary is written to.
 const STEADFAST: Duration = Duration::from_secs(4);
 
-/// Plays as many rounds as the options want.
+/// Runs `--rounds` rounds.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut primary = server(Program::Holdfast).try_start()?;
     let replica = server(Program::Holdfast).try_start()?;
     let (mut told, mut back) = (0, Duration::ZERO);
     follow(&replica, &primary)?;
     for round in 1..=options.rounds {
-        // Moments follow from the round: they come to lie everywhere in a life.
+        // Derives the kill time from the round number, to spread kills over the interval.
         let life = Duration::from_millis(u64::from(round) * 619 % LIFE);
         told = told.max(count_for(&mut primary, life, round % 3 == 0)?);
         let killed = Instant::now();

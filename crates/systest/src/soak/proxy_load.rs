@@ -15,13 +15,13 @@ use testkit::{Server, TIMEOUT, TestDir};
 const SERVERS: usize = 2;
 /// To all servers together.
 const CONNECTIONS: usize = 50;
-/// Of the value that is asked for and not taken, in bytes.
+/// The size of the value whose replies are never read, in bytes.
 const LARGE: usize = 64 << 10;
 /// The proxy's memory may grow by so much for that client, in bytes.
 const MOST_GROWTH: u64 = 32 << 20;
-/// The others may take so many times as long beside it.
+/// The maximum slowdown of the other clients.
 const MOST_SLOWING: f64 = 1.5;
-/// More bytes of requests than the system's buffers hold: who gets rid of them is being read from.
+/// More than the socket buffers hold: sending this much means that the proxy is still reading.
 const FLOOD: usize = 64 << 20;
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -63,7 +63,7 @@ struct Clients {
 }
 
 impl Clients {
-    /// What the proxy causes comes in every round, what the host does to it does not.
+    /// The fastest round: delays caused by the proxy recur in every round, and host noise does not.
     fn quickest(&mut self, rounds: u32) -> Result<Duration> {
         (0..rounds * 5).try_fold(TIMEOUT, |least, _| Ok(least.min(self.round()?)))
     }
@@ -92,7 +92,7 @@ impl Clients {
     }
 }
 
-/// A client that has asked for a large value until the proxy would hear no more; and how often.
+/// Requests a large value until the proxy stops reading. Returns the client and the request count.
 fn flood(proxy: &Server, resident: u64) -> Result<(TcpStream, usize)> {
     ensure!(proxy.client().call(&["SET", "large", &"v".repeat(LARGE)]) == "+OK");
     let mut client = connect(proxy)?;

@@ -10,7 +10,7 @@ use super::servers::{FullSync, sync_obstacle};
 use anyhow::{Result, bail};
 use testkit::Program;
 
-/// Plays all chains that the options want, and prints a row for each.
+/// Runs the selected chains, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let sync = FullSync::for_interop(options)?;
     let mut table = Table::new();

@@ -1,10 +1,10 @@
 //! A seeded random number generator, so that a run can be repeated.
 
-/// Draws that follow from a seed.
+/// The generator's state.
 pub(super) struct Rng(u64);
 
 impl Rng {
-    /// From this seed, or from the time; says which.
+    /// Uses this seed or the time, and prints the seed.
     pub(super) fn new(seed: Option<u64>) -> Self {
         let now = || std::time::SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| now.as_secs());
         let seed = seed.unwrap_or_else(now);
@@ -12,7 +12,7 @@ impl Rng {
         Rng(seed)
     }
 
-    /// Another one, whose draws do not depend on how often this one draws from here on.
+    /// Returns an independent generator.
     pub(super) fn fork(&mut self) -> Self {
         Rng(self.below(u32::MAX as usize) as u64)
     }

@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use std::time::Duration;
 use testkit::Program;
 
-/// Whose servers and Sentinels are played, and how the table calls them.
+/// The programs under test, and their names in the table.
 const PROGRAMS: [(Program, &str); 2] =
     [(Program::Holdfast, "holdfast"), (Program::Redis, "redis 7.0")];
 /// Time enough for every client to find its pace.
@@ -26,9 +26,9 @@ const WRITES: u64 = 200;
 enum Fault {
     /// Its process is gone at once.
     Kill,
-    /// Its process stands still, and goes on when another has taken over.
+    /// The process is paused, and resumes after the failover.
     Stop,
-    /// An operator wants another primary.
+    /// A manual failover.
     HandOver,
 }
 
@@ -43,7 +43,7 @@ impl Fault {
         }
     }
 
-    /// How often it is played, by what the options say.
+    /// The number of rounds for this fault.
     fn rounds(self, rounds: u32) -> u32 {
         match self {
             Fault::Stop => rounds.div_ceil(4),
@@ -51,7 +51,7 @@ impl Fault {
         }
     }
 
-    /// For how long writes may stand still, in seconds, and how many may be lost.
+    /// The maximum write outage in seconds, and the maximum number of lost writes.
     fn target(self) -> (f64, Option<usize>) {
         match self {
             Fault::Kill => (1.0, None),
@@ -93,7 +93,7 @@ impl Metrics {
     }
 }
 
-/// Plays all faults, and prints a row for each.
+/// Runs all faults, and prints a row for each.
 pub(crate) fn run(options: &Options) -> Result<()> {
     Program::Redis.locate()?;
     let faults: Vec<Fault> =

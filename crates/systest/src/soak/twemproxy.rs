@@ -15,7 +15,7 @@ const RUNNER: &str = include_str!("twemproxy/runner.py");
 /// The client that the tests ask for: they look at the texts of its errors.
 const CLIENT: &str = "redis==3.5.3";
 
-/// A test that demands what we do otherwise on purpose.
+/// A test that fails because Holdfast deliberately differs.
 struct Excuse {
     test: &'static str,
     /// A part of what it fails with. Any other failure counts.
@@ -87,7 +87,7 @@ fn report(name: &str, proxy: &Path, only: &str) -> Result<String> {
     Ok(report)
 }
 
-/// Prints what did not simply pass; how many tests went otherwise than they should.
+/// Prints the tests that did not pass, and returns the number of unexpected results.
 fn judge(report: &str, excuses: &[Excuse]) -> Result<u32> {
     ensure!(!report.is_empty(), "no test has run");
     let (mut passed, mut excused, mut wrong) = (0, 0, 0);

@@ -1,4 +1,4 @@
-//! A client that writes strings at a bounded pace to whoever is the primary.
+//! A client that writes strings to the current primary at a bounded rate.
 
 use anyhow::Result;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering::SeqCst};
@@ -35,7 +35,7 @@ struct Shared {
 }
 
 impl Writer {
-    /// One that rests.
+    /// Starts a paused writer.
     pub(super) fn start() -> Self {
         let shared = Arc::new(Shared::default());
         let held = Arc::clone(&shared);
@@ -48,7 +48,7 @@ impl Writer {
         self.shared.port.store(port, SeqCst);
     }
 
-    /// Rests; nothing is under way afterwards.
+    /// Pauses the writer, and waits until no request is in flight.
     pub(super) fn rest(&self) {
         self.shared.port.store(0, SeqCst);
         drop(self.shared.round.lock().unwrap_or_else(PoisonError::into_inner));
@@ -86,7 +86,8 @@ impl Shared {
                     .or_else(|| Connection::open(port).ok().map(|connection| (port, connection)));
             }
             if let Some((_, connection)) = &mut open {
-                // A primary may be starting again; what it did not answer is written or is not.
+                // The primary may be restarting; unacknowledged writes may or may not have been
+                // applied.
                 match connection.pipeline(&lines(number, self.newer.load(SeqCst))) {
                     Ok(replies) => {
                         let refused =
@@ -143,8 +144,8 @@ fn lines(number: u64, newer: bool) -> Vec<String> {
     lines
 }
 
-/// Commands that ask for every key that lives for moments only: a primary then removes it, and
-/// says so in its stream.
+/// Commands that access every short-lived key, so that the primary expires it and replicates the
+/// deletion.
 pub(super) fn touches() -> impl Iterator<Item = String> {
     (0..KEYS).flat_map(|key| [format!("GET e:{key}"), format!("GET p:{key}")])
 }

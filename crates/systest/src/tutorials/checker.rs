@@ -29,7 +29,7 @@ impl Check {
         Self::start_with(sandbox, &[])
     }
 
-    /// The same for a busy machine: a reply that is late is no error, only one that says so.
+    /// Like [`Self::start`], for a busy machine: only error replies count as errors, not late ones.
     pub(crate) fn patient(sandbox: &Sandbox) -> Result<Self> {
         Self::start_with(sandbox, &["--timeout-ms", "10000"])
     }
@@ -42,7 +42,7 @@ impl Check {
         Ok(check)
     }
 
-    /// Reads its lines until one is so, and gives that one.
+    /// Reads status lines until one satisfies the predicate, and returns it.
     pub(crate) fn until(&mut self, mut so: impl FnMut(&Seen) -> bool) -> Result<Seen> {
         loop {
             let line = self.pty.expect("\r\n")?;

@@ -1,12 +1,11 @@
-//! Libraries by their names. Each finds the primary by Sentinels or in a cluster as its own
-//! documentation has it, and goes on through a failover and deaths.
+//! Third-party client libraries. Each finds the primary through Sentinel or in a cluster, as its
+//! documentation describes, and must keep working through a failover and node kills.
 //!
-//! A library has one program beside this file, which plays three parts at once. It is run as
-//! `PROGRAM PART MODE KEY PORT…`: `push` pushes numbered jobs, tells each number to a channel and
-//! looks at a session that has an end; `pop` takes the jobs; `hear` subscribes to the channel. On
-//! lines of its own it says `pushed N` when that is acknowledged, `ends MS`, when the session would
-//! end in Unix time, `popped N` and `heard N`; `subscribed`, when the program has done so and not
-//! the library; and `error …` when it tries again.
+//! Each library has one program, run as `PROGRAM PART MODE KEY PORT…`. `push` pushes numbered jobs,
+//! publishes each number and reads the TTL of a session key; `pop` pops the jobs; `hear`
+//! subscribes. The program prints these lines: `pushed N` once acknowledged; `ends MS`, the
+//! session's expiry in Unix time; `popped N`; `heard N`; `subscribed` when the program rather than
+//! the library has subscribed; and `error …` when it retries.
 
 mod libraries;
 mod runner;
@@ -44,7 +43,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     for (name, registry) in libraries::NEVER_TRIED {
         println!("not tried: {name}, which is had from {registry}");
     }
-    ensure!(!installed.is_empty(), "there is nobody to play");
+    ensure!(!installed.is_empty(), "no client library is installed");
     let mut play = Scenario { installed, modules, runners: Vec::new(), faults: Vec::new() };
     println!("\nby Sentinels");
     by_sentinels(sandbox, &mut play).context("by Sentinels")?;
@@ -58,7 +57,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// All libraries at play.
+/// All running libraries.
 struct Scenario {
     installed: Vec<(&'static Library, String)>,
     modules: PathBuf,
@@ -78,7 +77,7 @@ impl Scenario {
         self.get_on("at first", false)
     }
 
-    /// Waits until all get on; who does not is at fault.
+    /// Waits until all libraries make progress, and records a failure for any that does not.
     fn get_on(&mut self, when: &str, deaf: bool) -> Result<()> {
         let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
@@ -88,7 +87,7 @@ impl Scenario {
             }
             std::thread::sleep(Duration::from_millis(5));
         }
-        println!("{when}: the longest pauses in seconds, of who pushes, pops and hears");
+        println!("{when}: the longest pauses in seconds, of producer, consumer, subscriber");
         for runner in &self.runners {
             let stuck = runner.stuck(deaf);
             let [push, pop, hear] = runner.pauses();
@@ -174,7 +173,7 @@ fn in_a_cluster(sandbox: &mut Sandbox, play: &mut Scenario) -> Result<()> {
     until("the replica has taken over", || Ok(owner(sandbox, heir)? == heir))?;
     play.get_on("after CLUSTER FAILOVER", false)?;
     linked(sandbox, first)?;
-    // Whoever listens may do so anywhere: it goes on until every subscriber's node has died.
+    // Subscribers may use any node, so this continues until each subscriber's node has been killed.
     let (mut next, mut bereaved) = (Some(heir), Vec::new());
     while let Some(port) = next {
         for runner in &play.runners {
@@ -206,7 +205,7 @@ fn listens(sandbox: &Sandbox, port: u16, runner: &Runner) -> Result<bool> {
     Ok(count != "0")
 }
 
-/// A node dies and comes back; who has subscribed there hears again by then.
+/// Kills and restarts a node. Its subscribers must be receiving messages again by then.
 fn die(sandbox: &mut Sandbox, play: &mut Scenario, port: u16) -> Result<()> {
     play.mark()?;
     sandbox.kill(port);

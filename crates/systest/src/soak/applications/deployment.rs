@@ -5,13 +5,13 @@ use super::super::servers::server;
 use anyhow::{Context, Result};
 use testkit::{Program, Server};
 
-/// What a single server keeps its data by: most programs rely on them after a kill.
+/// Enables AOF on a standalone server: most applications need their data after a kill.
 const KEPT: [&str; 2] = ["--appendonly", "yes"];
 
 /// See the module's documentation.
 pub(super) enum Deployment {
     Single(Box<Server>),
-    /// With the replica of its first primary: it may have taken over before anybody asks who it is.
+    /// A cluster and the replica of its first primary, recorded before it can be promoted.
     Cluster(Cluster, usize),
 }
 
@@ -50,8 +50,8 @@ impl Deployment {
         }
     }
 
-    /// Starts it again: a single server at once, one of a cluster when it has been replaced, since
-    /// Redis's would come back as an empty primary before. Returns when all is well.
+    /// Restarts the killed server and waits for recovery. A cluster node restarts only after the
+    /// failover, since a Redis node would otherwise return as an empty primary.
     pub(super) fn restart(&mut self) -> Result<()> {
         match self {
             Deployment::Single(server) => server.try_restart(),

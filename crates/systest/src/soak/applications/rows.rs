@@ -34,7 +34,7 @@ pub(super) const PYTHON_PACKAGES: [&str; 12] = [
     "channels-redis==4.3.0",
 ];
 
-/// What programs tell of messages, of a cache, of locks, limits and jobs, and of counters.
+/// The metrics reported for messages, caches, locks, rate limits, jobs and counters.
 const MESSAGES: &[&str] =
     &["back_ms", "got", "missed", "again", "lost", "twice", "disordered", "strange"];
 const CACHE: &[&str] = &["back_ms", "reads", "gets", "stale", "unused"];
@@ -53,7 +53,7 @@ const JOBS: &[&str] = &[
     "disordered",
 ];
 const COUNTS: &[&str] = &["back_ms", "counted", "unanswered", "wrong", "lost", "twice"];
-/// Figures that must be nought.
+/// Metrics that must be zero.
 pub(super) const FAULTS: [&str; 12] = [
     "lost",
     "twice",
@@ -72,7 +72,7 @@ pub(super) const FAULTS: [&str; 12] = [
 /// A program.
 pub(super) struct Application {
     pub(super) name: &'static str,
-    /// Its file, and what it is told besides where the servers are.
+    /// The script and its arguments, other than the server addresses.
     pub(super) command: &'static [&'static str],
     pub(super) metrics: &'static [&'static str],
     /// Whether its library knows clusters.

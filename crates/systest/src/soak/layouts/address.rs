@@ -22,7 +22,7 @@ const SCRIPT: &str = include_str!("../../../../holdfast/src/share/holdfast-vip")
 const TARGET: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Plays the three, and prints a row for each.
+/// Runs the three faults, and prints a row for each.
 pub(crate) fn run() -> Result<()> {
     println!("\n{:<46} {:>11}", format!("requests to {ADDRESS}"), "no answer");
     let mut deployment = Deployment::start(&LAYOUTS[3], prepare)?;
@@ -59,7 +59,7 @@ fn prepare(dir: &Path) -> Result<()> {
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
     symlink(holdfast(), dir.join("holdfast"))?;
-    // Sentinels give scripts their own surroundings: the settings are named in a line of its own.
+    // Sentinel sets the environment of scripts, so the script itself names its configuration file.
     let settings = dir.join("vip.conf");
     fs::write(&settings, format!("{NAME} {ADDRESS}\n"))?;
     let named = format!("settings={}", settings.display());

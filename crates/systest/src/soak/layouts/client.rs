@@ -89,7 +89,7 @@ fn write(
     Ok(())
 }
 
-/// The primary that the first Sentinel names which names one.
+/// Connects to the primary from the first Sentinel that reports one.
 fn find(sentinels: &[String]) -> Result<Connection> {
     for sentinel in sentinels {
         let named = connect(sentinel).and_then(|mut connection| {

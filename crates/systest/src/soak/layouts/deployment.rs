@@ -19,7 +19,7 @@ pub(super) const SENTINEL: u16 = 26379;
 /// What the examples call the group, and their password.
 pub(super) const NAME: &str = "mymaster";
 const PASSWORD: &str = "SECRET";
-/// Whoever does not answer by then is asked again, or not counted.
+/// The reply timeout, after which a request is retried or ignored.
 const LATE: Duration = Duration::from_secs(1);
 
 /// What runs on a host.
@@ -85,7 +85,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Something goes wrong.
+    /// Injects a fault.
     pub(super) fn inject(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::Killed(host, kind) => {
@@ -96,7 +96,7 @@ impl Deployment {
         }
     }
 
-    /// It is put right.
+    /// Reverts a fault.
     pub(super) fn repair(&mut self, fault: Fault) -> Result<()> {
         match fault {
             Fault::Killed(host, kind) => self.run(host, kind),

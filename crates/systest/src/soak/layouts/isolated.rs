@@ -11,7 +11,7 @@ use testkit::try_until;
 const LAG: Duration = Duration::from_secs(12);
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Plays it, and says for how long there were writes, and how many are lost.
+/// Runs the test, and reports how long writes were accepted and how many were lost.
 pub(crate) fn run() -> Result<()> {
     let mut deployment = Deployment::start(&LAYOUTS[3], |_| Ok(()))?;
     let old = deployment.settle()?;

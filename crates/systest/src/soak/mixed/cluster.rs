@@ -41,7 +41,7 @@ pub(in super::super) struct Cluster {
     pub(super) shards: usize,
 }
 
-/// What a node says of another, as far as all must agree: whom it follows and its slots.
+/// The fields on which all nodes must agree: a node's primary and its slots.
 #[derive(PartialEq, Eq, Debug)]
 struct Seen {
     primary: String,
@@ -135,7 +135,7 @@ impl Cluster {
         Ok(Self { sync, nodes: Vec::new(), next, timeout, hosts, shards })
     }
 
-    /// Starts one more node, which knows nobody; its index.
+    /// Starts a node that has not joined the cluster, and returns its index.
     pub(super) fn add(&mut self, program: Program) -> Result<usize> {
         let options = self.sync.server(program).port(self.next).cluster_node(self.timeout.into());
         let options = options.args(&["--repl-ping-replica-period", "10"]);
@@ -190,7 +190,7 @@ impl Cluster {
         try_until("it is a primary", || Ok((self.role(node)? == "master").then_some(())))
     }
 
-    /// Waits until all nodes see the same whole cluster, and every replica has its primary's data.
+    /// Waits until all nodes agree on a complete topology, and every replica is in sync.
     pub(in super::super) fn settle(&self) -> Result<()> {
         let mut last = String::new();
         try_until("all see the same cluster", || {
@@ -204,7 +204,7 @@ impl Cluster {
         .with_context(|| last)
     }
 
-    /// Why it is not whole yet.
+    /// The reason why the cluster has not converged, if any.
     fn fault(&self) -> Result<Option<String>> {
         let mut first: Option<BTreeMap<String, Seen>> = None;
         for index in 0..self.nodes.len() {
@@ -244,8 +244,8 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Waits until every replica is fed: Redis begins a stream up to a second after the snapshot
-    /// was loaded.
+    /// Waits until every replica receives the replication stream, which Redis starts up to a second
+    /// after the snapshot is loaded.
     pub(super) fn streaming(&self) -> Result<()> {
         for node in 0..self.nodes.len() {
             let mut connection = self.nodes[node].server.connect()?;

@@ -30,8 +30,8 @@ const AWAY: Duration = Duration::from_secs(2);
 enum Fault {
     Tool,
     Links,
-    /// The tool dies, and the target forgets that it imports: as one does that crashes before it
-    /// has saved it.
+    /// The tool is killed, and the target loses its importing state, as in a crash before saving
+    /// it.
     Forgotten,
     Source,
     Target,
@@ -41,13 +41,13 @@ enum Fault {
 #[derive(Default)]
 struct Totals {
     rounds: u32,
-    /// In so many a slot was left open.
+    /// Rounds that left a slot open.
     open: u32,
     lost: u64,
     slowest: Duration,
 }
 
-/// Plays as many rounds as the options want.
+/// Runs `--rounds` rounds.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
     let mut cluster = Cluster::of_holdfast(NODE_TIMEOUT)?;
@@ -106,8 +106,7 @@ fn rounds(
     Ok(all_totals)
 }
 
-/// One move, its interruption and its mending; whether a slot was left open, and how long the
-/// mending took.
+/// Interrupts and repairs one migration. Returns whether a slot was left open, and the repair time.
 fn play(
     cluster: &mut Cluster,
     rng: &mut Rng,
@@ -148,7 +147,7 @@ fn play(
     let began = Instant::now();
     let (mut said, mut back) = (String::new(), false);
     let mended = try_until("fix mends it", || {
-        // It refuses to begin while a primary does not answer that may be replaced any moment.
+        // `fix` refuses to start while an unreachable primary may still be failed over.
         let output = self::tool(cluster, survivor, &["fix", "--yes"])?.wait_with_output()?;
         said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let killed = [(source, Fault::Source), (target, Fault::Target)];

@@ -38,7 +38,7 @@ impl Counts {
     }
 }
 
-/// A client that raises counters in the slots that move, and remembers what it was answered.
+/// A client that increments counters in the migrating slots, and records the replies.
 struct Client {
     nodes: Vec<Address>,
     links: BTreeMap<Address, Connection>,
@@ -80,13 +80,13 @@ impl Client {
                     self.counters[at].2 = value;
                     next += 1;
                 }
-                // Whether it was raised is unknown, or it was refused.
+                // The increment was rejected, or its outcome is unknown.
                 None => sleep(Duration::from_millis(2)),
             }
         }
     }
 
-    /// Raises a counter; its value, if there is an answer.
+    /// Increments a counter, and returns its value if there is a reply.
     fn raise(&mut self, key: &str, slot: u16) -> Option<u64> {
         let mut asking = false;
         let mut at = self.owners.get(&slot).copied().unwrap_or(self.nodes[0]);

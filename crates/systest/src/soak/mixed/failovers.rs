@@ -99,7 +99,7 @@ fn four(sync: FullSync) -> Result<Metrics> {
     ended(&cluster, load, &[0, 1, 2, 3])
 }
 
-/// Nobody is refused meanwhile: writers wait. So what counts is how long.
+/// Manual failovers pause writes instead of rejecting them, so this measures latency.
 fn handed_over(sync: FullSync) -> Result<Metrics> {
     let cluster = start(sync, USUAL, 3)?;
     let load = load(&cluster)?;
@@ -118,11 +118,11 @@ const LEASE: Duration = Duration::from_millis(SHORT as u64);
 /// For how long the hosts are cut off at the least.
 const CUT: Duration = Duration::from_secs(6);
 
-/// A cable is pulled: one side has two of three primaries, and all replicas that count.
+/// A partition whose majority side has two of three primaries and the replicas needed for failover.
 fn cut_off(sync: FullSync) -> Result<Metrics> {
     let lan = Arc::new(Lan::new());
     ensure!(lan.is_wired(), "this takes network namespaces");
-    // Whoever asks and checks is on the side of the majority.
+    // The test's clients run on the majority side.
     lan.inside(Host::A, || {
         let hosts = [Host::B, Host::A, Host::A, Host::A, Host::B, Host::A];
         let replicas = [0, 1, 2].map(|primary| (Program::Holdfast, primary));
@@ -137,8 +137,8 @@ fn cut_off(sync: FullSync) -> Result<Metrics> {
     })
 }
 
-/// Pulls the cable of the first primary's host, and plugs it in when that has been replaced; how
-/// long after the cut it acknowledged its last write.
+/// Isolates the first primary's host until the failover. Returns the time from the partition to its
+/// last acknowledged write.
 fn pull(cluster: &Cluster, lan: &Lan) -> Result<Duration> {
     let (at, stop) = (cluster.nodes[0].server.address(), AtomicBool::new(false));
     let (cut, writes) = thread::scope(|scope| {

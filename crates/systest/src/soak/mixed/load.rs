@@ -21,7 +21,7 @@ pub(super) struct Metrics {
     pub(super) unacknowledged: u64,
     /// Reads and writes that failed.
     pub(super) errors: u64,
-    /// What they failed of.
+    /// The causes of the errors.
     pub(super) causes: String,
     /// Writes that were acknowledged.
     pub(super) writes: u64,

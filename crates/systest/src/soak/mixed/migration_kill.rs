@@ -19,7 +19,7 @@ use testkit::try_until;
 const NODE_TIMEOUT: u16 = 2000;
 /// A move takes about this long, in microseconds.
 const MOVE: usize = 60_000;
-/// How long who was killed stays away, if it does not start again at once.
+/// The downtime of a killed node that does not restart at once.
 const AWAY: Duration = Duration::from_secs(2);
 
 /// What became of the rounds in which one end was killed.
@@ -31,7 +31,7 @@ struct Totals {
     lost: u64,
 }
 
-/// Plays as many rounds with each end as the options want.
+/// Runs `--rounds` rounds each for the source and the target.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut rng = Rng::new(options.seed);
     let mut cluster = Cluster::of_holdfast(NODE_TIMEOUT)?;
@@ -87,7 +87,7 @@ fn play(
     cluster.restart(victim)?;
     totals.rounds += 1;
     totals.cut += u32::from(moved.is_err());
-    // Whoever moves the slot tries again, with those that have taken over.
+    // Retries the migration with the promoted nodes.
     let mut last = String::new();
     try_until("the move is finished", || {
         let heir = shard_of(cluster, target);
@@ -110,7 +110,7 @@ fn play(
     Ok(())
 }
 
-/// Moves a slot as old tools do: they tell the source first whose it is.
+/// Migrates a slot as older tools do: they send SETSLOT NODE to the source first.
 fn carry(cluster: &Cluster, slot: u16, source: usize, target: usize) -> Result<()> {
     let (from, to) = (&cluster.nodes[source].id, &cluster.nodes[target].id);
     cluster.must(target, &format!("CLUSTER SETSLOT {slot} IMPORTING {from}"))?;
@@ -137,12 +137,12 @@ fn finish(cluster: &Cluster, slot: u16, target: usize) -> Result<()> {
             cluster.must(target, &format!("CLUSTER SETSLOT {slot} STABLE"))
         }
         Some(owner) => carry(cluster, slot, owner, target),
-        // The source has given it away, and nobody has told the target.
+        // The source has released the slot, but the target has not received SETSLOT NODE.
         None => cluster.must(target, &format!("CLUSTER SETSLOT {slot} NODE {to}")),
     }
 }
 
-/// What each node says of itself, for who has to find out why they do not agree.
+/// Each node's view of itself, for diagnosing disagreements.
 fn views(cluster: &Cluster) -> String {
     let mut text = String::from("each says of itself:");
     for node in 0..cluster.nodes.len() {
@@ -181,7 +181,7 @@ fn primaries(cluster: &Cluster) -> Result<Vec<usize>> {
     Ok(found)
 }
 
-/// Who says of itself that it has a slot.
+/// The node that claims a slot.
 fn holder(cluster: &Cluster, slot: u16) -> Result<Option<usize>> {
     for node in 0..cluster.nodes.len() {
         let text = cluster.ask(node, "CLUSTER NODES")?;

@@ -59,7 +59,7 @@ fn join(cluster: &mut Cluster, program: Program, primary: &str) -> Result<String
 /// A node without slots leaves, and ends.
 fn leave(cluster: &mut Cluster, known: &str, gone: &str) -> Result<()> {
     cluster.tool(index(cluster, known), "del-node", &[gone])?;
-    // It still runs: nobody may be led astray by it.
+    // The removed node still runs, and must not mislead clients or other nodes.
     let left = index(cluster, gone);
     try_until("it is alone", || {
         Ok((cluster.ask(left, "CLUSTER NODES")?.lines().count() == 1).then_some(()))

@@ -21,13 +21,13 @@ pub(super) struct Row {
     run: fn(FullSync, Program) -> Result<Metrics>,
 }
 
-/// What a process that is gone may take, with another of our nodes to confirm it.
+/// The maximum outage after a process exits, if another Holdfast node confirms the failure.
 const AT_ONCE: f64 = 1.0;
-/// What silence takes: until it is noticed, until the election, and room for a busy machine.
+/// The maximum outage after a hang: detection, election, and a margin for a busy machine.
 const SILENCE: f64 = NODE_TIMEOUT as f64 / 1000.0 + 3.0;
-/// What clients wait while a role is handed over.
+/// The maximum client wait during a manual failover.
 const HANDOVER: f64 = 1.0;
-/// What they wait for a key that is on its way.
+/// The maximum client wait for a migrating key.
 const MOVE: f64 = 1.0;
 
 /// Redis and Valkey reply to clients before they write to replicas, so a kill may lose the last
@@ -36,7 +36,7 @@ const LAST_WORDS: u64 = 4;
 /// When they resume after a pause, they accept writes until they learn of the failover.
 const BEFORE_IT_HEARS: u64 = 50;
 
-/// All rows with this other make.
+/// All scenarios with nodes of this program.
 pub(super) fn of(theirs: Program) -> Vec<Row> {
     let row = |title: &'static str, within, run| {
         let may_lose = match title {
@@ -87,7 +87,7 @@ pub(super) fn of(theirs: Program) -> Vec<Row> {
 }
 
 impl Row {
-    /// One of our nodes alone, of which nothing may be lost.
+    /// A scenario with only Holdfast nodes, which may lose no writes.
     pub(super) fn of_ours(
         title: &'static str,
         within: f64,
@@ -101,12 +101,12 @@ impl Row {
         self.title.replace("THEIRS", self.theirs.name())
     }
 
-    /// Plays it.
+    /// Runs the scenario.
     pub(super) fn play(&self, sync: FullSync) -> Result<Metrics> {
         (self.run)(sync, self.theirs)
     }
 
-    /// Whether the figures are what they must be.
+    /// Checks the metrics against the limits.
     pub(super) fn judge(&self, metrics: &Metrics) -> Result<()> {
         let lost = metrics.lost;
         ensure!(lost <= self.may_lose, "{lost} acknowledged writes are lost");
@@ -165,7 +165,7 @@ fn replaced(
     Ok(metrics)
 }
 
-/// The replica asks its primary for its place.
+/// A manual failover.
 fn handed_over(sync: FullSync, primaries: [Program; 3], replica: Program) -> Result<Metrics> {
     let cluster = start(sync, primaries, replica)?;
     let load = load(&cluster)?;

@@ -10,7 +10,7 @@ use wire::value::Value;
 const COUNT: usize = 3;
 /// What the Sentinels call the primary.
 pub(super) const NAME: &str = "mymaster";
-/// Chains of servers rest without pings; here links must last.
+/// Re-enables replication PINGs, which the shared options disable, to keep idle links alive.
 const PINGS: [&str; 2] = ["--repl-ping-replica-period", "10"];
 
 /// See the module's documentation.
@@ -53,7 +53,7 @@ impl Group {
         server.context("the Sentinels name an unknown server")
     }
 
-    /// An operator asks for another primary, until a Sentinel agrees to it.
+    /// Retries the manual failover until a Sentinel accepts it.
     pub(super) fn hand_over(&self) -> Result<()> {
         let mut connection = Connection::open(self.sentinels[0].port)?;
         try_until("a failover by hand begins", || {

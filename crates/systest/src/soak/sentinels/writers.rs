@@ -92,7 +92,7 @@ impl Writers {
             }
             thread::sleep(PAUSE);
         }
-        // What never came back was away until the end.
+        // If writes never resumed, the outage lasts until the end.
         seen.gap = seen.gap.max(last.map_or(Duration::ZERO, |last| last.elapsed()));
         seen
     }

@@ -1,4 +1,4 @@
-//! Which libraries play, what they need, and how their programs are run.
+//! The client libraries, their dependencies and their command lines.
 
 use crate::tutorials::sandbox::Sandbox;
 use anyhow::{Result, ensure};
@@ -129,7 +129,7 @@ impl Library {
 
     /// Its program, which wants to be told its part.
     pub(super) fn program(&self, sandbox: &Sandbox, modules: &Path) -> Command {
-        // The shell gives way to it, so that it ends when it is killed.
+        // `exec` replaces the shell, so that a kill reaches the program.
         let mut command = self.command(sandbox, modules, &format!("exec {} \"$@\"", self.program));
         command.arg("sh");
         command

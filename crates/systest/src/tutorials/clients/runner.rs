@@ -14,7 +14,7 @@ const NEAR_MS: u64 = 2_000;
 const OLD: Duration = Duration::from_secs(5);
 /// All keys have the slot of this, so that whatever happens to its primary happens to all.
 pub(super) const TAG: &str = "{shop}";
-/// By how many numbers all must get on to be well.
+/// The number of jobs that counts as progress.
 const ROUNDS: u64 = 20;
 
 /// Numbers that rise, and how long they have stood still.
@@ -130,13 +130,13 @@ impl Runner {
         Ok(())
     }
 
-    /// From here on it has to get on, and pauses count.
+    /// Starts measuring progress and pauses from this point.
     pub(super) fn mark(&mut self) {
         self.mark = self.counters.iter().map(|counter| counter.last).max().unwrap_or(0);
         self.counters.iter_mut().for_each(|counter| counter.longest = Duration::ZERO);
     }
 
-    /// What does not get on; `deaf` ones need not hear.
+    /// The parts that make no progress. With `deaf`, the subscriber is exempt.
     pub(super) fn stuck(&self, deaf: bool) -> Vec<&'static str> {
         let parts = ["push", "pop", "hear"].into_iter().zip(&self.counters);
         let parts = parts.take(if deaf { 2 } else { 3 });
