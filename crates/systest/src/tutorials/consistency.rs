@@ -7,13 +7,13 @@ use anyhow::{Result, ensure};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "check-detects-changes",
-    what: "holdfast check, a counter changed behind it",
+    what: "holdfast check detects a modified counter",
     better: &[],
     compares: false,
     run,
 };
 
-/// As the other tab types it.
+/// Runs a command from the tutorial's second terminal.
 fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
     let (code, said) = sandbox.sh(&format!("redis-cli -c -p 7000 {line}"))?;
     ensure!(code == 0, "{line}: rc {code}: {said}");
@@ -24,7 +24,7 @@ fn other_tab(sandbox: &Sandbox, line: &str) -> Result<String> {
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.cluster()?;
     let mut check = Check::patient(sandbox)?;
-    // As `set key_217 0`, but it tells what is lost by it.
+    // Like `set key_217 0`, but returns the value that is lost.
     let before: u64 = other_tab(sandbox, "getset key_217 0")?.parse()?;
     let seen = check.until(|seen| seen.lost > 0)?;
     ensure!(before > 0 && seen.lost == before, "it was {before} before: {seen:?}");

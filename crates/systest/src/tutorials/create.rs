@@ -1,4 +1,4 @@
-//! A cluster on one host, made by the classic tool, its line continued on the next.
+//! Creates a cluster on one host with redis-trib.rb, using a continued command line.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, covered};

@@ -16,7 +16,7 @@ pub(crate) const CREATE_CLUSTER: Tutorial = Tutorial {
 };
 pub(crate) const CLUSTER_TEST: Tutorial = Tutorial {
     name: "directory-per-node",
-    what: "cluster-test, a folder for each server",
+    what: "cluster-test, a directory for each server",
     better: &[],
     compares: false,
     run: cluster_test,
@@ -41,13 +41,13 @@ fn owners(text: &str) -> Vec<String> {
     owners
 }
 
-/// By its settings at ports whose bus ports nobody takes for outgoing connections, as the system
-/// does with those of 30001 to 30006; at these it must start, or say whose port is taken.
+/// Runs create-cluster on ports whose bus ports are outside the ephemeral range. On the default
+/// ports, 30001 to 30006, it must start or report the port conflict.
 fn create_cluster(sandbox: &mut Sandbox) -> Result<()> {
     fs::create_dir(sandbox.path("here"))?;
     fs::write(sandbox.path("here/config.sh"), "PORT=21000\n")?;
     let played = play(sandbox, 21_001);
-    // Whatever happened, nothing goes on.
+    // Stops the servers whatever the result.
     sandbox.sh("cd here && create-cluster stop")?;
     played?;
     fs::write(sandbox.path("here/config.sh"), "PORT=21100\nNODES=3\nREPLICAS=0\n")?;
@@ -68,7 +68,7 @@ fn started(sandbox: &Sandbox) -> Result<String> {
     Ok(said)
 }
 
-/// What is said when six begin.
+/// The expected output for starting six nodes.
 fn starting(first: u16) -> String {
     (first..first + 6).map(|port| format!("Starting {port}\n")).collect()
 }

@@ -1,4 +1,4 @@
-//! The example program: it writes one number after the other and never ends.
+//! The tutorial's example program, which writes consecutive numbers in an endless loop.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, covered, until};
@@ -42,7 +42,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     }
     sandbox.kill(7002);
     let before = program.expect("error ")?;
-    // It goes on, each number in its turn, once the replica has taken over.
+    // It continues with the next number after the failover.
     let failed =
         before.lines().filter_map(|line| line.parse().ok()).next_back().unwrap_or(last + 2);
     program.expect(&format!("\r\n{}\r\n", failed + 20))?;

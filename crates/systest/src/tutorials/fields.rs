@@ -30,7 +30,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     hanging_primaries(sandbox).context("two primaries hang")
 }
 
-/// Waits until nobody is in doubt about anybody.
+/// Waits until no node is flagged as failing.
 fn healthy(sandbox: &Sandbox) -> Result<()> {
     for port in PORTS {
         until("all is well", || {
@@ -150,7 +150,7 @@ fn run_of_slots(word: &str, is_id: impl Fn(&str) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// Each end tells of an open slot in its own line, and in no other.
+/// The source and the target each show an open slot only in their own line.
 fn open(sandbox: &mut Sandbox, all: &[u16]) -> Result<()> {
     let (from, to) = (sandbox.query(7000, "cluster myid")?, sandbox.query(7001, "cluster myid")?);
     sandbox.query(7001, &format!("cluster setslot 866 importing {from}"))?;
@@ -203,7 +203,7 @@ fn seen(sandbox: &Sandbox, by: &[u16], ports: &[u16], flags: &str) -> Result<()>
     Ok(())
 }
 
-/// Who does not answer is asked since a time, then in doubt, then dead by the majority's word.
+/// An unresponsive node first has a pending ping, then `fail?`, then `fail` once a majority agrees.
 fn hanging_replica(sandbox: &mut Sandbox) -> Result<()> {
     let hangs = view::replicas(sandbox, 7001)?;
     let others: Vec<u16> = PORTS.filter(|port| !hangs.contains(port)).collect();
@@ -224,7 +224,7 @@ fn watch(sandbox: &Sandbox, others: &[u16], hangs: &[u16]) -> Result<()> {
     read_everywhere(sandbox, others)
 }
 
-/// Without a majority nobody can be said to be dead.
+/// Without a majority, no node can be flagged `fail`.
 fn hanging_primaries(sandbox: &mut Sandbox) -> Result<()> {
     let hang = [7001, 7002];
     let others: Vec<u16> = PORTS.filter(|port| !hang.contains(port)).collect();

@@ -1,4 +1,4 @@
-//! The first session of a cluster's reader, with Redis's redis-cli and with ours.
+//! The cluster tutorial's first redis-cli session, with Redis's client and with Holdfast's.
 
 use super::Tutorial;
 use super::sandbox::Sandbox;

@@ -1,4 +1,4 @@
-//! When does it fail? Hosts and nodes of a cluster on two hosts are lost and come back.
+//! The availability of a two-host cluster while hosts and nodes fail and return.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};
@@ -10,7 +10,7 @@ use testkit::Program;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "host-failures",
-    what: "when does it fail",
+    what: "availability when hosts and nodes fail",
     better: &["written after the last save"],
     compares: false,
     run,
@@ -57,7 +57,7 @@ fn keys_are_there(hosts: &TwoHosts<'_>, port: u16) -> Result<()> {
     })
 }
 
-/// The host goes without a word.
+/// Simulates a power failure of a host.
 fn power_off(hosts: &mut TwoHosts<'_>, host: Host) -> Result<()> {
     hosts.lan.unplug(host)?;
     at(host).for_each(|port| hosts.sandbox.kill(port));
@@ -103,7 +103,7 @@ fn lose_b(hosts: &mut TwoHosts<'_>) -> Result<()> {
     hosts.whole()
 }
 
-/// A has two of three: nobody can be elected without it.
+/// Host A has two of three primaries, so no election can succeed without it.
 fn lose_a(hosts: &mut TwoHosts<'_>) -> Result<()> {
     hosts.save()?;
     fill(hosts, "late", LATE)?;
@@ -163,7 +163,7 @@ fn lose_pair(hosts: &mut TwoHosts<'_>) -> Result<()> {
     hosts.sandbox.fact("a pair is lost", format!("{DOWN}; MOVED to the dead"));
     coverage(hosts, "yes")?;
     if hosts.sandbox.side == Program::Holdfast {
-        // Redis's looks again only when something else happens.
+        // Redis re-evaluates the cluster state only on the next event.
         down(hosts, &left)?;
     }
     come_back(hosts, [primary, replica])
@@ -208,7 +208,7 @@ fn order(hosts: &TwoHosts<'_>) -> Result<Vec<(u16, u16, u64, String)>> {
 fn cut_short(hosts: &mut TwoHosts<'_>) -> Result<()> {
     let before = order(hosts)?;
     hosts.cut(NODE_TIMEOUT / 2)?;
-    // By then whoever believed another dead would have acted.
+    // Long enough for any failure detection to have taken effect.
     let end = Instant::now() + NODE_TIMEOUT;
     while Instant::now() < end {
         let now = order(hosts)?;

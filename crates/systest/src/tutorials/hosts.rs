@@ -1,5 +1,5 @@
-//! A cluster from six servers on two hosts, how making it fails, how to begin
-//! again, and the demonstration. The second host is another address of this one.
+//! Creates a six-node cluster on two hosts, and tests creation errors, resetting and the tutorial's
+//! demo. The second host is another local address.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};
@@ -19,14 +19,14 @@ pub(crate) const CREATE: Tutorial = Tutorial {
 };
 pub(crate) const FAILS: Tutorial = Tutorial {
     name: "create-errors",
-    what: "create fails well",
+    what: "errors of cluster creation",
     better: &["bus", "input"],
     compares: false,
     run: fails,
 };
 pub(crate) const AGAIN: Tutorial = Tutorial {
     name: "recreate-cluster",
-    what: "clean and make it again",
+    what: "reset and recreate a cluster",
     better: &[],
     compares: false,
     run: again,
@@ -88,7 +88,7 @@ fn make(sandbox: &Sandbox) -> Result<String> {
 }
 
 fn views(sandbox: &Sandbox) -> Result<Vec<String>> {
-    // Pings are counted on, of course.
+    // Ping times keep changing.
     let view = |port| {
         let lines = sandbox.query(port, "cluster nodes")?;
         Ok(lines.lines().map(|line| line.split(' ').take(4).collect::<String>() + "\n").collect())

@@ -12,7 +12,7 @@ use wire::slot::slot;
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "interrupted-migration",
-    what: "a move is interrupted",
+    what: "an interrupted slot migration",
     better: &["the source is killed", "the target is killed"],
     compares: false,
     run,
@@ -41,7 +41,7 @@ struct Scenario<'s> {
     tag: String,
 }
 
-/// A tool at work, and between whom.
+/// A running migration tool, with its source and target.
 struct Moving {
     tool: Process,
     line: String,
@@ -97,7 +97,7 @@ impl<'s> Scenario<'s> {
         Ok(())
     }
 
-    /// Waits for the tool's end; whether it is content.
+    /// Waits for the tool to exit, and returns whether it succeeded.
     fn ends(&self, moving: &mut Moving) -> Result<bool> {
         Ok(moving.tool.try_wait()?.success())
     }
@@ -106,7 +106,7 @@ impl<'s> Scenario<'s> {
         self.hosts.tool(&format!("check {}", self.hosts.address(6379)))
     }
 
-    /// The tools say that the slot is open, and mend it.
+    /// The tools must report the open slot and repair it.
     fn mend(&self, line: &str, states: &[&str]) -> Result<()> {
         let (code, said) = self.check()?;
         ensure!(code == 1, "rc {code}: {said}");
@@ -171,7 +171,7 @@ impl<'s> Scenario<'s> {
         Ok(())
     }
 
-    /// Its replica takes over, without knowing that a slot is on its way.
+    /// Kills a node. Its replica takes over without knowing of the migration.
     fn node_killed(&mut self, which: fn(&Moving) -> u16) -> Result<()> {
         let mut moving = self.begin(60_000)?;
         let killed = which(&moving);
@@ -185,7 +185,7 @@ impl<'s> Scenario<'s> {
         })?;
         self.hosts.start(killed)?;
         self.hosts.whole()?;
-        ensure!(!content, "the tool is content, though a node died");
+        ensure!(!content, "the tool succeeded although a node died");
         let is_source = killed == moving.from;
         self.mend(&moving.line, &[if is_source { "importing" } else { "migrating" }])?;
         let name = if is_source { "the source is killed" } else { "the target is killed" };

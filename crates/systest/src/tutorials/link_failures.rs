@@ -1,4 +1,4 @@
-//! Replication with a broken link, rejected commands, and a busy primary or replica.
+//! Replication with a broken link, the min-replicas limits, and a busy primary or replica.
 
 use super::Tutorial;
 use super::replication::level;
@@ -10,16 +10,21 @@ use testkit::{Program, Relay};
 
 pub(crate) const CUTS: Tutorial = Tutorial {
     name: "partial-resync",
-    what: "short and long cuts",
+    what: "resync after short and long partitions",
     better: &["size", "empty"],
     compares: false,
     run: cuts,
 };
-pub(crate) const GATES: Tutorial =
-    Tutorial { name: "min-replicas", what: "gates", better: &[], compares: false, run: gates };
+pub(crate) const GATES: Tutorial = Tutorial {
+    name: "min-replicas",
+    what: "commands rejected because of the replication state",
+    better: &[],
+    compares: false,
+    run: gates,
+};
 pub(crate) const BEATS: Tutorial = Tutorial {
     name: "replication-heartbeats",
-    what: "busy ends keep the link",
+    what: "a busy primary or replica keeps the link",
     better: &["links lost", "warning"],
     compares: false,
     run: beats,
@@ -28,7 +33,7 @@ pub(crate) const BEATS: Tutorial = Tutorial {
 const PRIMARY: u16 = 6379;
 const REPLICA: u16 = 6380;
 
-/// How the primary has synchronised replicas: in full, in part.
+/// The primary's counts of full and partial syncs.
 fn syncs(sandbox: &Sandbox) -> Result<[String; 2]> {
     Ok([sandbox.field(PRIMARY, "sync_full")?, sandbox.field(PRIMARY, "sync_partial_ok")?])
 }

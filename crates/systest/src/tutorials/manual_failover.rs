@@ -11,7 +11,7 @@ pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "cluster-manual-failover",
     what: "manual failover, upgrade",
     better: &[],
-    // Redis's takes a role back, or gives up, when it is handed over again so soon.
+    // Redis reverts or aborts a manual failover that follows another so soon.
     compares: true,
     run,
 };
@@ -45,7 +45,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     check.end_clean().context("the check")
 }
 
-/// The replica takes over, and the primary follows it.
+/// Runs a manual failover, after which the old primary is a replica.
 fn hand_over(sandbox: &Sandbox, from: u16, to: u16) -> Result<()> {
     linked(sandbox, to)?;
     let begin = sandbox.log(to)?.len();
@@ -67,7 +67,7 @@ fn hand_over(sandbox: &Sandbox, from: u16, to: u16) -> Result<()> {
     })
 }
 
-/// Looks for the story in a log; the offsets it names.
+/// Finds the lines of [`STORY`] in a log, and returns their offsets.
 fn told(log: &str) -> Result<Vec<u64>> {
     let mut offsets = Vec::new();
     let mut rest = log;

@@ -113,7 +113,7 @@ fn by_hand(sandbox: &mut Sandbox, chosen: &str) -> Result<()> {
     sandbox.fact("replicate with slots", said);
     let added = "[OK] New node added correctly.";
     sandbox.trib_succeeds("add-node 127.0.0.1:7008 127.0.0.1:7000", added)?;
-    // It must have heard of the one that it is to follow.
+    // The node must know its new primary first.
     until("it knows whom to follow", || Ok(sandbox.query(7008, &replicate)? == "OK"))?;
     until("everybody knows", || {
         let grep = format!("redis-cli -p 7000 cluster nodes | grep slave | grep {chosen}");

@@ -24,7 +24,7 @@ const PORT: u16 = 6379;
 const REPLICA: u16 = 6380;
 /// About 400 MB.
 const FILL: &str = "debug populate 1000000 key 300";
-/// Nobody waits longer, in one round at least.
+/// The maximum client latency, which at least one round must meet.
 const LONGEST: Duration = Duration::from_millis(5);
 
 fn run(sandbox: &mut Sandbox) -> Result<()> {
@@ -116,7 +116,7 @@ fn under_writes(work: impl FnOnce() -> Result<()>) -> Result<Duration> {
     })
 }
 
-/// A group of processes with a limit on their memory.
+/// A cgroup with a memory limit.
 struct Group(PathBuf);
 
 impl Group {
@@ -129,7 +129,7 @@ impl Group {
         Ok(group)
     }
 
-    /// By the names of either version.
+    /// The path of a control file, by its cgroup v1 or v2 name.
     fn file(&self, first: &str, second: &str) -> PathBuf {
         let file = self.0.join(first);
         if file.exists() { file } else { self.0.join(second) }
@@ -140,7 +140,7 @@ impl Group {
         fs::write(file, bytes.to_string()).context("the limit")
     }
 
-    /// The most that they have had.
+    /// The peak memory usage.
     fn most(&self) -> Result<u64> {
         let file = self.file("memory.max_usage_in_bytes", "memory.peak");
         Ok(fs::read_to_string(file)?.trim().parse()?)

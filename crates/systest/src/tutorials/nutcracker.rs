@@ -38,7 +38,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     scripts(sandbox)
 }
 
-/// A process that is no child of ours, and ends with its owner all the same.
+/// A daemonized process, which is stopped on drop.
 struct Daemon(Pid);
 
 impl Drop for Daemon {
@@ -70,8 +70,8 @@ fn background(sandbox: &mut Sandbox) -> Result<()> {
     until("the proxy has ended", || Ok(free(POOL).and(free(STATS)).is_ok()))
 }
 
-/// What the stats port tells once it has this text, but for the times. nutcracker adds its counts
-/// up only now and then.
+/// Polls the stats port until it contains this text, and returns the statistics without times.
+/// nutcracker aggregates its counters only periodically.
 pub(super) fn stats_with(wanted: &str) -> Result<String> {
     let mut told = String::new();
     let waited = until(wanted, || {

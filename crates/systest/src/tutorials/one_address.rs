@@ -57,7 +57,8 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// Raises every counter, and reads it beside an earlier one: all that is shown is the new value.
+/// Increments every counter and reads it together with an earlier one. Every reply must be the new
+/// value.
 fn raise(sandbox: &Sandbox, to: usize) -> Result<()> {
     let mut cli = sandbox.program(Program::Redis, "redis-cli");
     let output = cli.stdin(File::open(sandbox.path("typed"))?).output()?;

@@ -1,4 +1,5 @@
-//! twemproxy's sample file, served by nutcracker and by us in front of the same servers.
+//! twemproxy's sample configuration, served by nutcracker and by Holdfast in front of the same
+//! servers.
 
 use super::Tutorial;
 use super::nutcracker::{STATS, stats_with};
@@ -13,7 +14,7 @@ use testkit::client::{Client, requests};
 
 pub(crate) const TUTORIAL: Tutorial = Tutorial {
     name: "twemproxy-pool",
-    what: "a pool beside nutcracker, a server ejected",
+    what: "key distribution and server ejection, compared with nutcracker",
     better: &[],
     compares: true,
     run,
@@ -34,7 +35,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
         "auto_eject_hosts: true\n  server_failure_limit: {FAILURES}\n  server_retry_timeout: {}",
         RETRY.as_millis()
     );
-    // nutcracker connects to the memcached servers of `gamma`: these must be nobody's.
+    // nutcracker connects to the memcached servers of `gamma`, so these ports must be unused.
     [11212, 11213].into_iter().try_for_each(free)?;
     SERVERS
         .into_iter()
@@ -111,7 +112,7 @@ fn counts() -> Result<String> {
     Ok(beta.split("}}").next().unwrap_or_default().to_string())
 }
 
-/// nutcracker closes the connection; we answer.
+/// nutcracker closes the connection; Holdfast replies.
 fn refusals(side: Program) -> Result<()> {
     for (line, ours) in [
         ("KEYS 9999:*", "[9999:user]"),
@@ -129,7 +130,8 @@ fn refusals(side: Program) -> Result<()> {
     Ok(())
 }
 
-/// The first server, which has this key, dies and comes back. Who has the key meanwhile.
+/// Kills and restarts the first server, which has this key. Returns the server that has the key
+/// meanwhile.
 fn ejection(sandbox: &mut Sandbox, side: Program, client: &mut Client, key: &str) -> Result<u16> {
     let (set, get) = (format!("SET {key} here"), format!("GET {key}"));
     says(client, &set, "+OK")?;

@@ -1,4 +1,4 @@
-//! A primary and its replicas, by hand.
+//! Manual setup and failover of a primary and its replicas.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};
@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 pub(crate) const WAYS: Tutorial = Tutorial {
     name: "replicaof",
-    what: "three ways to follow",
+    what: "three ways to configure a replica",
     better: &[],
     compares: false,
     run: ways,
 };
 pub(crate) const INFO: Tutorial = Tutorial {
     name: "replication-info",
-    what: "what INFO says",
+    what: "the replication fields of INFO",
     better: &[],
     compares: false,
     run: info,
@@ -127,7 +127,7 @@ fn info(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// Follows the primary as a replica would, and tells the seconds between two PINGs of its stream.
+/// Connects as a replica, and returns the seconds between two PINGs of the replication stream.
 fn heartbeats() -> Result<f64> {
     let mut stream = TcpStream::connect(("127.0.0.1", PRIMARY))?;
     stream.set_read_timeout(Some(Duration::from_secs(25)))?;
@@ -152,7 +152,7 @@ fn heartbeats() -> Result<f64> {
                 Some(first) => return Ok(first.elapsed().as_secs_f64()),
             }
         }
-        // Who is silent for long is dropped.
+        // The primary disconnects a replica that sends no ACKs.
         stream.write_all(b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n")?;
     }
 }
@@ -209,7 +209,7 @@ fn by_hand(sandbox: &mut Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all are at the same place of the stream.
+/// Waits until all servers have the same replication offset.
 pub(super) fn level(sandbox: &Sandbox, ports: &[u16]) -> Result<()> {
     until("all are level", || {
         let offset = |port: &u16| sandbox.field(*port, "master_repl_offset");

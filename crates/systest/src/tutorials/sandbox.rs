@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use testkit::connection::{Connection, field};
 use testkit::{Process, Program, Pty, TestDir, try_until};
 
-/// The names by which readers call us.
+/// The Redis program names under which Holdfast is installed.
 const NAMES: &[&str] = &[
     "redis-server",
     "redis-sentinel",
@@ -25,10 +25,10 @@ const NAMES: &[&str] = &[
 /// The cluster of the tutorials.
 pub(crate) const PORTS: std::ops::Range<u16> = 7000..7006;
 
-/// See the module's documentation. What it started ends with it.
+/// A tutorial's environment. Dropping it stops its processes.
 pub(crate) struct Sandbox {
     pub(crate) side: Program,
-    /// Our program itself.
+    /// The `holdfast` binary.
     pub(crate) ours: PathBuf,
     /// How often to measure.
     pub(crate) rounds: usize,
@@ -50,7 +50,7 @@ impl Sandbox {
         Ok(Self { side, ours: ours.to_path_buf(), rounds, facts, dir, servers })
     }
 
-    /// States a fact; it must be so on either side, unless the tutorial says otherwise.
+    /// Records a fact, which must be equal on Holdfast and Redis unless the tutorial exempts it.
     pub(crate) fn fact(&mut self, name: &'static str, value: impl Into<String>) {
         self.facts.push((name, value.into()));
     }
@@ -85,7 +85,7 @@ impl Sandbox {
         Pty::spawn(command)
     }
 
-    /// Copies what the tutorial left in its folder; what was there from the last time goes.
+    /// Copies the tutorial's directory to `to`, replacing an earlier copy.
     pub(crate) fn keep(&self, to: &Path) -> Result<()> {
         let _ = fs::remove_dir_all(to);
         fs::create_dir_all(to)?;
@@ -112,8 +112,8 @@ impl Sandbox {
         Ok((code, String::from_utf8_lossy(&text).into_owned()))
     }
 
-    /// A line for the classic tool, as this side knows it: Debian's redis-trib.rb only says what to
-    /// type instead.
+    /// The redis-trib.rb command line, or its equivalent on Redis: Debian's redis-trib.rb only
+    /// prints the replacement command.
     pub(crate) fn trib(&self, line: &str) -> String {
         match self.side {
             Program::Holdfast => format!("redis-trib.rb {line}"),
@@ -121,12 +121,12 @@ impl Sandbox {
         }
     }
 
-    /// The classic tool, run at once: its exit status, and what it printed.
+    /// Runs redis-trib.rb, and returns its exit status and output.
     pub(crate) fn run_trib(&self, line: &str) -> Result<(i32, String)> {
         self.sh(&self.trib(line))
     }
 
-    /// The classic tool, which must succeed and say this.
+    /// Runs redis-trib.rb, which must succeed and print `text`.
     pub(crate) fn trib_succeeds(&self, line: &str, text: &str) -> Result<String> {
         let (code, said) = self.run_trib(line)?;
         if code != 0 || !said.contains(text) {
@@ -135,7 +135,7 @@ impl Sandbox {
         Ok(said)
     }
 
-    /// The classic tool, which must fail and say this.
+    /// Runs redis-trib.rb, which must fail and print `text`.
     pub(crate) fn trib_fails(&self, line: &str, text: &str) -> Result<String> {
         let (code, said) = self.run_trib(line)?;
         if code != 1 || !said.contains(text) {
@@ -236,7 +236,7 @@ impl Sandbox {
         self.serve(self.side, port, &[&directives[..], more].concat())
     }
 
-    /// Makes a cluster of the six, without talk.
+    /// Creates a six-node cluster without prompts.
     pub(crate) fn cluster(&mut self) -> Result<()> {
         self.cluster_with(&[])
     }
@@ -268,14 +268,14 @@ pub(crate) fn covered() -> Result<()> {
     })
 }
 
-/// The tutorials are played at the tutorials' ports; whoever has one must let go of it first.
+/// Fails if a port is in use: the tutorials use fixed ports.
 pub(crate) fn free(port: u16) -> Result<()> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .with_context(|| format!("port {port}, which the tutorial uses, is not free"))?;
     Ok(())
 }
 
-/// Asks until it is so, for a bounded time.
+/// Polls until `done` returns true, with a timeout.
 pub(crate) fn until(what: &str, mut done: impl FnMut() -> Result<bool>) -> Result<()> {
     try_until(what, || Ok(done()?.then_some(())))
 }

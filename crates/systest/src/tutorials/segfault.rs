@@ -58,7 +58,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     covered()
 }
 
-/// Without the option nobody is crashed.
+/// DEBUG SEGFAULT is rejected unless it is enabled.
 fn refused(sandbox: &mut Sandbox) -> Result<()> {
     sandbox.serve(sandbox.side, 6379, &[])?;
     let said = sandbox.query(6379, "debug segfault")?;
@@ -97,7 +97,7 @@ fn clusters_of_ours(sandbox: &Sandbox) -> Result<()> {
     said
 }
 
-/// The check has lost nothing, and was refused for less than a second.
+/// The check must report no lost writes, and an outage of under a second.
 fn prove(sandbox: &mut Sandbox, mut check: Check) -> Result<()> {
     // It goes on in all slots.
     let mut last = None;
@@ -107,7 +107,7 @@ fn prove(sandbox: &mut Sandbox, mut check: Check) -> Result<()> {
     })?;
     let (seen, longest, code) = check.end()?;
     ensure!(seen.lost == 0 && code == 0, "rc {code}: {seen:?}");
-    ensure!(seen.errors() > 0, "nobody has noticed: {seen:?}");
+    ensure!(seen.errors() > 0, "the check saw no errors: {seen:?}");
     println!("  {} errors, away for {longest} s", seen.errors());
     ensure!(longest < 1.0 || sandbox.side == Program::Redis, "away for {longest} s: {seen:?}");
     sandbox.fact("away", if longest < 1.0 { "less than a second" } else { "longer" });

@@ -22,14 +22,14 @@ pub(crate) const LAYOUTS: Tutorial = Tutorial {
 };
 pub(crate) const ISOLATED: Tutorial = Tutorial {
     name: "partitioned-primary",
-    what: "a primary cut off with its client",
+    what: "a primary partitioned with its client",
     better: &[],
     compares: true,
     run: |_| layouts::isolated::run(),
 };
 pub(crate) const ADDRESS: Tutorial = Tutorial {
     name: "virtual-ip",
-    what: "an address that moves",
+    what: "a virtual IP that moves with the primary",
     better: &[],
     compares: true,
     run: |_| layouts::address::run(),

@@ -1,5 +1,5 @@
-//! What is typed at a shell before there is any cluster: install, start in the
-//! background, start wrongly, start six from copies of one file, and reach a server from elsewhere.
+//! The standalone tutorials: installing, daemonizing, startup errors, six servers from copies of
+//! one configuration file, and remote access.
 
 use super::Tutorial;
 use super::sandbox::{PORTS, Sandbox, until};
@@ -20,7 +20,7 @@ pub(crate) const DAEMON: Tutorial = Tutorial {
 };
 pub(crate) const WRONG: Tutorial = Tutorial {
     name: "startup-errors",
-    what: "wrong starts",
+    what: "startup errors",
     better: &["hints"],
     compares: false,
     run: wrong,

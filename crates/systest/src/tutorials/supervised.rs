@@ -1,4 +1,4 @@
-//! A supervisor starts whatever is killed again, also a primary that keeps nothing on disk.
+//! A supervisor restarts every killed process, including a primary without persistence.
 
 use super::Tutorial;
 use super::sandbox::{Sandbox, until};
@@ -32,7 +32,7 @@ fn run(sandbox: &mut Sandbox) -> Result<()> {
     }
     sandbox.spawn(SUPERVISOR, command)?;
     let played = play(sandbox);
-    // It ends what it has started, which a killed one does not.
+    // On SIGTERM the supervisor stops its children; on SIGKILL it would not.
     signal(sandbox.pid(SUPERVISOR)?, Signal::TERM)?;
     until("all have ended", || Ok(PORTS.iter().all(|(port, _)| process(sandbox, *port).is_err())))?;
     played
@@ -109,7 +109,7 @@ fn play(sandbox: &mut Sandbox) -> Result<()> {
     }
     let last = primary(sandbox)?.context("it was there")?;
     let kept = sandbox.query(last, "get key")?;
-    // Redis's replicas give their keys up for a primary that came back empty.
+    // Redis replicas discard their data when the primary restarts empty.
     ensure!(sandbox.side == Program::Redis || kept == "value", "the key is gone: {kept}");
     sandbox.fact("kept", kept);
     Ok(())

@@ -27,7 +27,7 @@ const PORT: u16 = 6379;
 /// What the tutorial shows.
 const SHOWN: &[(&str, f64)] = &[("GET", 110_000.0), ("SET", 81_000.0)];
 
-/// What two servers that are as fast may differ by, where the generator is the limit.
+/// The tolerance between equally fast servers when the load generator is the bottleneck.
 const CHANCE: f64 = 0.9;
 
 /// Figures by generator, server and test.
@@ -36,7 +36,7 @@ type Metrics = BTreeMap<(&'static str, &'static str, &'static str), Vec<f64>>;
 fn run(sandbox: &mut Sandbox) -> Result<()> {
     let mut metrics = Metrics::new();
     for round in 0..sandbox.rounds.max(1) {
-        // Who comes first changes: nobody always has the warmer machine.
+        // Alternates the order, so that neither server always runs on a warmer machine.
         let mut servers = [Program::Redis, Program::Holdfast];
         servers.rotate_left(round % 2);
         for server in servers {

@@ -65,7 +65,7 @@ impl<'s> TwoHosts<'s> {
         format!("{}:{port}", self.lan.address(host(port)))
     }
 
-    /// The classic tool, typed at host A: its exit status, and what it printed.
+    /// Runs redis-trib.rb on host A, and returns its exit status and output.
     pub(crate) fn tool(&self, line: &str) -> Result<(i32, String)> {
         self.sandbox.sh(&format!("{}{}", self.lan.at(Host::A), self.sandbox.trib(line)))
     }
@@ -129,7 +129,7 @@ impl<'s> TwoHosts<'s> {
         Ok(())
     }
 
-    /// Who has the slot of a key, as a node sees it.
+    /// The owner of a key's slot, as a node sees it.
     pub(crate) fn owner(&self, at: u16, key: &str) -> Result<Node> {
         let slot = usize::from(wire::slot::slot(key.as_bytes()));
         let nodes = self.nodes(at)?.into_iter();
@@ -154,7 +154,7 @@ impl<'s> TwoHosts<'s> {
         Ok(())
     }
 
-    /// Host B is not reached from host A for so long, nor A from B.
+    /// Partitions the two hosts for this time.
     pub(crate) fn cut(&self, time: Duration) -> Result<()> {
         if self.lan.is_wired() {
             self.lan.unplug(Host::B)?;

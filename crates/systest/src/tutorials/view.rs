@@ -11,11 +11,11 @@ pub(crate) struct Node {
     pub(crate) address: String,
     pub(crate) port: u16,
     pub(crate) flags: String,
-    /// Whom it follows; `-`: nobody.
+    /// The ID of its primary, or `-`.
     pub(crate) primary: String,
     pub(crate) epoch: u64,
     pub(crate) link: String,
-    /// Runs of slots, and slots that are open.
+    /// Slot ranges, and importing or migrating slots.
     pub(crate) slots: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ impl Node {
         self.flags.split(',').any(|one| one == flag)
     }
 
-    /// Its runs of slots; those that are on their way are still their owner's.
+    /// Its slot ranges. A migrating slot still belongs to the source.
     fn runs(&self) -> impl Iterator<Item = std::ops::RangeInclusive<usize>> {
         let words = self.slots.iter().filter(|word| !word.starts_with('['));
         let number = |word: &str| word.parse().unwrap_or(0);

@@ -156,7 +156,7 @@ impl Runner {
         })
     }
 
-    /// Ends the one who pushes.
+    /// Stops the producer.
     pub(super) fn close(&mut self) {
         self.scripts.remove(0);
     }
@@ -170,7 +170,7 @@ impl Runner {
         self.errors.iter().max_by_key(|(_, count)| **count).map_or("", |(error, _)| error)
     }
 
-    /// Prints what it has done, and tells what was wrong.
+    /// Prints the library's results, and returns its failures.
     pub(super) fn judge(&self) -> Vec<String> {
         let lost = self.pushed.difference(&self.popped).count();
         let (first, furthest) = self.ends.unwrap_or_default();
