@@ -1,15 +1,42 @@
 //! Finds the programs that Holdfast is compared with.
 
 use anyhow::{Context, Result, bail};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BUILD_VALKEY: &str = include_str!("valkey.sh");
 
-/// The Valkey in the user's cache. If it is missing and `build` is set, it is built first.
-pub fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
+fn cache_dir() -> Result<PathBuf> {
     let home = std::env::var_os("HOME").context("HOME is not set")?;
-    let cache = Path::new(&home).join(".cache/holdfast-peers");
+    Ok(Path::new(&home).join(".cache/holdfast-peers"))
+}
+
+/// The server of a conda-forge package, such as `redis-server` 7.2. The package is installed in
+/// the user's cache on first use.
+pub fn conda_server(package: &str, version: &str) -> Result<PathBuf> {
+    let cache = cache_dir()?;
+    let prefix = cache.join(format!("{package}-{version}"));
+    std::fs::create_dir_all(&cache)?;
+    // Tests run in parallel, in several processes.
+    let lock = File::create(cache.join("conda.lock"))?;
+    lock.lock()?;
+    let path = prefix.join("bin").join(package);
+    if !path.exists() {
+        let mut command = Command::new("micromamba");
+        command.args(["create", "-y", "-q", "-c", "conda-forge", "-p"]).arg(&prefix);
+        let status = command.arg(format!("{package}={version}")).status();
+        if !status.context("micromamba is not in PATH")?.success() {
+            bail!("micromamba cannot install {package} {version}");
+        }
+    }
+    Ok(path)
+}
+
+/// The Valkey that benchmarks use, built with its makers' compiler options. If it is missing and
+/// `build` is set, it is built first.
+pub fn cached_valkey(build: bool) -> Result<Option<PathBuf>> {
+    let cache = cache_dir()?;
     let path = cache.join("valkey/valkey-server");
     if !path.exists() && build {
         eprintln!("building Valkey in {}", cache.display());

@@ -1,6 +1,6 @@
 //! The server programs that tests run.
 
-use crate::peers::{cached_valkey, on_path};
+use crate::peers::{conda_server, on_path};
 use crate::wait::or_panic;
 use anyhow::{Context, Result};
 use std::env;
@@ -17,12 +17,18 @@ pub enum Program {
     Holdfast,
     /// The `redis-server` in `PATH`.
     Redis,
-    /// The Valkey that is built from Debian's source package on first use.
+    /// Redis 6.2 from conda-forge.
+    Redis62,
+    /// Redis 7.2 from conda-forge.
+    Redis72,
+    /// Redis 8.8 from conda-forge.
+    Redis88,
+    /// Valkey 9.1 from conda-forge.
     Valkey,
 }
 
 impl Program {
-    /// All programs.
+    /// The programs that the system tests combine.
     pub const ALL: [Program; 3] = [Program::Holdfast, Program::Redis, Program::Valkey];
 
     /// The name in tables and options.
@@ -30,6 +36,9 @@ impl Program {
         match self {
             Program::Holdfast => "holdfast",
             Program::Redis => "redis",
+            Program::Redis62 => "redis-6.2",
+            Program::Redis72 => "redis-7.2",
+            Program::Redis88 => "redis-8.8",
             Program::Valkey => "valkey",
         }
     }
@@ -42,7 +51,10 @@ impl Program {
                 on_path("redis-server").context("redis-server is not in PATH")?;
                 Ok("redis-server".into())
             }
-            Program::Valkey => cached_valkey(true)?.context("Valkey was not built"),
+            Program::Redis62 => conda_server("redis-server", "6.2"),
+            Program::Redis72 => conda_server("redis-server", "7.2"),
+            Program::Redis88 => conda_server("redis-server", "8.8.0"),
+            Program::Valkey => conda_server("valkey-server", "9.1.0"),
         }
     }
 

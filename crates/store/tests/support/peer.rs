@@ -1,6 +1,6 @@
 //! A real Redis to compare the store with: its replies and its keyspace notifications.
 //!
-//! The peer is Debian's Redis 7.0.
+//! The default peer is Debian's Redis 7.0.
 
 use crate::support::harness::words;
 use testkit::client::{Client, request};
@@ -15,9 +15,13 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) fn start() -> Self {
+        Self::of(Program::Redis)
+    }
+
+    pub(crate) fn of(program: Program) -> Self {
         let directives =
             ["--save", "", "--notify-keyspace-events", "EAmn", "--enable-debug-command", "yes"];
-        let server = Server::of(Program::Redis, TestDir::new(), &directives);
+        let server = Server::of(program, TestDir::new(), &directives);
         let (mut commands, mut events) = (server.client(), server.client());
         events.ask(&[&b"psubscribe"[..], b"__keyevent@*", END]);
         events.read();

@@ -34,7 +34,12 @@ fn missing(succeeds: impl Fn(OsString, &[&str]) -> bool) -> Vec<String> {
     let components = [("rustfmt", "fmt"), ("clippy", "clippy")].into_iter();
     let components = components.filter(|(_, name)| !succeeds(tree::cargo(), &[name, "--version"]));
     let components: Vec<&str> = components.map(|(component, _)| component).collect();
-    let lists = [("apt-get install", packages), ("rustup component add", components)];
+    let conda = Some("micromamba").filter(|name| !succeeds(name.into(), &["--version"]));
+    let lists = [
+        ("apt-get install", packages),
+        ("rustup component add", components),
+        ("install from https://mamba.readthedocs.io:", conda.into_iter().collect()),
+    ];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
     lists.map(|(command, names)| format!("{command} {}", names.join(" "))).collect()
 }
