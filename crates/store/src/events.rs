@@ -101,8 +101,11 @@ impl Event {
     pub const SUNIONSTORE: Event = event(b's', "sunionstore");
 
     pub const HDEL: Event = event(b'h', "hdel");
+    pub const HEXPIRE: Event = event(b'h', "hexpire");
+    pub const HEXPIRED: Event = event(b'h', "hexpired");
     pub const HINCRBY: Event = event(b'h', "hincrby");
     pub const HINCRBYFLOAT: Event = event(b'h', "hincrbyfloat");
+    pub const HPERSIST: Event = event(b'h', "hpersist");
     pub const HSET: Event = event(b'h', "hset");
 
     pub const ZADD: Event = event(b'z', "zadd");

@@ -8,7 +8,7 @@ use crate::command::flag::{DENYOOM, FAST, READONLY, WRITE};
 use crate::command::keys::uses::{ACCESS, DELETE, INSERT, RO, RW, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 16] = [
+pub(super) const ROWS: [Command; 28] = [
     command(Id::Hdel, "hdel", -3, WRITE | FAST, IN_HASH)
         .about("2.0.0", "O(N)", "Removes fields of a hash.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
@@ -17,6 +17,15 @@ pub(super) const ROWS: [Command; 16] = [
         .about("2.0.0", "O(1)", "Reports whether a field exists.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
         .implemented(),
+    command(Id::Hexpire, "hexpire", -6, WRITE | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Sets the time to live of fields in seconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+    command(Id::Hexpireat, "hexpireat", -6, WRITE | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Sets the expiry time of fields in Unix seconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+    command(Id::Hexpiretime, "hexpiretime", -5, READONLY | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Reads the expiry time of fields in Unix seconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Hget, "hget", 3, READONLY | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Reads a field.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
@@ -26,6 +35,16 @@ pub(super) const ROWS: [Command; 16] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
         .tips(&["nondeterministic_output_order"])
         .implemented(),
+    command(Id::Hgetdel, "hgetdel", -5, WRITE | FAST, IN_HASH)
+        .about("8.0.0", "O(N)", "Reads fields and removes them.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | ACCESS | DELETE,
+        }]),
+    command(Id::Hgetex, "hgetex", -5, WRITE | FAST, IN_HASH)
+        .about("8.0.0", "O(N)", "Reads fields and changes their expiry.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | ACCESS }]),
     command(Id::Hincrby, "hincrby", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Adds an amount to an integer field.")
         .keys(&[KeySpec {
@@ -60,6 +79,21 @@ pub(super) const ROWS: [Command; 16] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
         .deprecated("4.0.0")
         .implemented(),
+    command(Id::Hpersist, "hpersist", -5, WRITE | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Removes the expiry of fields.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+    command(Id::Hpexpire, "hpexpire", -6, WRITE | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Sets the time to live of fields in milliseconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+    command(Id::Hpexpireat, "hpexpireat", -6, WRITE | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Sets the expiry time of fields in Unix milliseconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
+    command(Id::Hpexpiretime, "hpexpiretime", -5, READONLY | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Reads the expiry time of fields in Unix milliseconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
+    command(Id::Hpttl, "hpttl", -5, READONLY | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Reads the time to live of fields in milliseconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Hrandfield, "hrandfield", -2, READONLY, IN_HASH)
         .about("6.2.0", "O(N)", "Picks fields at random.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])
@@ -74,6 +108,9 @@ pub(super) const ROWS: [Command; 16] = [
         .about("2.0.0", "O(1)", "Writes fields.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
         .implemented(),
+    command(Id::Hsetex, "hsetex", -6, WRITE | DENYOOM | FAST, IN_HASH)
+        .about("8.0.0", "O(N)", "Writes fields with an expiry.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }]),
     command(Id::Hsetnx, "hsetnx", 4, WRITE | DENYOOM | FAST, IN_HASH)
         .about("2.0.0", "O(1)", "Writes a field if it does not exist.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | INSERT }])
@@ -82,6 +119,9 @@ pub(super) const ROWS: [Command; 16] = [
         .about("3.2.0", "O(1)", "Measures the value of a field.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
         .implemented(),
+    command(Id::Httl, "httl", -5, READONLY | FAST, IN_HASH)
+        .about("7.4.0", "O(N)", "Reads the time to live of fields in seconds.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Hvals, "hvals", 2, READONLY, IN_HASH)
         .about("2.0.0", "O(N)", "Reads the values of all fields.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])

@@ -8,11 +8,18 @@ use crate::command::flag::{BLOCKING, DENYOOM, FAST, LOADING, NONE, READONLY, STA
 use crate::command::keys::uses::{ACCESS, DELETE, INSERT, RO, RW, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 25] = [
+pub(super) const ROWS: [Command; 30] = [
     command(Id::Xack, "xack", -4, WRITE | FAST, IN_STREAM)
         .about("5.0.0", "O(1)", "Marks messages as handled.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
         .implemented(),
+    command(Id::Xackdel, "xackdel", -6, WRITE | FAST, IN_STREAM)
+        .about("8.2.0", "O(N)", "Acknowledges entries and removes them.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | UPDATE | DELETE,
+        }]),
     command(Id::Xadd, "xadd", -5, WRITE | DENYOOM | FAST, IN_STREAM)
         .about("5.0.0", "O(1)", "Appends a message to a stream.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
@@ -23,6 +30,9 @@ pub(super) const ROWS: [Command; 25] = [
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
         .tips(&["nondeterministic_output"])
         .implemented(),
+    command(Id::Xcfgset, "xcfgset", -2, WRITE | FAST, IN_STREAM)
+        .about("8.6.0", "O(1)", "Configures how long a stream remembers idempotent IDs.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Xclaim, "xclaim", -6, WRITE | FAST, IN_STREAM)
         .about("5.0.0", "O(log N)", "Takes over messages of another consumer.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
@@ -32,6 +42,9 @@ pub(super) const ROWS: [Command; 25] = [
         .about("5.0.0", "O(1)", "Removes messages from a stream.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }])
         .implemented(),
+    command(Id::Xdelex, "xdelex", -5, WRITE | FAST, IN_STREAM)
+        .about("8.2.0", "O(N)", "Removes entries, with control over group references.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | DELETE }]),
     command(Id::Xgroup, "xgroup", -2, NONE, NONE)
         .about("5.0.0", "", "Commands about consumer groups.")
         .subcommands(&[
@@ -72,6 +85,9 @@ pub(super) const ROWS: [Command; 25] = [
         .keys(&[KeySpec { begin: Begin::Index(2), find: Find::Range(0, 1, 0), uses: RW | UPDATE }])
         .within(Id::Xgroup)
         .implemented(),
+    command(Id::Xidmprecord, "xidmprecord", 5, WRITE | DENYOOM | FAST, IN_STREAM)
+        .about("8.6.2", "O(1)", "Records an idempotent ID of an existing entry.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Xinfo, "xinfo", -2, NONE, NONE)
         .about("5.0.0", "", "Commands about streams and their groups.")
         .subcommands(&[Id::XinfoConsumers, Id::XinfoGroups, Id::XinfoHelp, Id::XinfoStream])
@@ -100,6 +116,9 @@ pub(super) const ROWS: [Command; 25] = [
         .about("5.0.0", "O(1)", "Counts the messages of a stream.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO }])
         .implemented(),
+    command(Id::Xnack, "xnack", -7, WRITE | FAST, IN_STREAM)
+        .about("8.8.0", "O(N)", "Releases pending entries for redelivery.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RW | UPDATE }]),
     command(Id::Xpending, "xpending", -3, READONLY, IN_STREAM)
         .about("5.0.0", "O(N)", "Shows what was delivered and not yet marked as handled.")
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }])

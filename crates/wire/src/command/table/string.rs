@@ -5,10 +5,10 @@ use crate::command::CommandId as Id;
 use crate::command::builder::command;
 use crate::command::category::IN_STRING;
 use crate::command::flag::{DENYOOM, FAST, READONLY, WRITE};
-use crate::command::keys::uses::{ACCESS, DELETE, INSERT, OW, RO, RW, UPDATE, VARIABLE_FLAGS};
+use crate::command::keys::uses::{ACCESS, DELETE, INSERT, OW, RM, RO, RW, UPDATE, VARIABLE_FLAGS};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 22] = [
+pub(super) const ROWS: [Command; 27] = [
     command(Id::Append, "append", 3, WRITE | DENYOOM | FAST, IN_STRING)
         .about("2.0.0", "O(1)", "Adds to the end of a string.")
         .implemented()
@@ -29,6 +29,19 @@ pub(super) const ROWS: [Command; 22] = [
             find: Find::Range(0, 1, 0),
             uses: RW | ACCESS | UPDATE,
         }]),
+    command(Id::Delex, "delex", -2, WRITE | FAST, IN_STRING)
+        .about("8.4.0", "O(1)", "Removes a key if its value or digest meets a condition.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | DELETE | VARIABLE_FLAGS,
+        }]),
+    command(Id::Delifeq, "delifeq", 3, WRITE | FAST, IN_STRING)
+        .about("9.0.0", "O(1)", "Removes a string if it has a given value.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RM | DELETE }]),
+    command(Id::Digest, "digest", 2, READONLY | FAST, IN_STRING)
+        .about("8.4.0", "O(N)", "Computes the XXH3 digest of a string.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Get, "get", 2, READONLY | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Reads a string.")
         .implemented()
@@ -86,6 +99,13 @@ pub(super) const ROWS: [Command; 22] = [
             find: Find::Range(0, 1, 0),
             uses: RW | ACCESS | UPDATE,
         }]),
+    command(Id::Increx, "increx", -2, WRITE | DENYOOM | FAST, IN_STRING)
+        .about("8.8.0", "O(1)", "Adds to a number within bounds and sets its expiry.")
+        .keys(&[KeySpec {
+            begin: Begin::Index(1),
+            find: Find::Range(0, 1, 0),
+            uses: RW | ACCESS | UPDATE,
+        }]),
     command(Id::Lcs, "lcs", -3, READONLY, IN_STRING)
         .about("7.0.0", "O(N*M)", "Finds the longest common subsequence of two strings.")
         .implemented()
@@ -99,6 +119,10 @@ pub(super) const ROWS: [Command; 22] = [
         .about("1.0.1", "O(N)", "Writes several strings.")
         .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(-1, 2, 0), uses: OW | UPDATE }])
+        .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
+    command(Id::Msetex, "msetex", -4, WRITE | DENYOOM, IN_STRING)
+        .about("9.1.0", "O(N)", "Writes several strings with a common expiry.")
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Count(0, 1, 2), uses: OW | UPDATE }])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     command(Id::Msetnx, "msetnx", -3, WRITE | DENYOOM, IN_STRING)
         .about("1.0.1", "O(N)", "Writes several strings if none of the keys exists.")
