@@ -4,12 +4,15 @@
 //! records its effects. It does no I/O.
 
 mod args;
+mod bitmap;
 mod block;
 mod database;
 mod dump_restore;
 mod expiry;
 mod generic;
+mod geo;
 mod hash;
+mod hyperloglog;
 mod incr;
 mod lcs;
 mod list;
@@ -37,6 +40,7 @@ use crate::access::{AccessClock, LfuPolicy};
 use crate::effects::Effects;
 use crate::events::Event;
 use crate::keyspace::{DbSlot, Keyspace};
+use crate::string::{STRING_MAX, StringRef};
 use crate::table::{Edit, EntryRef, Hash};
 use crate::thresholds::Thresholds;
 use crate::value::{BigString, PAGE, View};
@@ -123,6 +127,8 @@ pub struct Counters {
     pub unshared: bool,
     /// Whether a script issued the command.
     pub in_script: bool,
+    /// PFDEBUG SIMD OFF: HyperLogLog commands use the portable loops.
+    pub hll_portable: bool,
 }
 
 impl Counters {
@@ -170,10 +176,13 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 18] = [
+    let families: [&[(CommandId, Handler)]; 21] = [
         string::HANDLERS,
         substring::HANDLERS,
         incr::HANDLERS,
+        bitmap::HANDLERS,
+        hyperloglog::HANDLERS,
+        geo::HANDLERS,
         generic::HANDLERS,
         expiry::HANDLERS,
         rename_copy::HANDLERS,
@@ -201,6 +210,14 @@ const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     }
     table
 };
+
+/// Ends a command that may have stopped at an error.
+#[inline]
+fn finish(result: Result<(), impl AsRef<str>>, cx: &mut Context<'_>) {
+    if let Err(error) = result {
+        cx.reply.error(error.as_ref());
+    }
+}
 
 impl Data<'_> {
     /// Looks up a key for reading: counts a hit or miss, updates the access bits and applies
@@ -252,6 +269,33 @@ impl Data<'_> {
             return None;
         }
         edit.into_entry()
+    }
+
+    /// Like [`Data::read`], for a key that must hold a string.
+    #[inline]
+    fn read_string(
+        &mut self,
+        hash: Hash,
+        key: &[u8],
+    ) -> Result<Option<StringRef<'_>>, &'static str> {
+        let string = self.read(hash, key).map(|entry| StringRef::of(entry.view()));
+        string.map(|string| string.ok_or(args::text::WRONG_TYPE)).transpose()
+    }
+
+    /// Returns a live key without side effects, so that several can be borrowed at once.
+    fn get(&self, key: &[u8]) -> Option<EntryRef<'_>> {
+        let entry = self.keyspace.get(self.db_slot, self.keyspace.hash(key), key);
+        entry.filter(|entry| !is_expired(*entry, self.now, self.expired))
+    }
+
+    /// Returns the length to which a command may grow a string. `proto-max-bulk-len` does not apply
+    /// to the replication stream or the AOF, which may have been written with a higher limit.
+    #[inline]
+    fn max_string_len(&self) -> usize {
+        match self.expired {
+            Expired::Ignore => STRING_MAX,
+            _ => self.thresholds.string_bytes.min(STRING_MAX as u64) as usize,
+        }
     }
 
     /// As [`Data::edit`], for a key that will not be added.

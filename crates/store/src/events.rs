@@ -13,6 +13,8 @@ impl EventClasses {
     pub const ALL: EventClasses = EventClasses((1 << Self::LETTERS.len()) - 1);
     /// Events that affect a whole database. Redis sends no notification for these.
     pub const DATABASE: EventClasses = EventClasses(1 << Self::LETTERS.len());
+    /// Changes to a key that invalidate client-side caches, but have no notification.
+    pub const SILENT: EventClasses = EventClasses(2 << Self::LETTERS.len());
 
     /// The first `CHANGING` letters are the classes of changes.
     const LETTERS: [u8; 12] = *b"g$lshzxetdmn";
@@ -80,7 +82,9 @@ impl Event {
     pub const APPEND: Event = event(b'$', "append");
     pub const INCRBY: Event = event(b'$', "incrby");
     pub const INCRBYFLOAT: Event = event(b'$', "incrbyfloat");
+    pub const PFADD: Event = event(b'$', "pfadd");
     pub const SET: Event = event(b'$', "set");
+    pub const SETBIT: Event = event(b'$', "setbit");
     pub const SETRANGE: Event = event(b'$', "setrange");
 
     pub const LINSERT: Event = event(b'l', "linsert");
@@ -108,6 +112,8 @@ impl Event {
     pub const HPERSIST: Event = event(b'h', "hpersist");
     pub const HSET: Event = event(b'h', "hset");
 
+    pub const GEORADIUSSTORE: Event = event(b'z', "georadiusstore");
+    pub const GEOSEARCHSTORE: Event = event(b'z', "geosearchstore");
     pub const ZADD: Event = event(b'z', "zadd");
     pub const ZDIFFSTORE: Event = event(b'z', "zdiffstore");
     pub const ZINCR: Event = event(b'z', "zincr");
@@ -135,6 +141,9 @@ impl Event {
     pub const FLUSHED: Event = Event { class: EventClasses::DATABASE, name: "flushed" };
     /// SWAPDB replaced the database's keys.
     pub const SWAPPED: Event = Event { class: EventClasses::DATABASE, name: "swapped" };
+
+    /// The value changed as a side effect, such as the cached cardinality of a HyperLogLog.
+    pub const MODIFIED: Event = Event { class: EventClasses::SILENT, name: "modified" };
 
     /// The key expired.
     pub const EXPIRED: Event = event(b'x', "expired");

@@ -1,7 +1,7 @@
 //! The storage engine: data types, data commands, and the RDB and AOF formats.
 //!
-//! [`table`] is the keyspace's hash table and the only module with `unsafe`. [`keyspace`] arranges
-//! tables into databases and slots. [`command`] holds the command handlers.
+//! [`table`] is the keyspace's hash table, and [`keyspace`] arranges tables into databases and
+//! slots. [`command`] holds the command handlers. Only [`table`] and [`simd`] contain `unsafe`.
 #![deny(unsafe_code)]
 
 pub mod access;
@@ -15,7 +15,9 @@ pub mod evict;
 mod expire;
 mod fenwick;
 pub mod functions;
+pub mod geo;
 pub mod hash;
+pub mod hyperloglog;
 pub mod intset;
 pub mod keyspace;
 pub mod lazy_free;
@@ -25,8 +27,10 @@ pub mod pack;
 pub mod random;
 pub mod rdb;
 pub mod set;
+pub mod simd;
 pub mod snapshot;
 pub mod stream;
+pub mod string;
 pub mod table;
 pub mod thresholds;
 pub mod tree;

@@ -26,6 +26,10 @@ pub struct Thresholds {
     pub stream_bytes: u64,
     /// `stream-node-max-entries`.
     pub stream_entries: u64,
+    /// `hll-sparse-max-bytes`.
+    pub hll_sparse_bytes: u64,
+    /// `proto-max-bulk-len`: the length to which a command may grow a string.
+    pub string_bytes: u64,
     /// DEBUG SET-SKIP-CHECKSUM-VALIDATION: accept payloads with a wrong checksum.
     pub skip_checksums: bool,
 }
@@ -44,6 +48,8 @@ impl Default for Thresholds {
             zset_value: 64,
             stream_bytes: 4096,
             stream_entries: 100,
+            hll_sparse_bytes: 3000,
+            string_bytes: 512 << 20,
             skip_checksums: false,
         }
     }

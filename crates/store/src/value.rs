@@ -81,6 +81,29 @@ impl BigString {
         }
     }
 
+    /// Writes `bytes` at `at`, growing the string with zeros where needed. A shared allocation is
+    /// first split into pages, so that only the affected ones are copied.
+    #[inline]
+    pub fn write(&mut self, at: usize, bytes: &[u8]) {
+        if let BigString::Shared(whole) = self {
+            match Arc::get_mut(whole).and_then(|whole| whole.get_mut(at..at + bytes.len())) {
+                Some(part) => return part.copy_from_slice(bytes),
+                None => *self = BigString::Paged(Pages::of(whole)),
+            }
+        }
+        if let BigString::Paged(pages) = self {
+            pages.write(at, bytes);
+        }
+    }
+
+    /// Returns the first contiguous byte range for writing, copying it first if it is shared.
+    pub fn first_run_mut(&mut self) -> &mut [u8] {
+        match self {
+            BigString::Shared(bytes) => Arc::make_mut(bytes),
+            BigString::Paged(pages) => pages.first_mut(),
+        }
+    }
+
     /// Returns the string's contiguous byte ranges.
     pub fn runs(&self) -> Vec<Page> {
         match self {

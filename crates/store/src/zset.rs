@@ -14,6 +14,7 @@ mod tests;
 pub use edit::{ZsetEditor, new};
 pub use large::Zset;
 
+use crate::map::BATCH;
 use crate::pack::{Element, Pack};
 use crate::thresholds::Thresholds;
 use crate::value::{Kind, Large, Packing, View};
@@ -72,6 +73,15 @@ impl Bound<&[u8]> {
     fn follows(self, member: &[u8]) -> bool {
         member < self.at || (self.after && member == self.at)
     }
+}
+
+/// Identifies a member without the cost of looking up its name; see [`ZsetRef::resolve`].
+#[derive(Clone, Copy)]
+pub enum MemberId<'a> {
+    /// A member of a small set.
+    Packed(Element<'a>),
+    /// The hash of a member of a large set.
+    Hashed(u64),
 }
 
 /// A read-only view of a sorted set.
@@ -163,6 +173,43 @@ impl<'a> ZsetRef<'a> {
             ZsetRef::Small(pack) => small::range(pack, ranks, reverse, each),
             ZsetRef::Large(zset) => {
                 zset.range(ranks, reverse, |member, score| each(Element::Bytes(member), score));
+            }
+        }
+    }
+
+    /// Visits the members in a range of scores in order, until `each` returns false.
+    #[inline]
+    pub fn visit_scores(self, scores: Range<f64>, mut each: impl FnMut(MemberId<'a>, f64) -> bool) {
+        let mut visit = |member, score| score < scores.end && each(member, score);
+        match self {
+            ZsetRef::Small(pack) => {
+                let mut pairs = small::pairs(pack).skip_while(|(_, score)| *score < scores.start);
+                pairs.all(|(member, score)| visit(MemberId::Packed(member), score));
+            }
+            ZsetRef::Large(zset) => {
+                zset.visit_from(scores.start, |hash, score| visit(MemberId::Hashed(hash), score));
+            }
+        }
+    }
+
+    /// Calls `each` for every item with the member that `id` identifies in this set.
+    pub fn resolve<T>(
+        self,
+        items: &[T],
+        id: impl Fn(&T) -> MemberId<'a>,
+        mut each: impl FnMut(Element<'a>, &T),
+    ) {
+        for items in items.chunks(BATCH) {
+            let mut hashes = [0; BATCH];
+            for (item, slot) in items.iter().zip(&mut hashes) {
+                match id(item) {
+                    MemberId::Packed(member) => each(member, item),
+                    MemberId::Hashed(hash) => *slot = hash,
+                }
+            }
+            if let ZsetRef::Large(zset) = self {
+                let members = zset.members_of(&hashes[..items.len()]);
+                items.iter().zip(members).for_each(|(item, name)| each(Element::Bytes(name), item));
             }
         }
     }

@@ -133,12 +133,21 @@ pub(super) const fn rejected(
     }
 }
 
-/// The accessors of a field of [`Config`].
+/// The accessors of a field of [`Config`]. A second field receives a copy of the value.
 macro_rules! slot {
     ($($field:ident).+) => {
         crate::config::directive::FieldAccess {
             get: |config| crate::config::field::Field::show(&config.$($field).+),
             set: |config, value| crate::config::field::Field::take(&mut config.$($field).+, value),
+        }
+    };
+    ($($field:ident).+, $($copy:ident).+) => {
+        crate::config::directive::FieldAccess {
+            set: |config, value| {
+                crate::config::field::Field::take(&mut config.$($field).+, value);
+                config.$($copy).+ = config.$($field).+;
+            },
+            ..slot!($($field).+)
         }
     };
 }

@@ -6,6 +6,7 @@
 //! cannot show in 17 decimals.
 
 use std::cmp::Ordering;
+use wire::reply::{CRLF, Protocol, Reply};
 
 /// A finite number or an infinity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +28,23 @@ impl LongDouble {
     pub(super) const LONGEST: usize = 5 * 1024 - 1;
 
     pub(super) const ZERO: LongDouble = LongDouble { negative: false, mantissa: 0, exponent: 0 };
+
+    /// Converts a finite number exactly.
+    pub(super) fn from_f64(value: f64) -> LongDouble {
+        let (biased, fraction) =
+            ((value.to_bits() >> 52 & 0x7FF) as i32, value.to_bits() % (1 << 52));
+        let mantissa = fraction | u64::from(biased > 0) << 52;
+        rounded(value < 0.0, mantissa.into(), biased.max(1) - 1075).expect("the range is wider")
+    }
+
+    /// Writes the digits as a double, which is a bulk string in RESP2.
+    pub(super) fn reply(self, reply: &mut Reply<'_>) {
+        let text = self.to_text();
+        match reply.protocol() {
+            Protocol::Resp2 => reply.bulk(&text),
+            Protocol::Resp3 => [b",", &text[..], CRLF].into_iter().for_each(|part| reply.raw(part)),
+        }
+    }
 
     /// Whether it is one of the infinities.
     pub(super) fn is_infinite(self) -> bool {

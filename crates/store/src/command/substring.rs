@@ -4,8 +4,8 @@ use super::args::text;
 use super::string::new_string;
 use super::{Context, Handler, Request, reply_range};
 use crate::events::Event;
-use crate::table::Edit;
-use crate::value::{BigString, INLINE_MAX, Kind, NewEntryValue, Pages, View};
+use crate::string::write;
+use crate::value::{Kind, View};
 use wire::command::CommandId;
 use wire::number;
 use wire::reply::EMPTY_BULK;
@@ -17,9 +17,6 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Strlen, strlen),
     (CommandId::Substr, getrange),
 ];
-
-/// Maximum string length: the default of `proto-max-bulk-len`.
-const LONGEST: usize = 512 << 20;
 
 fn strlen(cx: &mut Context<'_>, request: &Request<'_>) {
     match cx.data.read(request.hash, request.arg(1)).map(|entry| entry.view()) {
@@ -59,7 +56,7 @@ fn clip(start: i64, end: i64, len: usize) -> Option<std::ops::Range<usize>> {
 
 fn append(cx: &mut Context<'_>, request: &Request<'_>) {
     let tail = request.arg(2);
-    let mut scratch = std::mem::take(&mut cx.data.keyspace.scratch);
+    let max = cx.data.max_string_len();
     let mut edit = cx.data.edit(request.hash, request.arg(1));
     let result = match edit.entry().map(|entry| entry.view()) {
         None => {
@@ -69,15 +66,14 @@ fn append(cx: &mut Context<'_>, request: &Request<'_>) {
         Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
         Some(view) => {
             let len = view.string_len();
-            let end = fits(len, tail);
+            let end = fits(len, tail, max);
             if end.is_ok() {
-                write(&mut edit, len, tail, &mut scratch);
+                write(&mut edit, len, tail);
             }
             end
         }
     };
     let new = edit.has_added();
-    cx.data.keyspace.scratch = scratch;
     match result {
         Ok(len) => {
             cx.data.effects.verbatim(1);
@@ -96,7 +92,7 @@ fn setrange(cx: &mut Context<'_>, request: &Request<'_>) {
         return cx.reply.error("ERR offset is out of range");
     };
     let bytes = request.arg(3);
-    let mut scratch = std::mem::take(&mut cx.data.keyspace.scratch);
+    let max = cx.data.max_string_len();
     let mut edit = cx.data.edit(request.hash, request.arg(1));
     let result = match edit.entry().map(|entry| entry.view()) {
         Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
@@ -105,15 +101,14 @@ fn setrange(cx: &mut Context<'_>, request: &Request<'_>) {
             if bytes.is_empty() {
                 Ok(len)
             } else {
-                fits(offset, bytes).map(|end| {
-                    write(&mut edit, offset, bytes, &mut scratch);
+                fits(offset, bytes, max).map(|end| {
+                    write(&mut edit, offset, bytes);
                     len.max(end)
                 })
             }
         }
     };
     let new = edit.has_added();
-    cx.data.keyspace.scratch = scratch;
     match result {
         Ok(len) => {
             if !bytes.is_empty() {
@@ -126,39 +121,7 @@ fn setrange(cx: &mut Context<'_>, request: &Request<'_>) {
     }
 }
 
-/// Where `bytes` written at `at` end, unless that is too far.
-fn fits(at: usize, bytes: &[u8]) -> Result<usize, &'static str> {
-    at.checked_add(bytes.len()).filter(|&end| end <= LONGEST).ok_or(text::TOO_LONG)
-}
-
-/// Writes into the key's string, zero-padding any gap. A long string is modified in place by pages;
-/// a short one is rebuilt in `scratch`.
-fn write(edit: &mut Edit<'_, '_>, at: usize, bytes: &[u8], scratch: &mut Vec<u8>) {
-    let changed = edit.change_big(|big| {
-        if let BigString::Shared(whole) = big {
-            *big = BigString::Paged(Pages::of(whole));
-        }
-        if let BigString::Paged(pages) = big {
-            pages.write(at, bytes);
-        }
-    });
-    if changed.is_some() {
-        return;
-    }
-    let end = at + bytes.len();
-    scratch.clear();
-    if let Some(entry) = edit.entry() {
-        entry.view().append_to(scratch);
-    }
-    if scratch.len().max(end) > INLINE_MAX {
-        let mut pages = Pages::default();
-        pages.append(scratch);
-        pages.write(at, bytes);
-        return edit.put_keeping_expiry(NewEntryValue::Big(BigString::Paged(pages)));
-    }
-    if scratch.len() < end {
-        scratch.resize(end, 0);
-    }
-    scratch[at..end].copy_from_slice(bytes);
-    edit.put_keeping_expiry(NewEntryValue::Raw(scratch));
+/// Returns where `bytes` written at `at` end, unless that is beyond `max`.
+fn fits(at: usize, bytes: &[u8], max: usize) -> Result<usize, &'static str> {
+    at.checked_add(bytes.len()).filter(|&end| end <= max).ok_or(text::TOO_LONG)
 }

@@ -10,8 +10,11 @@ mod read;
 mod remove;
 mod source;
 
+pub(super) use add::zadd_rewritten;
+pub(super) use source::{Propagation, store};
+
 use super::args::text;
-use super::{Context, Data, Handler, Request};
+use super::{Context, Data, Handler, Request, finish};
 use crate::pack::Element;
 use crate::table::Hash;
 use crate::zset::{Limits, ZsetEditor, ZsetRef};
@@ -64,7 +67,10 @@ type ErrorText = &'static str;
 
 impl Data<'_> {
     /// The sorted set of the request's first key for reading; one that is not there is `None`.
-    fn sorted(&mut self, request: &Request<'_>) -> Result<Option<ZsetRef<'_>>, ErrorText> {
+    pub(super) fn sorted(
+        &mut self,
+        request: &Request<'_>,
+    ) -> Result<Option<ZsetRef<'_>>, ErrorText> {
         match self.read(request.hash, request.arg(1)) {
             None => Ok(None),
             Some(entry) => ZsetRef::of(entry.view()).map(Some).ok_or(text::WRONG_TYPE),
@@ -81,13 +87,6 @@ impl Data<'_> {
         let limits = Limits::from(self.thresholds);
         let change = ZsetEditor::new(self.edit(hash, key), limits, hasher);
         if change.is_wrong_type() { Err(text::WRONG_TYPE) } else { Ok(change) }
-    }
-}
-
-/// Ends a command that may have stopped at an error.
-fn finish(cx: &mut Context<'_>, result: Result<(), ErrorText>) {
-    if let Err(error) = result {
-        cx.reply.error(error);
     }
 }
 

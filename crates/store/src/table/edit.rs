@@ -236,10 +236,24 @@ impl<'t, 'k> Edit<'t, 'k> {
     pub fn splice(&mut self, range: Range<usize>, with: &[u8]) {
         let Some(position) = self.position else { return };
         self.capture(position);
-        let old = position.entry();
-        if old.packed().is_none() {
-            return;
+        if position.entry().packed().is_some() {
+            self.splice_inline(position, range, with);
         }
+    }
+
+    /// Like [`Edit::splice`], for a short string. Does nothing for other values.
+    #[inline]
+    pub fn splice_string(&mut self, range: Range<usize>, with: &[u8]) {
+        let Some(position) = self.position else { return };
+        self.capture(position);
+        if position.entry().mark_raw() {
+            self.splice_inline(position, range, with);
+        }
+    }
+
+    #[inline]
+    fn splice_inline(&mut self, position: EntryPosition, range: Range<usize>, with: &[u8]) {
+        let old = position.entry();
         if range.len() == with.len() {
             old.splice(range, with);
             return;

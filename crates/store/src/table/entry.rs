@@ -231,13 +231,25 @@ impl Entry {
         (!self.is_string() && self.encoding() != BIG).then(|| self.inline())
     }
 
-    /// Replaces a byte range of a packed collection. May reallocate, freeing the old entry.
+    /// Marks a short string as changed in place. Returns false for any other value.
+    #[inline]
+    pub(super) fn mark_raw(self) -> bool {
+        let short = self.is_string() && matches!(self.encoding(), INLINE | RAW);
+        if short {
+            // SAFETY: within the header; both encodings have the same layout.
+            unsafe { *self.0.as_ptr().add(META) |= RAW << 4 };
+        }
+        short
+    }
+
+    /// Replaces a byte range of a packed collection or a raw string. May reallocate, freeing the
+    /// old entry.
     ///
     /// # Panics
-    /// If the value is not packed, the range is out of bounds, or the result exceeds
-    /// [`PACKED_MAX`].
+    /// If the value is neither, the range is out of bounds, or the result exceeds [`PACKED_MAX`].
     pub(super) fn splice(self, range: Range<usize>, with: &[u8]) -> Entry {
-        let old = self.packed().expect("only packed collections change by bytes");
+        let old = self.packed().or_else(|| self.is_raw().then(|| self.inline()));
+        let old = old.expect("only inline bytes can be spliced");
         assert!(range.start <= range.end && range.end <= old.len(), "within the value");
         let (old_len, tail) = (old.len(), old.len() - range.end);
         let len = old_len - range.len() + with.len();

@@ -79,6 +79,11 @@ impl Pages {
         }
     }
 
+    /// Returns the first page for writing.
+    pub(super) fn first_mut(&mut self) -> &mut [u8] {
+        self.pages.first_mut().map_or(&mut [], Page::own)
+    }
+
     /// Adds `bytes` at the end.
     pub fn append(&mut self, bytes: &[u8]) {
         self.write(self.len, bytes);
@@ -113,7 +118,8 @@ impl Pages {
 impl Page {
     /// Returns the bytes for writing, copying them first if shared.
     fn own(&mut self) -> &mut [u8] {
-        if self.start != 0 || Arc::get_mut(&mut self.bytes).is_none() {
+        // Reading the count is cheaper than `get_mut`, which takes a lock.
+        if self.start != 0 || Arc::strong_count(&self.bytes) > 1 {
             self.bytes = Arc::from(self.as_slice());
             self.start = 0;
         }
@@ -129,9 +135,8 @@ impl Page {
         if !fits {
             let doubled = (len + COUNTS).next_power_of_two() - COUNTS;
             let room = if self.len == 0 { len } else { doubled.clamp(48, PAGE) };
-            let mut bytes = Vec::with_capacity(room);
-            bytes.extend_from_slice(self.as_slice());
-            bytes.resize(room, 0);
+            let mut bytes = vec![0; room];
+            bytes[..self.len].copy_from_slice(self.as_slice());
             *self = Page { bytes: Arc::from(bytes), start: 0, len: self.len };
         }
         let (from, to) = (self.start + self.len, self.start + len);

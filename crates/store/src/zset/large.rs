@@ -134,6 +134,28 @@ impl Zset {
         }
     }
 
+    /// Visits the member hashes and scores from the score `min` on, until `each` returns false.
+    #[inline]
+    pub(super) fn visit_from(&self, min: f64, mut each: impl FnMut(u64, f64) -> bool) {
+        let rank = self.count_before(Bound { at: min, after: false });
+        if rank == self.len() {
+            return;
+        }
+        let (walk, mut skip) = self.scores.walk(rank);
+        for chunk in walk {
+            let mut pairs = chunk.hashes()[skip..].iter().zip(&chunk.scores()[skip..]);
+            if !pairs.all(|(hash, score)| each(*hash, *score)) {
+                return;
+            }
+            skip = 0;
+        }
+    }
+
+    /// Returns the members with these hashes, of which there are at most [`BATCH`].
+    pub(super) fn members_of(&self, hashes: &[u64]) -> [&[u8]; BATCH] {
+        self.members.keys_of(hashes, &self.hasher)
+    }
+
     /// A part of a chunk, for [`Zset::range`].
     fn part<'z>(
         &'z self,

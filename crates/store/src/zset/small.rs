@@ -19,7 +19,7 @@ pub(super) fn find(pack: Pack<'_>, member: &[u8]) -> Option<(EntryOffset, f64)> 
 }
 
 /// Members with their scores from one on.
-fn pairs<'a>(pack: Pack<'a>) -> impl Iterator<Item = (Element<'a>, f64)> {
+pub(super) fn pairs<'a>(pack: Pack<'a>) -> impl Iterator<Item = (Element<'a>, f64)> {
     let mut elements = pack.iter();
     std::iter::from_fn(move || Some((elements.next()?, score(elements.next()?))))
 }

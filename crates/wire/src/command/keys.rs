@@ -101,15 +101,12 @@ pub fn key_positions<A: AsRef<[u8]>>(command: &Command, args: &[A]) -> KeyPositi
         CommandId::Bitfield => found.push(KeyPosition { index: 1, uses: bitfield_uses(args) }),
         CommandId::Sort => sort(args, &mut found),
         CommandId::SortRo => found.push(KeyPosition { index: 1, uses: uses::RO | uses::ACCESS }),
+        CommandId::Georadius | CommandId::Georadiusbymember => georadius(command, args, &mut found),
         _ => {
             if by_specs(command.keys, args, &mut found).is_none() {
                 found.clear();
-                match command.id {
-                    CommandId::Migrate => migrate(args, &mut found),
-                    CommandId::Georadius | CommandId::Georadiusbymember => {
-                        georadius(args, &mut found);
-                    }
-                    _ => {}
+                if command.id == CommandId::Migrate {
+                    migrate(args, &mut found);
                 }
             }
         }
@@ -254,15 +251,17 @@ fn migrate<A: AsRef<[u8]>>(args: &[A], found: &mut KeyPositions) {
     found.extend(keys.map(|index| KeyPosition { index, uses }));
 }
 
-fn georadius<A: AsRef<[u8]>>(args: &[A], found: &mut KeyPositions) {
-    found.push(KeyPosition { index: 1, uses: uses::RO | uses::ACCESS });
-    let mut at = 5;
+/// The specs find the first STORE and the first STOREDIST, but the command writes to the last.
+fn georadius<A: AsRef<[u8]>>(command: &Command, args: &[A], found: &mut KeyPositions) {
+    by_specs(command.keys, args, found);
+    let (mut at, mut last) = (5, None);
     while at + 1 < args.len() {
         if is(&args[at], "store") || is(&args[at], "storedist") {
-            found.truncate(1);
             at += 1;
-            found.push(KeyPosition { index: at, uses: uses::OW | uses::UPDATE });
+            last = Some(at);
         }
         at += 1;
     }
+    let last = last.filter(|last| found.iter().all(|key| key.index != *last));
+    found.extend(last.map(|index| KeyPosition { index, uses: uses::OW | uses::UPDATE }));
 }

@@ -136,6 +136,7 @@ fn keys_are_found() {
     assert_eq!(keys("migrate h 1  0 10 copy auth keys keys a b"), [10, 11]);
     assert_eq!(keys("migrate h 1 k 0 10 keys a b"), [] as [usize; 0]);
     assert_eq!(keys("georadius k 1 1 1 m store d"), [1, 7]);
+    assert_eq!(keys("georadius k 1 1 1 m store a store b"), [1, 7, 9]);
     assert_eq!(keys("georadiusbymember k m 1 m storedist d"), [1, 6]);
     assert_eq!(keys("lmpop 2 a b left"), [2, 3]);
     assert_eq!(keys("ssubscribe a b"), [1, 2]);

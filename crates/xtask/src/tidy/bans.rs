@@ -5,7 +5,7 @@ use super::source::Source;
 
 /// The modules that may allow `unsafe_code`, which the workspace denies.
 const UNSAFE_MODULES: &[&str] =
-    &["crates/shell/", "crates/store/src/table", "crates/script/src/raw"];
+    &["crates/shell/", "crates/store/src/simd", "crates/store/src/table", "crates/script/src/raw"];
 
 /// The crates that wait in real time, outside their tests.
 const SLEEPERS: &[&str] = &[
@@ -35,6 +35,11 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     ban("sleep", "thread::sleep", why, &|line| !may_sleep || source.in_tests(line));
     ban("ignore", "#[ignore", "fix or delete the test instead", &|_| true);
     if !UNSAFE_MODULES.iter().any(|module| source.path.starts_with(module)) {
-        ban("unsafe", "unsafe", "only in shell, store::table and script::raw", &|_| true);
+        ban(
+            "unsafe",
+            "unsafe",
+            "only in shell, store::simd, store::table and script::raw",
+            &|_| true,
+        );
     }
 }

@@ -29,7 +29,13 @@ pub(super) const ROWS: &[Directive] = &[
         slot!(memory.thresholds.hash_value),
     )
     .or("hash-max-ziplist-value"),
-    ignored("hll-sparse-max-bytes", Kind::Memory(0, MEMORY), "3000", Access::Mutable),
+    supported(
+        "hll-sparse-max-bytes",
+        Kind::Memory(0, MEMORY),
+        "3000",
+        Access::Mutable,
+        slot!(memory.thresholds.hll_sparse_bytes),
+    ),
     ignored("jemalloc-bg-thread", Kind::Bool, "yes", Access::Mutable),
     supported(
         "lazyfree-lazy-eviction",

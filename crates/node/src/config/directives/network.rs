@@ -51,7 +51,7 @@ pub(super) const ROWS: &[Directive] = &[
         Kind::Memory(1 << 20, MEMORY),
         "536870912",
         Access::Mutable,
-        slot!(admission.max_bulk),
+        slot!(admission.max_bulk, memory.thresholds.string_bytes),
     ),
     ignored("socket-mark-id", Kind::Int(0, u32::MAX as i64), "0", Access::Fixed),
     supported("tcp-backlog", Kind::Int(0, INT), "511", Access::Fixed, slot!(process.tcp_backlog)),

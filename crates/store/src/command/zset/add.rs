@@ -102,14 +102,23 @@ impl Options {
 
 pub(super) fn zadd(cx: &mut Context<'_>, request: &Request<'_>) {
     let (options, count) = Options::parse(&request.args[2..]);
-    let result = add(cx, request, options, &request.args[2 + count..]);
-    finish(cx, result);
+    let result = add(cx, request, options, &request.args[2 + count..], false);
+    finish(result, cx);
+}
+
+/// Runs a ZADD that stands for another command, and propagates it instead of that command.
+pub(in crate::command) fn zadd_rewritten(
+    cx: &mut Context<'_>,
+    request: &Request<'_>,
+) -> Result<(), ErrorText> {
+    let (options, count) = Options::parse(&request.args[2..]);
+    add(cx, request, options, &request.args[2 + count..], true)
 }
 
 pub(super) fn zincrby(cx: &mut Context<'_>, request: &Request<'_>) {
     let options = Options { increment: true, ..Options::default() };
-    let result = add(cx, request, options, &request.args[2..]);
-    finish(cx, result);
+    let result = add(cx, request, options, &request.args[2..], false);
+    finish(result, cx);
 }
 
 fn add(
@@ -117,6 +126,7 @@ fn add(
     request: &Request<'_>,
     options: Options,
     pairs: &[&[u8]],
+    rewritten: bool,
 ) -> Result<(), ErrorText> {
     options.check(pairs.len())?;
     // All of them are read before anything changes; most commands have one.
@@ -143,7 +153,11 @@ fn add(
     }
     let new = zset.has_added();
     if added + changed > 0 {
-        cx.data.effects.verbatim(added + changed);
+        if rewritten {
+            cx.data.effects.command(added + changed, request.args);
+        } else {
+            cx.data.effects.verbatim(added + changed);
+        }
         let event = if options.increment { Event::ZINCR } else { Event::ZADD };
         cx.data.notify_write(event, request.arg(1), new);
     }

@@ -1,7 +1,7 @@
 //! Unions, intersections and differences.
 
 use super::super::args::{is, text};
-use super::source::{Source, check_types, sources, store};
+use super::source::{Propagation, Source, check_types, sources, store};
 use super::{Context, Data, ErrorText, Pairs, Request};
 use crate::events::Event;
 use crate::map::Map;
@@ -190,7 +190,7 @@ fn give(
 ) {
     let mut elements = combine(&cx.data, keys, options, operation);
     match to {
-        To::Key => store(cx, request.arg(1), elements, operation.event()),
+        To::Key => store(cx, request.arg(1), elements, operation.event(), Propagation::Verbatim),
         To::Count => cx.reply.integer(elements.len() as i64),
         To::Client => {
             elements.sort_by(|a, b| {

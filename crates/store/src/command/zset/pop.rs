@@ -53,12 +53,12 @@ impl Data<'_> {
 
 pub(super) fn zpopmin(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = pop(cx, request, End::Min);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = pop(cx, request, End::Max);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn pop(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {
@@ -131,12 +131,12 @@ impl<'a> ZmpopOptions<'a> {
 pub(super) fn zmpop(cx: &mut Context<'_>, request: &Request<'_>) {
     let options = ZmpopOptions::parse(&request.args[1..]);
     let result = options.and_then(|options| pop_many(cx, &options).map(|_| ()));
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn bzmpop(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = pop_many_or_wait(cx, request);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {
@@ -150,12 +150,12 @@ fn pop_many_or_wait(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), E
 
 pub(super) fn bzpopmin(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = pop_or_wait(cx, request, End::Min);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn bzpopmax(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = pop_or_wait(cx, request, End::Max);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn pop_or_wait(cx: &mut Context<'_>, request: &Request<'_>, end: End) -> Result<(), ErrorText> {

@@ -17,7 +17,7 @@ pub(super) fn zrandmember(cx: &mut Context<'_>, request: &Request<'_>) {
         [] => one(cx, request),
         options => many(cx, request, options),
     };
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn one(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), ErrorText> {

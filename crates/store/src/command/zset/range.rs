@@ -2,7 +2,7 @@
 
 use super::super::args::{is, text};
 use super::bounds::{By, RangeSpec};
-use super::source::store;
+use super::source::{Propagation, store};
 use super::{Context, ErrorText, Pairs, Request, finish};
 use crate::events::Event;
 use crate::zset::ZsetRef;
@@ -113,7 +113,7 @@ pub(super) fn zrevrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
 fn run(cx: &mut Context<'_>, request: &Request<'_>, named: Named) {
     let options = RangeOptions::parse(&request.args[2..], named, false);
     let result = options.and_then(|options| reply(cx, request, &options));
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn reply(
@@ -135,7 +135,7 @@ fn reply(
 pub(super) fn zrangestore(cx: &mut Context<'_>, request: &Request<'_>) {
     let options = RangeOptions::parse(&request.args[3..], None, true);
     let result = options.and_then(|options| keep(cx, request, &options));
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn keep(
@@ -152,6 +152,6 @@ fn keep(
         elements.reserve(ranks.len());
         sorted.range(ranks, false, |member, score| elements.push((member.to_vec(), score)));
     }
-    store(cx, to, elements, Event::ZRANGESTORE);
+    store(cx, to, elements, Event::ZRANGESTORE, Propagation::Verbatim);
     Ok(())
 }

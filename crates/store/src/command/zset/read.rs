@@ -7,7 +7,7 @@ use super::{Context, ErrorText, Request, finish};
 pub(super) fn zcard(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = cx.data.sorted(request).map(|zset| zset.map_or(0, |zset| zset.len()));
     let result = result.map(|len| cx.reply.integer(len as i64));
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zscore(cx: &mut Context<'_>, request: &Request<'_>) {
@@ -36,12 +36,12 @@ pub(super) fn zmscore(cx: &mut Context<'_>, request: &Request<'_>) {
 
 pub(super) fn zrank(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = rank(cx, request, false);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zrevrank(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = rank(cx, request, true);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<(), ErrorText> {
@@ -69,12 +69,12 @@ fn rank(cx: &mut Context<'_>, request: &Request<'_>, reverse: bool) -> Result<()
 
 pub(super) fn zcount(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = count(cx, request, By::Score);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zlexcount(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = count(cx, request, By::Lex);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn count(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {

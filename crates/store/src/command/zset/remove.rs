@@ -10,22 +10,22 @@ pub(super) fn zrem(cx: &mut Context<'_>, request: &Request<'_>) {
         members.filter(|member| zset.remove(member)).count()
     });
     let result = result.map(|removed| report(cx, request, removed, Event::ZREM));
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zremrangebyrank(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = remove_range(cx, request, By::Rank);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zremrangebyscore(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = remove_range(cx, request, By::Score);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 pub(super) fn zremrangebylex(cx: &mut Context<'_>, request: &Request<'_>) {
     let result = remove_range(cx, request, By::Lex);
-    finish(cx, result);
+    finish(result, cx);
 }
 
 fn remove_range(cx: &mut Context<'_>, request: &Request<'_>, by: By) -> Result<(), ErrorText> {

@@ -2,11 +2,13 @@
 
 use super::super::args::text;
 use super::{Context, Data, ErrorText};
+use crate::effects::Effects;
 use crate::events::Event;
 use crate::pack::Element;
 use crate::set::SetRef;
 use crate::value::View;
 use crate::zset::{Limits, ZsetRef, new};
+use wire::number::DoubleBuffer;
 
 /// An input: a sorted set, or a set whose members all score 1.
 #[derive(Clone, Copy)]
@@ -67,18 +69,34 @@ pub(super) fn check_types(data: &mut Data<'_>, keys: &[&[u8]]) -> Result<(), Err
 
 /// Returns the inputs for checked keys. Expired keys count as missing.
 pub(super) fn sources<'d>(data: &'d Data<'_>, keys: &[&[u8]]) -> Vec<Source<'d>> {
-    let source = |key: &&[u8]| {
-        let entry = data.keyspace.get(data.db_slot, data.keyspace.hash(key), key);
-        let entry = entry.filter(|entry| !super::super::is_expired(*entry, data.now, data.expired));
-        entry.and_then(|entry| Source::of(entry.view())).unwrap_or(Source::Nothing)
-    };
-    keys.iter().map(source).collect()
+    let source = |key| data.get(key).and_then(|entry| Source::of(entry.view()));
+    keys.iter().map(|key| source(key).unwrap_or(Source::Nothing)).collect()
+}
+
+/// How a command that stores a result reaches replicas and the AOF.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::command) enum Propagation {
+    /// As the request.
+    Verbatim,
+    /// As DEL and ZADD, because the request has an option that Redis 7.0 lacks.
+    Result,
 }
 
 /// Stores a result, replacing the key, and replies with its size. An empty result deletes the key.
-pub(super) fn store(cx: &mut Context<'_>, key: &[u8], elements: Vec<(Vec<u8>, f64)>, event: Event) {
+pub(in crate::command) fn store(
+    cx: &mut Context<'_>,
+    key: &[u8],
+    elements: Vec<(Vec<u8>, f64)>,
+    event: Event,
+    propagation: Propagation,
+) {
     let (hash, hasher) = (cx.data.keyspace.hash(key), cx.data.keyspace.hasher());
     let len = elements.len();
+    if propagation == Propagation::Result && len > 0 {
+        // An expired key must be deleted first, or its DEL would follow the ZADD.
+        cx.data.peek(hash, key);
+        propagate_result(cx.data.effects, key, &elements);
+    }
     let existed = if len == 0 {
         cx.data.clear(hash, key)
     } else {
@@ -87,9 +105,27 @@ pub(super) fn store(cx: &mut Context<'_>, key: &[u8], elements: Vec<(Vec<u8>, f6
         new(elements, limits, hasher, |value| edit.put(value, None));
         !edit.has_added()
     };
-    if existed || len > 0 {
-        cx.data.effects.verbatim(1);
+    match propagation {
+        Propagation::Verbatim if existed || len > 0 => cx.data.effects.verbatim(1),
+        Propagation::Result if existed && len == 0 => cx.data.effects.command(1, &[b"DEL", key]),
+        _ => {}
     }
     cx.data.notify_store(event, key, existed, len);
     cx.reply.integer(len as i64);
+}
+
+fn propagate_result(effects: &mut Effects, key: &[u8], elements: &[(Vec<u8>, f64)]) {
+    const MEMBERS_PER_COMMAND: usize = 1024;
+    effects.command(1, &[b"DEL", key]);
+    if !effects.is_recording() {
+        return;
+    }
+    for elements in elements.chunks(MEMBERS_PER_COMMAND) {
+        let mut buffers: Vec<_> = elements.iter().map(|_| DoubleBuffer::new()).collect();
+        let mut args = vec![b"ZADD", key];
+        for ((member, score), buffer) in elements.iter().zip(&mut buffers) {
+            args.extend([buffer.format(*score), member]);
+        }
+        effects.command(0, &args);
+    }
 }
