@@ -6,6 +6,7 @@
 mod args;
 mod bitmap;
 mod block;
+mod conditional;
 mod database;
 mod dump_restore;
 mod expiry;
@@ -14,6 +15,7 @@ mod geo;
 mod hash;
 mod hyperloglog;
 mod incr;
+mod increx;
 mod lcs;
 mod list;
 mod long_double;
@@ -176,10 +178,12 @@ pub fn handler(id: CommandId) -> Option<Handler> {
 const HANDLERS: [Option<Handler>; wire::command::COUNT] = {
     let mut table = [None; wire::command::COUNT];
     let mut family = 0;
-    let families: [&[(CommandId, Handler)]; 21] = [
+    let families: [&[(CommandId, Handler)]; 23] = [
         string::HANDLERS,
         substring::HANDLERS,
         incr::HANDLERS,
+        increx::HANDLERS,
+        conditional::HANDLERS,
         bitmap::HANDLERS,
         hyperloglog::HANDLERS,
         geo::HANDLERS,

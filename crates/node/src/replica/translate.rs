@@ -1,35 +1,18 @@
-//! Translates string commands replicated by newer primaries into Redis 7.0 commands.
+//! Translates a replicated MSETEX into one SET per key.
 //!
-//! A primary only replicates commands that took effect, so their conditions are dropped without
-//! checking the data.
+//! A replicated command runs in the hash slot of the key at a fixed position, and MSETEX has none.
+//! A primary only replicates commands that took effect, so NX and XX are dropped.
 
 use wire::command::CommandId;
 use wire::number;
 
-/// Returns equivalent supported commands, or `None` if the command needs no translation or is
-/// unknown. `id` is the result of looking up its name.
+/// Returns equivalent commands, or `None` if the command needs no translation or is malformed. `id`
+/// is the result of looking up its name.
 pub(crate) fn translate<'a>(
     id: Option<CommandId>,
     args: &[&'a [u8]],
 ) -> Option<Vec<Vec<&'a [u8]>>> {
-    match id {
-        Some(CommandId::Set) if args.len() > 4 => set(args),
-        None if args.first()?.eq_ignore_ascii_case(b"MSETEX") => set_many(args),
-        _ => None,
-    }
-}
-
-/// `SET key value … IFEQ value …`.
-fn set<'a>(args: &[&'a [u8]]) -> Option<Vec<Vec<&'a [u8]>>> {
-    let mut at = 3;
-    while let Some(word) = args.get(at) {
-        if word.eq_ignore_ascii_case(b"IFEQ") {
-            args.get(at + 1)?;
-            return Some(vec![[&args[..at], &args[at + 2..]].concat()]);
-        }
-        at += if takes_value(word) { 2 } else { 1 };
-    }
-    None
+    if id == Some(CommandId::Msetex) { set_many(args) } else { None }
 }
 
 /// `MSETEX keys key value … options`.
@@ -40,10 +23,6 @@ fn set_many<'a>(args: &[&'a [u8]]) -> Option<Vec<Vec<&'a [u8]>>> {
     options.retain(|word| !word.eq_ignore_ascii_case(b"NX") && !word.eq_ignore_ascii_case(b"XX"));
     let one = |pair: &[&'a [u8]]| [&[&b"SET"[..]], pair, &options].concat();
     (keys > 0).then(|| pairs.chunks(2).map(one).collect())
-}
-
-fn takes_value(word: &[u8]) -> bool {
-    ["EX", "PX", "EXAT", "PXAT"].iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
 }
 
 #[cfg(test)]
@@ -60,21 +39,6 @@ mod tests {
     }
 
     #[test]
-    fn conditions_are_left_out() {
-        assert_eq!(said("SET k v IFEQ IFEQ"), Some(vec!["SET k v".into()]));
-        assert_eq!(
-            said("set k IFEQ keepttl ifeq o get"),
-            Some(vec!["set k IFEQ keepttl get".into()])
-        );
-        assert_eq!(said("SET k v PXAT 5 IFEQ o"), Some(vec!["SET k v PXAT 5".into()]));
-        assert_eq!(said("SET k v PXAT ifeq 5"), None);
-        assert_eq!(said("SET k v IFEQ"), None);
-        assert_eq!(said("SET IFEQ IFEQ PX 5"), None);
-        assert_eq!(said("SET k v"), None);
-        assert_eq!(said("GET k"), None);
-    }
-
-    #[test]
     fn several_keys_are_set_one_by_one() {
         let two = |options: &str| {
             let line = |pair: &str| format!("SET {pair}{options}");
@@ -83,7 +47,9 @@ mod tests {
         assert_eq!(said("MSETEX 2 a 1 NX XX"), two(""));
         assert_eq!(said("msetex 2 a 1 NX XX nx PXAT 5"), two(" PXAT 5"));
         assert_eq!(said("MSETEX 2 a 1 NX XX KEEPTTL XX"), two(" KEEPTTL"));
-        for bad in ["MSETEX", "MSETEX 0 a 1", "MSETEX 2 a 1 b", "MSETEX -1 a 1", "MSETEX x a 1"] {
+        for bad in
+            ["SET k v", "MSETEX", "MSETEX 0 a 1", "MSETEX 2 a 1 b", "MSETEX -1 a 1", "MSETEX x a 1"]
+        {
             assert_eq!(said(bad), None, "{bad}");
         }
         assert_eq!(said("MSETEX 9223372036854775808 a 1"), None);

@@ -41,13 +41,7 @@ fn decrby(cx: &mut Context<'_>, request: &Request<'_>) {
 
 fn add(cx: &mut Context<'_>, request: &Request<'_>, by: i64) {
     let mut edit = cx.data.edit(request.hash, request.arg(1));
-    let old = match edit.entry().map(|entry| entry.view()) {
-        None => Ok(0),
-        Some(View::Int(n)) => Ok(n),
-        Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
-        Some(View::Bytes(bytes)) => number::parse_i64(bytes).ok_or(text::NOT_INTEGER),
-        Some(_) => Err(text::NOT_INTEGER),
-    };
+    let old = edit.entry().map_or(Ok(0), |entry| integer_of(entry.view()));
     let overflow = "ERR increment or decrement would overflow";
     match old.and_then(|old| old.checked_add(by).ok_or(overflow)) {
         Ok(sum) => {
@@ -66,13 +60,7 @@ fn add(cx: &mut Context<'_>, request: &Request<'_>, by: i64) {
 fn incrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
     let key = request.arg(1);
     let mut edit = cx.data.edit(request.hash, key);
-    let old = match edit.entry().map(|entry| entry.view()) {
-        None => Ok(LongDouble::ZERO),
-        Some(view) if view.kind() != Kind::String => Err(text::WRONG_TYPE),
-        Some(View::Bytes(bytes)) => LongDouble::parse(bytes).ok_or(text::NOT_FLOAT),
-        Some(view) if view.string_len() > LongDouble::LONGEST => Err(text::NOT_FLOAT),
-        Some(view) => LongDouble::parse(&view.to_vec()).ok_or(text::NOT_FLOAT),
-    };
+    let old = edit.entry().map_or(Ok(LongDouble::ZERO), |entry| float_of(entry.view()));
     let sum = old.and_then(|old| {
         let by = LongDouble::parse(request.arg(2)).ok_or(text::NOT_FLOAT)?;
         old.add(by).ok_or("ERR increment would produce NaN or Infinity")
@@ -88,5 +76,26 @@ fn incrbyfloat(cx: &mut Context<'_>, request: &Request<'_>) {
             cx.reply.bulk(&digits);
         }
         Err(error) => cx.reply.error(error),
+    }
+}
+
+/// Reads a value as an integer.
+#[inline]
+pub(super) fn integer_of(view: View<'_>) -> Result<i64, &'static str> {
+    match view {
+        View::Int(n) => Ok(n),
+        View::Bytes(bytes) => number::parse_i64(bytes).ok_or(text::NOT_INTEGER),
+        View::Big(_) => Err(text::NOT_INTEGER),
+        View::Packed(..) | View::Large(_) => Err(text::WRONG_TYPE),
+    }
+}
+
+/// Reads a value as a floating-point number.
+pub(super) fn float_of(view: View<'_>) -> Result<LongDouble, &'static str> {
+    match view {
+        view if view.kind() != Kind::String => Err(text::WRONG_TYPE),
+        View::Bytes(bytes) => LongDouble::parse(bytes).ok_or(text::NOT_FLOAT),
+        view if view.string_len() > LongDouble::LONGEST => Err(text::NOT_FLOAT),
+        view => LongDouble::parse(&view.to_vec()).ok_or(text::NOT_FLOAT),
     }
 }

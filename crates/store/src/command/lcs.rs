@@ -2,13 +2,11 @@
 
 use super::args::{is, text};
 use super::{Args, Context, Handler, Request};
+use crate::value::Kind;
 use std::ops::Range;
 use wire::command::CommandId;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[(CommandId::Lcs, lcs)];
-
-/// The most bytes that the table of lengths may take, as strings may.
-const MOST: usize = 512 << 20;
 
 /// The options of LCS.
 #[derive(Default)]
@@ -45,17 +43,23 @@ impl Options {
 }
 
 fn lcs(cx: &mut Context<'_>, request: &Request<'_>) {
-    let [a, b] = [1, 2].map(|index| {
+    let strings = [1, 2].map(|index| {
         let key = request.arg(index);
-        let hash = cx.data.keyspace.hash(key);
-        cx.data.read(hash, key).map(|entry| entry.view().to_vec()).unwrap_or_default()
+        match cx.data.read(cx.data.keyspace.hash(key), key).map(|entry| entry.view()) {
+            None => Some(Vec::new()),
+            Some(view) => (view.kind() == Kind::String).then(|| view.to_vec()),
+        }
     });
+    let [Some(a), Some(b)] = strings else {
+        return cx.reply.error("ERR The specified keys must contain string values");
+    };
     let options = match Options::read(&request.args[3..]) {
         Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };
+    let max_cells = cx.data.max_string_len() / size_of::<u32>();
     let cells = (a.len() + 1).checked_mul(b.len() + 1);
-    let Some(cells) = cells.filter(|cells| *cells <= MOST / size_of::<u32>()) else {
+    let Some(cells) = cells.filter(|cells| *cells <= max_cells) else {
         return cx
             .reply
             .error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use wire::reply::{CRLF, Protocol, Reply};
 
 /// A finite number or an infinity.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct LongDouble {
     negative: bool,
     /// Zero, or the highest bit is set.
@@ -28,6 +28,26 @@ impl LongDouble {
     pub(super) const LONGEST: usize = 5 * 1024 - 1;
 
     pub(super) const ZERO: LongDouble = LongDouble { negative: false, mantissa: 0, exponent: 0 };
+
+    /// The greatest finite number.
+    pub(super) const MAX: LongDouble =
+        LongDouble { negative: false, mantissa: u64::MAX, exponent: HIGHEST as i32 };
+
+    /// Returns the number with the opposite sign.
+    pub(super) const fn negated(self) -> LongDouble {
+        LongDouble { negative: !self.negative, ..self }
+    }
+
+    /// Returns an integer that orders like the number, and is 0 for both zeros.
+    fn rank(self) -> i128 {
+        let exponent = i128::from(self.exponent) - i128::from(i32::MIN);
+        let magnitude = exponent << 64 | i128::from(self.mantissa);
+        match (self.mantissa, self.negative) {
+            (0, _) => 0,
+            (_, true) => -magnitude,
+            (_, false) => magnitude,
+        }
+    }
 
     /// Converts a finite number exactly.
     pub(super) fn from_f64(value: f64) -> LongDouble {
@@ -130,6 +150,18 @@ impl LongDouble {
             text.insert(0, b'-');
         }
         text
+    }
+}
+
+impl PartialEq for LongDouble {
+    fn eq(&self, other: &Self) -> bool {
+        self.rank() == other.rank()
+    }
+}
+
+impl PartialOrd for LongDouble {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.rank().cmp(&other.rank()))
     }
 }
 

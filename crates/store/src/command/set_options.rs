@@ -1,13 +1,15 @@
-//! The options of SET and GETEX.
+//! The options of SET, MSETEX and GETEX.
 
 use super::Args;
 use super::args::{is, text};
+use super::conditional::Comparison;
 use wire::number;
 
 /// The command being parsed; each accepts different options.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ForCommand {
     Set,
+    Msetex,
     Getex,
 }
 
@@ -18,6 +20,8 @@ pub(super) struct Options<'a> {
     pub(super) only_new: bool,
     /// XX.
     pub(super) only_old: bool,
+    /// IFEQ, IFNE, IFDEQ or IFDNE, and its argument.
+    pub(super) condition: Option<(Comparison, &'a [u8])>,
     /// GET.
     pub(super) get: bool,
     /// KEEPTTL.
@@ -48,7 +52,8 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    fn of(word: &[u8]) -> Option<Unit> {
+    /// Parses EX, PX, EXAT or PXAT.
+    pub(super) fn of(word: &[u8]) -> Option<Unit> {
         let units =
             [("ex", Unit::Ex), ("px", Unit::Px), ("exat", Unit::Exat), ("pxat", Unit::Pxat)];
         units.into_iter().find(|(name, _)| is(word, name)).map(|(_, unit)| unit)
@@ -80,14 +85,14 @@ impl<'a> Options<'a> {
     pub(super) fn parse(words: &'a [&'a [u8]], of: ForCommand) -> Result<Self, &'static str> {
         let mut args = Args::new(words);
         let mut options = Options::default();
-        let set = of == ForCommand::Set;
+        let set = of != ForCommand::Getex;
         while let Some(word) = args.next() {
             let timed = options.time.is_some();
             if set && is(word, "nx") && !options.only_old {
                 options.only_new = true;
             } else if set && is(word, "xx") && !options.only_new {
                 options.only_old = true;
-            } else if set && is(word, "get") {
+            } else if of == ForCommand::Set && is(word, "get") {
                 options.get = true;
             } else if set && is(word, "keepttl") && !timed {
                 options.keep = true;
@@ -99,6 +104,13 @@ impl<'a> Options<'a> {
                 && options.time.as_ref().is_none_or(|time| time.unit == unit)
             {
                 options.time = Some(Time { unit, word: args.required() });
+            } else if let Some(comparison) = Comparison::parse(word)
+                && of == ForCommand::Set
+                // As in Redis, NX and XX may follow a comparison but not precede it.
+                && !(options.only_new || options.only_old)
+                && options.condition.is_none_or(|(old, _)| old == comparison)
+            {
+                options.condition = Some((comparison, args.required()));
             } else {
                 args.fail(text::SYNTAX);
             }

@@ -2,11 +2,12 @@
 
 use super::args::text;
 use super::set_options::{ForCommand, Options, Time, Unit};
-use super::{Context, Expired, Handler, Request, reply_string};
+use super::{Context, Expired, Handler, Request, finish, reply_string};
 use crate::events::Event;
 use crate::value::{BigString, INLINE_MAX, Kind, NewEntryValue};
 use std::sync::Arc;
 use wire::command::CommandId;
+use wire::number::parse_i64;
 
 pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Get, get),
@@ -15,6 +16,7 @@ pub(super) const HANDLERS: &[(CommandId, Handler)] = &[
     (CommandId::Getset, getset),
     (CommandId::Mget, mget),
     (CommandId::Mset, mset),
+    (CommandId::Msetex, |cx, request| finish(msetex(cx, request), cx)),
     (CommandId::Msetnx, msetnx),
     (CommandId::Psetex, psetex),
     (CommandId::Set, set),
@@ -59,6 +61,13 @@ fn set_with(cx: &mut Context<'_>, request: &Request<'_>, options: &Options<'_>, 
     let mut edit = cx.data.edit(request.hash, key);
     let old = edit.entry().map(|entry| entry.view());
     let exists = old.is_some();
+    let mut refused = (options.only_new && exists) || (options.only_old && !exists);
+    if let Some((comparison, argument)) = options.condition.filter(|_| !refused) {
+        match comparison.holds(old, argument) {
+            Ok(holds) => refused = !holds,
+            Err(error) => return cx.reply.error(error),
+        }
+    }
     if options.get {
         match old {
             None => cx.reply.null(),
@@ -71,7 +80,6 @@ fn set_with(cx: &mut Context<'_>, request: &Request<'_>, options: &Options<'_>, 
             }
         }
     }
-    let refused = (options.only_new && exists) || (options.only_old && !exists);
     if !refused {
         if options.keep {
             edit.put_keeping_expiry(value);
@@ -90,14 +98,23 @@ fn set_with(cx: &mut Context<'_>, request: &Request<'_>, options: &Options<'_>, 
     } else {
         cx.reply.ok();
     }
-    match (&options.time, at) {
+    match (at, options.condition) {
         _ if refused => return,
-        (Some(_), Some(at)) => effect_of_set_at(cx, key, request.arg(2), at),
-        _ => cx.data.effects.verbatim(1),
+        (None, None) => cx.data.effects.verbatim(1),
+        _ => effect_of_set(cx, key, request.arg(2), at, options.keep),
     }
     cx.data.notify_write(Event::SET, key, new);
     if at.is_some() {
         cx.data.notify(Event::EXPIRE, key);
+    }
+}
+
+/// Propagates a SET without conditions, which any replica understands.
+fn effect_of_set(cx: &mut Context<'_>, key: &[u8], value: &[u8], at: Option<u64>, keep: bool) {
+    match at {
+        Some(at) => effect_of_set_at(cx, key, value, at),
+        None if keep => cx.data.effects.command(1, &[b"SET", key, value, b"KEEPTTL"]),
+        None => cx.data.effects.command(1, &[b"SET", key, value]),
     }
 }
 
@@ -274,6 +291,39 @@ fn msetnx(cx: &mut Context<'_>, request: &Request<'_>) {
     }
     set_all(cx, request);
     cx.reply.integer(1);
+}
+
+fn msetex(cx: &mut Context<'_>, request: &Request<'_>) -> Result<(), &'static str> {
+    let count = parse_i64(request.arg(1)).filter(|count| (1..=i64::from(i32::MAX)).contains(count));
+    let end = 2 + 2 * count.ok_or("ERR invalid numkeys value or out of range")? as usize;
+    let options = Options::parse(request.args.get(end..).ok_or(text::SYNTAX)?, ForCommand::Msetex)?;
+    let invalid = "ERR invalid expire time in 'msetex' command";
+    let at = options.time.as_ref().map(|time| time.at(cx.data.now, invalid)).transpose()?;
+    if options.only_new || options.only_old {
+        for key in request.args[2..end].iter().step_by(2) {
+            if cx.data.peek(cx.data.keyspace.hash(key), key).is_some() != options.only_old {
+                cx.reply.integer(0);
+                return Ok(());
+            }
+        }
+    }
+    for index in (2..end).step_by(2) {
+        let (key, value) = (request.arg(index), new_string(request, index + 1));
+        let mut edit = cx.data.edit(cx.data.keyspace.hash(key), key);
+        if options.keep {
+            edit.put_keeping_expiry(value);
+        } else {
+            edit.put(value, at);
+        }
+        let new = edit.has_added();
+        effect_of_set(cx, key, request.arg(index + 1), at, options.keep);
+        cx.data.notify_write(Event::SET, key, new);
+        if at.is_some() {
+            cx.data.notify(Event::EXPIRE, key);
+        }
+    }
+    cx.reply.integer(1);
+    Ok(())
 }
 
 fn set_all(cx: &mut Context<'_>, request: &Request<'_>) {

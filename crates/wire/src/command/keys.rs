@@ -161,8 +161,8 @@ fn range<A: AsRef<[u8]>>(find: Find, first: usize, args: &[A]) -> Option<(usize,
             let count = args.get(first.checked_add_signed(isize::from(at))?)?.as_ref();
             let count = number::parse_usize(count).filter(|&count| count <= args.len())?;
             let first = first.checked_add_signed(isize::from(keys))?;
-            // As in Redis, the step spreads the keys but does not stretch the range.
-            Some((first, (first + count).checked_sub(1)?, usize::from(step.unsigned_abs())))
+            let step = usize::from(step.unsigned_abs());
+            Some((first, (first + count * step).checked_sub(step)?, step))
         }
         Find::Unknown => None,
     }

@@ -138,6 +138,9 @@ fn keys_are_found() {
     assert_eq!(keys("georadius k 1 1 1 m store d"), [1, 7]);
     assert_eq!(keys("georadius k 1 1 1 m store a store b"), [1, 7, 9]);
     assert_eq!(keys("georadiusbymember k m 1 m storedist d"), [1, 6]);
+    assert_eq!(keys("msetex 3 a 1 b 2 c 3 nx"), [2, 4, 6]);
+    assert_eq!(keys("msetex 0 a 1"), [] as [usize; 0]);
+    assert_eq!(keys("msetex 2 a 1"), [] as [usize; 0]);
     assert_eq!(keys("lmpop 2 a b left"), [2, 3]);
     assert_eq!(keys("ssubscribe a b"), [1, 2]);
     assert_eq!(keys("pfmerge d"), [1]);

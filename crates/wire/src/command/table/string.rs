@@ -31,6 +31,7 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Delex, "delex", -2, WRITE | FAST, IN_STRING)
         .about("8.4.0", "O(1)", "Removes a key if its value or digest meets a condition.")
+        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -38,9 +39,11 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Delifeq, "delifeq", 3, WRITE | FAST, IN_STRING)
         .about("9.0.0", "O(1)", "Removes a string if it has a given value.")
+        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RM | DELETE }]),
     command(Id::Digest, "digest", 2, READONLY | FAST, IN_STRING)
         .about("8.4.0", "O(N)", "Computes the XXH3 digest of a string.")
+        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: RO | ACCESS }]),
     command(Id::Get, "get", 2, READONLY | FAST, IN_STRING)
         .about("1.0.0", "O(1)", "Reads a string.")
@@ -101,6 +104,7 @@ pub(super) const ROWS: [Command; 27] = [
         }]),
     command(Id::Increx, "increx", -2, WRITE | DENYOOM | FAST, IN_STRING)
         .about("8.8.0", "O(1)", "Adds to a number within bounds and sets its expiry.")
+        .implemented()
         .keys(&[KeySpec {
             begin: Begin::Index(1),
             find: Find::Range(0, 1, 0),
@@ -122,6 +126,7 @@ pub(super) const ROWS: [Command; 27] = [
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     command(Id::Msetex, "msetex", -4, WRITE | DENYOOM, IN_STRING)
         .about("9.1.0", "O(N)", "Writes several strings with a common expiry.")
+        .implemented()
         .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Count(0, 1, 2), uses: OW | UPDATE }])
         .tips(&["request_policy:multi_shard", "response_policy:all_succeeded"]),
     command(Id::Msetnx, "msetnx", -3, WRITE | DENYOOM, IN_STRING)
