@@ -280,7 +280,9 @@ fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
             HashRef::Map(map) => options.leaves(map, at, |item, found| {
                 if options.matches_pattern(item.key) {
                     found.add(item.key);
-                    found.add(item.value);
+                    if !options.names_only {
+                        found.add(item.value);
+                    }
                 }
             }),
             HashRef::Packed(_) => {
@@ -288,7 +290,9 @@ fn hscan(cx: &mut Context<'_>, request: &Request<'_>) {
                 hash.each(|field, value| {
                     if field.with(|field| options.matches_pattern(field)) {
                         step.found.add_element(field);
-                        step.found.add_element(value.element);
+                        if !options.names_only {
+                            step.found.add_element(value.element);
+                        }
                     }
                 });
                 step

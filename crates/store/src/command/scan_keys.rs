@@ -5,6 +5,7 @@ use super::{Args, Context, Expired, Handler, Request};
 use crate::keyspace::DbSlot;
 use crate::pack::Element;
 use crate::table::EntryRef;
+use crate::value::Kind;
 use wire::command::CommandId;
 use wire::glob;
 use wire::reply::Reply;
@@ -107,24 +108,34 @@ pub(super) struct ScanOptions<'a> {
     pub(super) count: usize,
     pattern: Option<&'a [u8]>,
     kind: Option<&'a [u8]>,
+    /// NOVALUES or NOSCORES.
+    pub(super) names_only: bool,
 }
 
 impl<'a> ScanOptions<'a> {
     /// The defaults: COUNT 10 and no filter.
     pub(super) const NONE: ScanOptions<'static> =
-        ScanOptions { count: 10, pattern: None, kind: None };
+        ScanOptions { count: 10, pattern: None, kind: None, names_only: false };
 
-    /// Parses the options of HSCAN, SSCAN or ZSCAN, which reject TYPE.
-    pub(super) fn of_collection(words: &'a [&'a [u8]]) -> Result<Self, &'static str> {
-        let options = ScanOptions::parse(words)?;
-        if options.kind.is_some() { Err(text::SYNTAX) } else { Ok(options) }
-    }
-
-    fn parse(words: &'a [&'a [u8]]) -> Result<Self, &'static str> {
+    /// Parses the options of the command that scans a `collection`, or of SCAN.
+    pub(super) fn parse(
+        words: &'a [&'a [u8]],
+        collection: Option<Kind>,
+    ) -> Result<Self, &'static str> {
         let mut args = Args::new(words);
         let mut options = ScanOptions { ..ScanOptions::NONE };
         while let Some(word) = args.next() {
-            if args.is_empty() {
+            if is(word, "novalues") {
+                options.names_only = true;
+                if collection != Some(Kind::Hash) {
+                    args.fail("ERR NOVALUES option can only be used in HSCAN");
+                }
+            } else if is(word, "noscores") {
+                options.names_only = true;
+                if collection != Some(Kind::Zset) {
+                    args.fail("ERR NOSCORES option can only be used in ZSCAN");
+                }
+            } else if args.is_empty() {
                 args.fail(text::SYNTAX);
             } else if is(word, "count") {
                 match args.integer() {
@@ -134,7 +145,7 @@ impl<'a> ScanOptions<'a> {
                 }
             } else if is(word, "match") {
                 options.pattern = args.next().filter(|pattern| *pattern != b"*");
-            } else if is(word, "type") {
+            } else if is(word, "type") && collection.is_none() {
                 options.kind = args.next();
             } else {
                 args.fail(text::SYNTAX);
@@ -208,7 +219,7 @@ fn scan(cx: &mut Context<'_>, request: &Request<'_>) {
     let Some(number) = parse_cursor(request.arg(1)) else {
         return cx.reply.error("ERR invalid cursor");
     };
-    let options = match ScanOptions::parse(&request.args[2..]) {
+    let options = match ScanOptions::parse(&request.args[2..], None) {
         Ok(options) => options,
         Err(error) => return cx.reply.error(error),
     };

@@ -30,7 +30,7 @@ pub(super) fn scan_collection(
     };
     let step = match cx.data.read(request.hash, request.arg(1)) {
         None => Some(Ok(Step::default())),
-        Some(entry) => match ScanOptions::of_collection(&request.args[3..]) {
+        Some(entry) => match ScanOptions::parse(&request.args[3..], Some(entry.view().kind())) {
             Ok(options) => visit(entry.view(), &options, cursor).map(Ok),
             // WRONGTYPE takes precedence over option errors.
             Err(error) => visit(entry.view(), &ScanOptions::NONE, 0).map(|_| Err(error)),

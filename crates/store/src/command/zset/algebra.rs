@@ -43,13 +43,20 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights of the inputs that have the member.
+    Count,
 }
 
 impl Aggregate {
+    /// Returns what one input contributes to a member's score.
+    fn weigh(self, score: f64, weight: f64) -> f64 {
+        if self == Aggregate::Count { weight } else { number(score * weight) }
+    }
+
     /// Combines two scores. Opposite infinities sum to 0.
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
-            Aggregate::Sum => number(one + other),
+            Aggregate::Sum | Aggregate::Count => number(one + other),
             Aggregate::Min => {
                 if other < one {
                     other
@@ -161,6 +168,7 @@ fn parse(
                 word if is(word, "sum") => Aggregate::Sum,
                 word if is(word, "min") => Aggregate::Min,
                 word if is(word, "max") => Aggregate::Max,
+                word if is(word, "count") => Aggregate::Count,
                 _ => return Err(text::SYNTAX),
             };
             rest = others;
@@ -189,8 +197,12 @@ fn give(
     to: To,
 ) {
     let mut elements = combine(&cx.data, keys, options, operation);
+    let propagation = match options.aggregate {
+        Aggregate::Count => Propagation::Result,
+        _ => Propagation::Verbatim,
+    };
     match to {
-        To::Key => store(cx, request.arg(1), elements, operation.event(), Propagation::Verbatim),
+        To::Key => store(cx, request.arg(1), elements, operation.event(), propagation),
         To::Count => cx.reply.integer(elements.len() as i64),
         To::Client => {
             elements.sort_by(|a, b| {
@@ -237,7 +249,7 @@ fn unite(data: &Data<'_>, inputs: &[(Source<'_>, f64)], aggregate: Aggregate) ->
             text.clear();
             member.write_to(&mut text);
             let hash = hasher.hash(&text);
-            let score = number(score * weight);
+            let score = aggregate.weigh(score, *weight);
             let old = sum.get(hash, &text).map(|item| score_of(item.value));
             let score = old.map_or(score, |old| aggregate.of(old, score));
             sum.put(hasher, (hash, &text), &score.to_le_bytes(), None);
@@ -253,11 +265,11 @@ fn intersect(data: &Data<'_>, inputs: &[(Source<'_>, f64)], options: &CombineOpt
     let mut elements = Vec::new();
     let Some(((first, weight), others)) = inputs.split_first() else { return elements };
     first.each(|member, score| {
-        let score = number(score * weight);
+        let score = options.aggregate.weigh(score, *weight);
         let found = member.with(|text| {
             others.iter().try_fold(score, |score, (source, weight)| {
                 let other = source.score(data, text)?;
-                Some(options.aggregate.of(score, number(other * weight)))
+                Some(options.aggregate.of(score, options.aggregate.weigh(other, *weight)))
             })
         });
         elements.extend(found.map(|score| (member.to_vec(), score)));

@@ -89,7 +89,9 @@ pub(super) fn zscan(cx: &mut Context<'_>, request: &Request<'_>) {
         let add = |found: &mut Found, member: Element<'_>, score: f64| {
             if member.with(|member| options.matches_pattern(member)) {
                 found.add_element(member);
-                found.add(DoubleBuffer::new().format(score));
+                if !options.names_only {
+                    found.add(DoubleBuffer::new().format(score));
+                }
             }
         };
         Some(match ZsetRef::of(view)? {
