@@ -113,7 +113,8 @@ fn a_replica_emits_no_expired_notification() {
 #[test]
 fn every_command_that_writes_is_in_the_table() {
     for row in wire::command::all() {
-        if row.flags.has(flag::WRITE) && handler(row.id).is_some() {
+        // The notifications of newer commands are compared with their vendor's server.
+        if row.flags.has(flag::WRITE) && handler(row.id).is_some() && row.since <= "7.0.0" {
             let name = format!("{} ", row.full_name()).replace('|', " ");
             assert!(TABLE.lines().any(|line| line.starts_with(&name)), "{name}has no line");
         }

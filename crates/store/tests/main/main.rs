@@ -1,11 +1,14 @@
 //! Tests of the store as a whole, and against naive models.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
+mod bitmap;
 mod commands;
 mod events;
 mod evict;
 mod expire;
+mod geo;
 mod hash;
+mod hyperloglog;
 mod keyspace;
 mod list;
 mod lists;

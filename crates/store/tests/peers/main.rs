@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests need not be pure")]
 
 mod conformance;
+mod differential;
 mod rdb;
 mod streams;
 #[path = "../support/mod.rs"]

@@ -33,6 +33,9 @@ pub(crate) struct Store {
     /// What the last command would block on.
     pub(crate) block: Option<store::command::Block>,
     pub(crate) effects: Effects,
+    pub(crate) protocol: Protocol,
+    /// If set, collects the propagated commands.
+    pub(crate) propagated: Option<Vec<Vec<Vec<u8>>>>,
 }
 
 impl Store {
@@ -51,6 +54,8 @@ impl Store {
             thresholds: Thresholds::default(),
             block: None,
             effects,
+            protocol: Protocol::Resp2,
+            propagated: None,
         }
     }
 
@@ -91,7 +96,7 @@ impl Store {
                     counters: &mut self.counters,
                     thresholds: &self.thresholds,
                 },
-                reply: Reply::new(&mut bytes, Protocol::Resp2),
+                reply: Reply::new(&mut bytes, self.protocol),
                 splices: &mut splices,
                 block: &mut self.block,
             };
@@ -115,6 +120,11 @@ impl Store {
         reply.extend_from_slice(&bytes[at..]);
         let mut encoded = Vec::new();
         let taken = self.effects.take(&mut encoded);
+        if let Some(propagated) = &mut self.propagated {
+            propagated.extend(commands(&encoded));
+            propagated
+                .extend(taken.verbatim.then(|| args.iter().map(|arg| arg.to_vec()).collect()));
+        }
         let mut effects = words(&encoded);
         if taken.verbatim {
             let words: Vec<_> = args.iter().map(|arg| String::from_utf8_lossy(arg)).collect();
@@ -122,13 +132,31 @@ impl Store {
         }
         let mut events = KeyEvents::default();
         self.effects.take_key_events(&mut events);
-        let events = events.iter().map(|(event, db, key)| {
+        let events = events.iter().filter(|(event, ..)| event.class != EventClasses::SILENT);
+        let events = events.map(|(event, db, key)| {
             let (class, key) = (char::from(event.class.letter()), String::from_utf8_lossy(key));
             let db = if db == 0 { String::new() } else { format!("@{db}") };
             format!("{class}:{} {key}{db}", event.name)
         });
         Outcome { reply, effects, changes: taken.changes, events: events.collect() }
     }
+}
+
+/// Decodes commands into their arguments.
+fn commands(mut encoded: &[u8]) -> Vec<Vec<Vec<u8>>> {
+    let mut commands: Vec<Vec<Vec<u8>>> = Vec::new();
+    while let Some(end) = encoded.iter().position(|byte| *byte == b'\n') {
+        let (header, rest) = encoded.split_at(end + 1);
+        encoded = rest;
+        if header[0] == b'*' {
+            commands.push(Vec::new());
+            continue;
+        }
+        let len = wire::number::parse_usize(&header[1..end - 1]).expect("a length");
+        commands.last_mut().expect("a command").push(rest[..len].to_vec());
+        encoded = &rest[len + 2..];
+    }
+    commands
 }
 
 /// Encoded commands as lines of words, for words without line breaks.

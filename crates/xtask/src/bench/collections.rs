@@ -1,4 +1,4 @@
-//! `--collections`: CPU time per command on lists, sets, hashes, sorted sets, streams and a script;
+//! `--collections`: CPU time per command on collections, bitmaps, HyperLogLogs and a script;
 //! with `--memory`, the memory usage of collections.
 //!
 //! Replies vary in length, so the generator counts complete replies. Requests are encoded in
@@ -22,8 +22,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const DEPTH: usize = 16;
 /// The maximum CPU time, as a fraction of Valkey's.
 const CPU_TARGET: f64 = 0.8;
-/// The same for streams.
-const STREAM_TARGET: f64 = 0.75;
+/// The same for streams, bit fields, PFADD, GEOSEARCH and HEXPIRE.
+const STRICT_TARGET: f64 = 0.75;
+/// The same for commands that spend their time in vector loops on both servers.
+const VECTOR_TARGET: f64 = 1.0;
 /// The maximum memory usage, as a fraction of Valkey's.
 const MEMORY_TARGET: f64 = 0.95;
 /// A collection of many elements.
@@ -43,7 +45,8 @@ impl Random {
 }
 
 /// A command to measure. In its arguments, `#` is a random twelve-digit number below `draw`, and
-/// `@` is a counter. Commands separated by `;` alternate.
+/// `@` is a counter. `%` is a random number without leading zeros. Commands separated by `;`
+/// alternate.
 struct Case {
     name: &'static str,
     words: &'static str,
@@ -52,10 +55,12 @@ struct Case {
     requests: u64,
     /// Setup commands for each round, with their repeat counts.
     before: &'static [(&'static str, u64)],
+    /// The maximum CPU time, as a fraction of Valkey's.
+    target: f64,
 }
 
 const fn case(name: &'static str, words: &'static str, draw: u64, requests: u64) -> Case {
-    Case { name, words, draw, requests, before: &[] }
+    Case { name, words, draw, requests, before: &[], target: CPU_TARGET }
 }
 
 impl Case {
@@ -63,9 +68,14 @@ impl Case {
         self.before = before;
         self
     }
+
+    const fn target(mut self, target: f64) -> Self {
+        self.target = target;
+        self
+    }
 }
 
-const CASES: [Case; 24] = [
+const CASES: [Case; 32] = [
     case("lpush", "LPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("rpush", "RPUSH l xxx", 1, 300_000).after(&[("DEL l", 1)]),
     case("lpop", "LPOP l", 1, 300_000).after(&[("DEL l", 1), ("RPUSH l xxx", 320_000)]),
@@ -97,13 +107,15 @@ const CASES: [Case; 24] = [
     )
     .after(&[(SCRIPT, 1)]),
     case("stream-xadd", "XADD x * sensor 1234 value reading:#", MILLION, 300_000)
-        .after(&[("DEL x", 1)]),
+        .after(&[("DEL x", 1)])
+        .target(STRICT_TARGET),
     case(
         "stream-xadd-capped",
         "XADD c MAXLEN ~ 10000 * sensor 1234 value reading:#",
         MILLION,
         300_000,
-    ),
+    )
+    .target(STRICT_TARGET),
     // The group is ahead by more than all pipelines hold: each XACK finds its entry pending.
     case(
         "stream-read-ack",
@@ -117,12 +129,38 @@ const CASES: [Case; 24] = [
         ("XSETID q 1-999999999999", 1),
         ("XADD q 1-* sensor 1234 value reading:#", 120_000),
         ("XREADGROUP GROUP g first COUNT 1 STREAMS q >", 5000),
-    ]),
+    ])
+    .target(STRICT_TARGET),
     case("hset-1m", "HSET H element:# yyy", MILLION, 300_000),
     case("hget-1m", "HGET H element:#", MILLION, 300_000),
     case("zadd-1m", "ZADD Z # element:#", MILLION, 300_000),
     case("zscore-1m", "ZSCORE Z element:#", MILLION, 300_000),
     case("zrank-1m", "ZRANK Z element:#", MILLION, 200_000),
+    case("setbit", "SETBIT bits % 1 ; SETBIT bits % 0", 8 * MILLION, 300_000).target(STRICT_TARGET),
+    case("bitfield", "BITFIELD fields INCRBY u16 % 1", 8 * MILLION, 300_000).target(STRICT_TARGET),
+    case("bitcount-1mb", "BITCOUNT count", 1, 4000)
+        .after(&[("SETBIT count 8388607 1", 1), ("SETBIT count % 1", 10_000)])
+        .target(VECTOR_TARGET),
+    case("pfadd-dense", "PFADD dense element:@", 1, 300_000).target(STRICT_TARGET),
+    // Each key gets some 300 elements.
+    case("pfadd-sparse", "PFADD sparse:# element:@", 1000, 300_000)
+        .after(&[("DEL sparse:@", 1000)])
+        .target(STRICT_TARGET),
+    case("pfmerge", "PFMERGE merged p1 p2 p3", 1, 20_000)
+        .after(&[("PFADD p1 a:# ; PFADD p2 b:# ; PFADD p3 c:#", 60_000)])
+        .target(VECTOR_TARGET),
+    // Some 30 of the 100,000 members are inside.
+    case(
+        "geosearch",
+        "GEOSEARCH places FROMLONLAT 13.% 38.% BYRADIUS 1 km ASC COUNT 10",
+        MILLION,
+        50_000,
+    )
+    .after(&[("GEOADD places 13.% 38.% place:@", 100_000)])
+    .target(STRICT_TARGET),
+    case("hexpire", "HEXPIRE e 3600 FIELDS 1 element:#", 100_000, 300_000)
+        .after(&[("HSET e element:@ xxx", 100_000)])
+        .target(STRICT_TARGET),
 ];
 
 /// The script has no spaces, because spaces separate arguments.
@@ -157,6 +195,8 @@ impl Links {
         for word in words {
             let word = if word.contains('#') {
                 word.replace('#', &format!("{:012}", self.random.below(draw)))
+            } else if word.contains('%') {
+                word.replace('%', &self.random.below(draw).to_string())
             } else if word.contains('@') {
                 self.count += 1;
                 word.replace('@', &format!("{:012}", self.count - 1))
@@ -337,11 +377,10 @@ pub(crate) fn run(options: &Options, programs: &[CommandLine]) -> Result<()> {
     let mut missed = Vec::new();
     let peer = servers.iter().position(|server| server.name == "valkey");
     for (index, case) in cases.iter().enumerate() {
-        let target = if case.name.starts_with("stream") { STREAM_TARGET } else { CPU_TARGET };
         for (at, server) in servers.iter().enumerate() {
             let median = median(&samples[at][index]);
             let ratio = peer.map(|peer| median / self::median(&samples[peer][index]));
-            if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > target) {
+            if server.name == "holdfast" && ratio.is_some_and(|ratio| ratio > case.target) {
                 missed.push(case.name);
             }
             let ratio = ratio.map_or("-".to_string(), |ratio| format!("{ratio:.2}"));
