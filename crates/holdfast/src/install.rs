@@ -15,7 +15,7 @@ pub(crate) struct Options {
 }
 
 /// Program names that are symlinked to this binary.
-const NAMES: [&str; 10] = [
+const NAMES: [&str; 16] = [
     "create-cluster",
     "nutcracker",
     "redis-benchmark",
@@ -26,6 +26,12 @@ const NAMES: [&str; 10] = [
     "redis-server",
     "redis-trib",
     "redis-trib.rb",
+    "valkey-benchmark",
+    "valkey-check-aof",
+    "valkey-check-rdb",
+    "valkey-cli",
+    "valkey-sentinel",
+    "valkey-server",
 ];
 
 const SHARE: [(&str, &str); 6] = [

@@ -1,6 +1,7 @@
 //! The `holdfast` binary: dispatches to one subcommand per tool.
 //!
-//! When invoked through a symlink named after a Redis program, it behaves as that program.
+//! When invoked through a symlink named after a Redis or Valkey program, it behaves as that
+//! program.
 
 mod addresses;
 mod install;
@@ -92,7 +93,7 @@ enum Tool {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// Install the binary, symlinks with Redis's program names, and sample configuration files
+    /// Install the binary, symlinks with Redis's and Valkey's names, and sample configuration files
     Install(install::Options),
     /// Create, check and reshard clusters: holdfast cluster help
     #[command(disable_help_flag = true)]
@@ -175,7 +176,8 @@ const REDIS_TOOLS: [(&str, &str); 6] = [
 
 /// Returns the selected entry of `REDIS_TOOLS` and its arguments.
 fn redis_tool(program: Option<&str>, words: &[OsString]) -> Option<(&'static str, Vec<Vec<u8>>)> {
-    let by_name = REDIS_TOOLS.iter().find(|(name, _)| program == Some(name));
+    let redis_name = program.map(|program| program.replacen("valkey-", "redis-", 1));
+    let by_name = REDIS_TOOLS.iter().find(|(name, _)| redis_name.as_deref() == Some(name));
     let (tool, own) = match (by_name, program) {
         (Some((_, tool)), _) => (tool, 1),
         (None, Some(program)) if install::is_alias(program) => return None,

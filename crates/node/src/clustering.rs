@@ -14,11 +14,13 @@ mod proxy;
 mod pubsub;
 mod redirect;
 mod slot_notes;
+mod takeover;
 pub(crate) mod topology_replies;
 
 pub(crate) use args::{assigned_slot, continues_setslot_run, is_change, slot_number};
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
+pub(crate) use takeover::takeover_request;
 
 use crate::config::Config;
 use cluster::Topology;
@@ -147,6 +149,11 @@ impl ClusterState {
         }
         self.topology = Some(topology);
         (before, self.serves)
+    }
+
+    /// Whether this node owns any slots, even if the cluster is down.
+    pub(crate) fn owns_slots(&self) -> bool {
+        self.topology.as_ref().is_some_and(|it| !it.ranges(it.me().id).is_empty())
     }
 
     /// Whether this node holds a valid write lease.

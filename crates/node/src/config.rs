@@ -19,6 +19,7 @@ mod rewrite_job;
 mod source;
 mod title;
 mod validators;
+mod warnings;
 
 pub(crate) use derived::Change;
 pub use directive::{Access, Directive, Support};
@@ -162,12 +163,23 @@ pub struct LatencyConfig {
     pub slowlog_threshold: i64,
     /// `slowlog-max-len`.
     pub log_len: usize,
+    /// How much of a request a log entry keeps.
+    pub entry: EntryLimits,
     /// `latency-monitor-threshold`, in milliseconds; 0: off.
     pub monitor_threshold: u64,
     /// `latency-tracking`.
     pub tracked: bool,
     /// `latency-tracking-info-percentiles`.
     pub percentiles: String,
+}
+
+/// The size limits of a slow log entry.
+#[derive(Clone, Copy, Debug)]
+pub struct EntryLimits {
+    /// `slowlog-entry-max-argc`, which counts the note about omitted arguments too.
+    pub args: usize,
+    /// `slowlog-entry-max-string-len`.
+    pub arg_bytes: usize,
 }
 
 /// RDB directives.
@@ -344,6 +356,7 @@ impl Default for LatencyConfig {
         LatencyConfig {
             slowlog_threshold: 10_000,
             log_len: 128,
+            entry: EntryLimits { args: 32, arg_bytes: 128 },
             monitor_threshold: 0,
             tracked: true,
             percentiles: String::from("50 99 99.9"),
@@ -524,7 +537,7 @@ pub fn find(name: &str) -> Option<&'static Directive> {
 /// The names that match a pattern, each with its directive.
 pub fn matching(pattern: &[u8]) -> impl Iterator<Item = (&'static str, &'static Directive)> {
     let synonyms =
-        SYNONYMS.iter().filter(|(name, _)| pattern.eq_ignore_ascii_case(name.as_bytes()));
+        SYNONYMS.iter().filter(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
     let synonyms = synonyms.filter_map(|(name, canonical)| Some((*name, find(canonical)?)));
     rows()
         .flat_map(|directive| {
@@ -591,13 +604,6 @@ impl Config {
                 .map_or_else(|| directive.default.into(), Vec::clone),
         }
     }
-
-    /// The ignored directives that are set to a non-default value.
-    pub fn without_effect(&self) -> impl Iterator<Item = &'static str> {
-        let ignored =
-            |name: &str| find(name).is_some_and(|r| matches!(r.support, Support::Ignored));
-        self.inactive.keys().copied().filter(move |name| ignored(name))
-    }
 }
 
 #[cfg(test)]
@@ -647,7 +653,8 @@ mod tests {
             config.apply(name, &[value]).unwrap();
             assert_eq!(config.value(find(name).unwrap()), value.as_bytes());
         }
-        assert_eq!(config.without_effect().collect::<Vec<_>>(), ["lazyfree-lazy-expire"]);
+        let warnings = config.warnings(&Config::default());
+        assert!(matches!(&warnings[..], [only] if only.contains("'lazyfree-lazy-expire'")));
         config.apply("save", &[""]).unwrap();
         assert_eq!(config.save, "");
     }
@@ -663,7 +670,7 @@ mod tests {
             (
                 "notify-keyspace-events",
                 "KQ",
-                "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",
+                "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.",
             ),
             (
                 "appendfsync",

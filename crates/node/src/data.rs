@@ -1,5 +1,6 @@
 //! The keyspace and the state that commands need to modify it.
 
+use crate::overwrites::Overwrites;
 use crate::replica_local_keys::LocalKeys;
 use machine::{Now, Splice};
 use store::access::{AccessClock, LfuPolicy};
@@ -26,6 +27,8 @@ pub(crate) struct Store {
     pub(crate) reply: Vec<u8>,
     /// Buffer for key events while they are dispatched.
     pub(crate) key_events: KeyEvents,
+    /// The former types of the current command's keys, if notifications need them.
+    pub(crate) overwrites: Overwrites,
     /// How client commands treat expired keys.
     pub(crate) expired: Expired,
     /// Keys with a TTL that clients wrote to this writable replica.
@@ -44,6 +47,7 @@ impl Store {
             encoded: Vec::new(),
             reply: Vec::new(),
             key_events: KeyEvents::default(),
+            overwrites: Overwrites::default(),
             expired: Expired::Delete,
             local_keys: LocalKeys::default(),
         }

@@ -23,6 +23,7 @@ mod listeners;
 mod memory;
 mod migrate;
 mod node;
+mod overwrites;
 mod persistence;
 mod primary;
 mod pubsub_ranges;

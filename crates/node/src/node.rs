@@ -192,11 +192,8 @@ impl Node {
             self.recovery.start_as_replica();
             self.replicate_from(target, now, out);
         }
-        for name in self.config.without_effect() {
-            out.log(
-                Level::Warning,
-                format_args!("The directive '{name}' is accepted, but has no effect yet"),
-            );
+        for warning in self.config.warnings(&Config::default()) {
+            out.log(Level::Warning, format_args!("{warning}"));
         }
         self.adjust_oom(out);
         // In cluster mode, listening starts when the first topology tells the node its identity.
@@ -328,6 +325,7 @@ impl Node {
         };
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
+        let special = special || self.notifies_overwrites();
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };

@@ -10,7 +10,7 @@ use front::{Awaited, Sessions};
 use machine::{ConnId, Instant, Out, Signal};
 
 /// The reply to SHUTDOWN when it fails or is aborted.
-const SHUTDOWN_FAILED: &[u8] = b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
+pub(crate) const SHUTDOWN_FAILED: &[u8] = b"-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
 
 /// The options of SHUTDOWN.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -21,6 +21,10 @@ pub(crate) struct ShutdownOptions {
     pub(crate) force: bool,
     /// Do not wait for replicas.
     pub(crate) now: bool,
+    /// Do not exit while this node serves slots.
+    pub(crate) safe: bool,
+    /// First have a replica take over this node's slots.
+    pub(crate) failover: bool,
 }
 
 impl ShutdownOptions {
@@ -40,6 +44,8 @@ impl ShutdownOptions {
                 b"nosave" if exit.save != Some(true) => exit.save = Some(false),
                 b"now" => exit.now = true,
                 b"force" => exit.force = true,
+                b"safe" => exit.safe = true,
+                b"failover" => exit.failover = true,
                 _ => return None,
             }
         }
@@ -60,7 +66,8 @@ pub(crate) struct Shutdown {
 enum Stage {
     #[default]
     Running,
-    /// Waiting for replicas until the deadline.
+    /// Waiting until the deadline for a replica to take over, if the options ask for that, or else
+    /// for the replicas to catch up.
     Waiting(ShutdownOptions, Instant),
     /// The process ends once the running save has ended.
     Saving(ShutdownOptions),
@@ -88,6 +95,11 @@ impl Shutdown {
             Stage::Waiting(_, until) => Some(until),
             _ => None,
         }
+    }
+
+    /// Whether the shutdown is waiting for a replica to take over.
+    pub(crate) fn is_failing_over(&self) -> bool {
+        matches!(self.stage, Stage::Waiting(exit, _) if exit.failover)
     }
 
     /// Stops waiting for replicas. Returns the options if the shutdown was in that stage.
@@ -162,7 +174,7 @@ mod tests {
         assert_eq!(parse(""), Some(ShutdownOptions::default()));
         assert_eq!(
             parse("NOSAVE now"),
-            Some(ShutdownOptions { save: Some(false), now: true, force: false })
+            Some(ShutdownOptions { save: Some(false), now: true, ..Default::default() })
         );
         assert_eq!((parse("save nosave"), parse("sve")), (None, None));
         assert_eq!(ShutdownOptions::from_words("default"), ShutdownOptions::default());

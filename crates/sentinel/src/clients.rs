@@ -295,11 +295,12 @@ impl Sentinel {
 fn check_shutdown(words: &[&[u8]]) -> Result<(), &'static str> {
     let count =
         |name: &str| words.iter().filter(|w| w.eq_ignore_ascii_case(name.as_bytes())).count();
-    let [save, nosave, now, force, abort] = ["save", "nosave", "now", "force", "abort"].map(count);
+    let [save, nosave, now, force, safe, abort] =
+        ["save", "nosave", "now", "force", "safe", "abort"].map(count);
     if abort > 0 && abort == words.len() {
         return Err("ERR No shutdown in progress.");
     }
-    let is_valid = save + nosave + now + force == words.len() && (save == 0 || nosave == 0);
+    let is_valid = save + nosave + now + force + safe == words.len() && (save == 0 || nosave == 0);
     if is_valid { Ok(()) } else { Err("ERR syntax error") }
 }
 

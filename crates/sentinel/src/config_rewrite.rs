@@ -337,7 +337,11 @@ fn key(line: &[u8]) -> Option<(String, String)> {
     let word =
         |index: usize| line.get(index).map(|word| String::from_utf8_lossy(word).into_owned());
     let name = word(1).filter(|_| line[0].eq_ignore_ascii_case(b"sentinel"))?.to_ascii_lowercase();
-    let name = if name == "known-slave" { "known-replica".into() } else { name };
+    let name = match name.as_str() {
+        "known-slave" => "known-replica".into(),
+        "primary-reboot-down-after-period" => "master-reboot-down-after-period".into(),
+        _ => name,
+    };
     let group = word(2).filter(|_| line.len() > 3).unwrap_or_default();
     Some((name, group))
 }

@@ -216,7 +216,7 @@ impl GroupConfig {
             }
             ("down-after-milliseconds", [value]) => settings.down_after = span(value, 1)?,
             ("failover-timeout", [value]) => settings.failover_timeout = span(value, 1)?,
-            ("master-reboot-down-after-period", [value]) => {
+            ("master-reboot-down-after-period" | "primary-reboot-down-after-period", [value]) => {
                 settings.reboot_down_after = span(value, 0)?;
             }
             ("down-when-refused", [value]) => {

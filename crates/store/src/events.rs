@@ -17,7 +17,7 @@ impl EventClasses {
     pub const SILENT: EventClasses = EventClasses(2 << Self::LETTERS.len());
 
     /// The first `CHANGING` letters are the classes of changes.
-    const LETTERS: [u8; 12] = *b"g$lshzxetdmn";
+    const LETTERS: [u8; 14] = *b"g$lshzxetdmnoc";
     const CHANGING: usize = 10;
 
     /// Returns the class for a `notify-keyspace-events` letter.
@@ -153,6 +153,10 @@ impl Event {
     pub const KEYMISS: Event = event(b'm', "keymiss");
     /// The key was created; the event of the creating command follows.
     pub const NEW: Event = event(b'n', "new");
+    /// The key's whole value was replaced. The server derives this from other events.
+    pub const OVERWRITTEN: Event = event(b'o', "overwritten");
+    /// The value that replaced it has another type.
+    pub const TYPE_CHANGED: Event = event(b'c', "type_changed");
 }
 
 /// An ordered list of events with their keys.

@@ -27,6 +27,10 @@ fn install_creates_the_links_and_files() {
         let (code, said) = call(name, "--version");
         assert_eq!(code, Some(0), "{said}");
     }
+    for tool in ["server", "sentinel", "cli", "benchmark", "check-aof", "check-rdb"] {
+        let [valkey, redis] = ["valkey", "redis"].map(|it| call(&format!("{it}-{tool}"), "-v"));
+        assert_eq!(valkey, redis);
+    }
     // What is a part of ours is a name like any other there.
     let (code, said) = call("redis-check-rdb", "server");
     assert_eq!(code, Some(1));

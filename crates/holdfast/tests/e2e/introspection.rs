@@ -127,7 +127,8 @@ fn directives_are_read_and_changed() {
     assert_eq!(client.line("CONFIG GET port"), format!("[port {}]", server.port));
     assert_eq!(
         client.line("CONFIG GET slowlog-*"),
-        "[slowlog-log-slower-than 10000 slowlog-max-len 128]"
+        "[slowlog-entry-max-argc 32 slowlog-entry-max-string-len 128 \
+         slowlog-log-slower-than 10000 slowlog-max-len 128]"
     );
     assert_eq!(client.line("CONFIG SET SLOWLOG-MAX-LEN 7 timeout 100"), "+OK");
     assert_eq!(client.line("CONFIG GET slowlog-max-len"), "[slowlog-max-len 7]");

@@ -7,20 +7,12 @@ use testkit::client::{Client, show};
 use testkit::{Program, Server, TestDir, holdfast, ports, until};
 use wire::value::Value;
 
-/// Directives that Redis 7.0 lacks: new in 7.2, or specific to Holdfast.
-const MORE: &[&str] = &[
-    "aof-rewrite-cpulist",
-    "bgsave-cpulist",
-    "bio-cpulist",
-    "cluster-announce-human-nodename",
+/// The directives that only Holdfast has.
+const OWN: [&str; 4] = [
     "cluster-busy-timeout",
     "cluster-fast-failover",
     "cluster-proxy-port",
-    "locale-collate",
     "replica-accept-empty-primary",
-    "server-cpulist",
-    "set-max-listpack-entries",
-    "set-max-listpack-value",
 ];
 
 fn all(server: &Server) -> BTreeMap<String, String> {
@@ -40,13 +32,44 @@ fn names_and_defaults_are_those_of_redis() {
     for name in ["port", "dir"] {
         assert!(ours.remove(name).is_some() && theirs.remove(name).is_some());
     }
-    for name in MORE {
-        assert!(ours.remove(*name).is_some(), "{name}");
-    }
     for (name, value) in &theirs {
-        assert_eq!(ours.get(name), Some(value), "{name}");
+        assert_eq!(ours.remove(name).as_ref(), Some(value), "{name}");
     }
-    assert_eq!(ours.len(), theirs.len());
+    let [valkey, redis] =
+        [Program::Valkey, Program::Redis88].map(|it| all(&Server::of(it, TestDir::new(), &[])));
+    let is_older = |name: &str| theirs.contains_key(name) || matches!(name, "port" | "dir");
+    for name in valkey.keys().filter(|name| !is_older(name)) {
+        assert!(ours.contains_key(name), "{name}");
+    }
+    ours.retain(|name, value| ![&valkey, &redis].iter().any(|it| it.get(name) == Some(value)));
+    assert_eq!(ours.into_keys().collect::<Vec<_>>(), OWN);
+}
+
+#[test]
+fn values_that_redis_8_added_are_read_and_shown_alike() {
+    let ours = Server::start();
+    let theirs = Server::of(Program::Redis88, TestDir::new(), &["--save", ""]);
+    for (name, value) in [
+        ("maxmemory-policy", "foo"),
+        ("maxmemory-policy", "volatile-lrm"),
+        ("maxmemory-policy", "allkeys-lrm"),
+        ("notify-keyspace-events", "KQ"),
+        ("notify-keyspace-events", "nocaKEmSTIVg"),
+        ("repl-diskless-load", "flushdb"),
+        ("cluster-slot-stats-enabled", "net CPU"),
+        ("cluster-slot-stats-enabled", "disk"),
+        ("slowlog-entry-max-argc", "1"),
+        ("array-slice-size", "512"),
+        ("lookahead", "4"),
+    ] {
+        for call in [&["CONFIG", "SET", name, value][..], &["CONFIG", "GET", name]] {
+            assert_eq!(ours.client().call(call), theirs.client().call(call), "{call:?}");
+        }
+    }
+    let mut process = ours.process;
+    for warning in ["allkeys-lrm evicts the least recently used", "subkey", "'lookahead' is acc"] {
+        process.wait_for_log(warning).expect("a warning");
+    }
 }
 
 #[test]
@@ -56,7 +79,6 @@ fn config_set_accepts_and_rejects_the_same_values_as_redis() {
     let (mut ours, mut theirs) = (ours.client(), theirs.client());
     for words in [
         &["maxmemory", "10x"][..],
-        &["maxmemory-policy", "foo"],
         &["maxmemory-clients", "101%"],
         &["client-output-buffer-limit", "foo 1 2"],
         &["client-output-buffer-limit", "normal 1"],
@@ -68,7 +90,6 @@ fn config_set_accepts_and_rejects_the_same_values_as_redis() {
         &["slave-priority", "10", "slave-priority", "11"],
         &["daemonize", "yes"],
         &["dir", "/"],
-        &["notify-keyspace-events", "KQ"],
         &["notify-keyspace-events", "KEA"],
         &["notify-keyspace-events", "Kgl"],
         &["oom-score-adj-values", "1 2"],

@@ -1,5 +1,6 @@
 //! Cluster error messages and the arguments in COMMAND DOCS, compared with Redis.
 
+use std::collections::BTreeSet;
 use testkit::client::Client;
 use testkit::{Program, Server, TestDir, until};
 use wire::command;
@@ -72,6 +73,24 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
     fields.into_iter().nth(at + 1)
 }
 
+/// Server commands that have Valkey's options in addition to those of Redis.
+const EXTENDED_BY_VALKEY: &[&str] = &["shutdown"];
+
+#[test]
+fn extended_commands_have_the_options_of_redis_and_valkey() {
+    let tokens = |program| {
+        let server = Server::of(program, TestDir::new(), &["--save", ""]);
+        let of = |name: &&str| {
+            let docs = server.client().call(&["COMMAND", "DOCS", name]).replace(['[', ']'], "");
+            let words: Vec<&str> = docs.split(' ').collect();
+            let tokens = words.windows(2).filter(|pair| pair[0] == "token");
+            tokens.map(|pair| format!("{name} {}", pair[1])).collect::<Vec<_>>()
+        };
+        EXTENDED_BY_VALKEY.iter().flat_map(of).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(tokens(Program::Holdfast), &tokens(Program::Redis) | &tokens(Program::Valkey));
+}
+
 #[test]
 fn arguments_of_commands_are_those_of_redis() {
     let (ours, theirs) = (Server::start(), Server::of(Program::Redis, TestDir::new(), &[]));
@@ -81,6 +100,9 @@ fn arguments_of_commands_are_those_of_redis() {
     let mut some = 0;
     for row in command::all().iter().filter(|row| row.implemented) {
         let name = row.full_name().to_string();
+        if EXTENDED_BY_VALKEY.contains(&&*name) {
+            continue;
+        }
         let wanted = arguments(&mut theirs, &name);
         if wanted.is_some() && !newer.contains(&&*name) {
             assert_eq!(arguments(&mut ours, &name), wanted, "{name}");

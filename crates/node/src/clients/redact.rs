@@ -3,8 +3,15 @@
 use wire::command::CommandId;
 
 /// Directives whose values are hidden.
-const SECRET: [&str; 5] =
-    ["masterauth", "masteruser", "requirepass", "tls-client-key-file-pass", "tls-key-file-pass"];
+const SECRET: [&str; 7] = [
+    "masterauth",
+    "masteruser",
+    "primaryauth",
+    "primaryuser",
+    "requirepass",
+    "tls-client-key-file-pass",
+    "tls-key-file-pass",
+];
 
 /// The arguments as MONITOR and SLOWLOG show them.
 pub(crate) fn redacted_args<'a>(

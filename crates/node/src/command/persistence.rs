@@ -4,7 +4,7 @@ use crate::flows::ExitTiming;
 use crate::node::Node;
 use crate::persistence::aof::RewriteStatus;
 use crate::request::RequestContext;
-use crate::shutdown::ShutdownOptions;
+use crate::shutdown::{SHUTDOWN_FAILED, ShutdownOptions};
 use front::{Awaited, Session};
 use machine::{Now, Out};
 use wire::reply::Reply;
@@ -92,12 +92,17 @@ impl Node {
         let Some(exit) = ShutdownOptions::parse(words) else {
             return Reply::new(cx.buffer, session.protocol).error("ERR syntax error");
         };
+        if exit.failover && self.clustering.is_none() {
+            let why = "ERR SHUTDOWN FAILOVER is only supported in cluster mode.";
+            return Reply::new(cx.buffer, session.protocol).error(why);
+        }
         if self.scripting.is_slow() && exit.save != Some(false) {
             let busy = self.busy_error();
             return Reply::new(cx.buffer, session.protocol).error(busy);
         }
         match self.shut_down(exit, cx.now, cx.out) {
             ExitTiming::Now => session.closing = true,
+            ExitTiming::Never => cx.buffer.extend_from_slice(SHUTDOWN_FAILED),
             ExitTiming::Later => {
                 session.waiting.begin(Awaited::Save);
                 self.shutdown.wait(session.conn);

@@ -6,6 +6,7 @@ mod memory;
 mod network;
 mod persistence;
 mod process;
+mod redis8;
 mod replication;
 mod security;
 mod valkey;
@@ -22,5 +23,6 @@ pub const GROUPS: &[(&str, &[Directive])] = &[
     ("Persistence", persistence::ROWS),
     ("Replication", replication::ROWS),
     ("Cluster mode", cluster::ROWS),
+    ("Redis 8", redis8::ROWS),
     ("Valkey", valkey::ROWS),
 ];

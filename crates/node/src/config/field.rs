@@ -86,27 +86,33 @@ pub struct Policy {
     pub order: Option<EvictionOrder>,
     /// Whether only keys with a TTL are evicted.
     pub volatile: bool,
+    /// It is one of Redis's "least recently modified" policies, for which LRU stands in.
+    pub lrm: bool,
 }
 
 impl Policy {
     /// `noeviction`.
-    pub const NONE: Policy = Policy { order: None, volatile: false };
+    pub const NONE: Policy = Policy { order: None, volatile: false, lrm: false };
 
     /// The names, in the order in which Redis lists them.
-    pub(super) const NAMES: [&'static str; 8] = [
+    pub(super) const NAMES: [&'static str; 10] = [
         "volatile-lru",
         "volatile-lfu",
         "volatile-random",
         "volatile-ttl",
+        "volatile-lrm",
         "allkeys-lru",
         "allkeys-lfu",
         "allkeys-random",
+        "allkeys-lrm",
         "noeviction",
     ];
 
     /// Its name.
     pub fn name(self) -> &'static str {
         match (self.volatile, self.order) {
+            (true, _) if self.lrm => "volatile-lrm",
+            (false, _) if self.lrm => "allkeys-lrm",
             (true, Some(EvictionOrder::Lru)) => "volatile-lru",
             (true, Some(EvictionOrder::Lfu)) => "volatile-lfu",
             (true, Some(EvictionOrder::Random)) => "volatile-random",
@@ -126,13 +132,14 @@ impl Text for Policy {
 
     fn take(&mut self, text: &str) {
         let order = match text.rsplit('-').next() {
-            Some("lru") => Some(EvictionOrder::Lru),
+            Some("lru" | "lrm") => Some(EvictionOrder::Lru),
             Some("lfu") => Some(EvictionOrder::Lfu),
             Some("random") => Some(EvictionOrder::Random),
             Some("ttl") => Some(EvictionOrder::Ttl),
             _ => None,
         };
-        *self = Policy { order, volatile: text.starts_with("volatile") };
+        *self =
+            Policy { order, volatile: text.starts_with("volatile"), lrm: text.ends_with("lrm") };
     }
 }
 

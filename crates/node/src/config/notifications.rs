@@ -21,6 +21,11 @@ impl KeyspaceEvents {
     pub fn classes(&self) -> EventClasses {
         if self.by_key || self.by_event { self.classes } else { EventClasses::NONE }
     }
+
+    /// Whether it asks for Redis 8's notifications about the fields of hashes.
+    pub(super) fn has_subkeys(&self) -> bool {
+        self.letters.contains(['S', 'T', 'I', 'V'])
+    }
 }
 
 impl Text for KeyspaceEvents {

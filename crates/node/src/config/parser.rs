@@ -227,7 +227,9 @@ fn resolve_path(dir: &[u8], path: &[u8]) -> Vec<u8> {
 /// The password hash of a `user default` line with full permissions, as CONFIG REWRITE of Redis
 /// writes it; empty for `nopass`, and `None` for any other line.
 fn default_user_hash<'w>(words: &[&'w [u8]]) -> Option<&'w [u8]> {
-    const USUAL: [&[u8]; 5] = [b"on", b"sanitize-payload", b"~*", b"&*", b"+@all"];
+    // Payloads are validated whatever the rule says.
+    const USUAL: [&[u8]; 7] =
+        [b"on", b"sanitize-payload", b"skip-sanitize-payload", b"~*", b"&*", b"alldbs", b"+@all"];
     let (name, rules) = words.split_first()?;
     let all = [&b"on"[..], b"~*", b"+@all"].iter().all(|rule| rules.contains(rule));
     let mut others = rules.iter().filter(|rule| !USUAL.contains(rule));

@@ -99,16 +99,16 @@ pub(super) fn output_limits(current: &str, words: &[&str]) -> Result<String, Con
 pub(super) fn events(_: &str, words: &[&str]) -> Result<String, ConfigError> {
     const ALL: &str = "g$lshzxetd";
     let given = one(words)?;
-    if given.chars().any(|letter| !"AKEg$lshzxetdmn".contains(letter)) {
-        return Err(String::from("Invalid event class character. Use 'Ag$lshzxeKEtmdn'."));
+    if given.chars().any(|letter| !"Ag$lshzxeKEtmdnocaSTIV".contains(letter)) {
+        return Err(String::from("Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'."));
     }
     let has =
         |letter: char| given.contains(letter) || (given.contains('A') && ALL.contains(letter));
     let mut shown = match ALL.chars().all(has) {
         true => String::from("A"),
-        false => ALL.chars().filter(|letter| has(*letter)).collect(),
+        false => ALL.chars().chain(['a']).filter(|letter| has(*letter)).collect(),
     };
-    shown.extend("KEmn".chars().filter(|letter| has(*letter)));
+    shown.extend("nocKEmSTIV".chars().filter(|letter| has(*letter)));
     Ok(shown)
 }
 
@@ -150,7 +150,7 @@ pub(super) fn percentiles(_: &str, words: &[&str]) -> Result<String, ConfigError
 
 /// The shutdown flags for a signal, or `default`.
 pub(super) fn on_signal(_: &str, words: &[&str]) -> Result<String, ConfigError> {
-    const KNOWN: [&str; 5] = ["default", "save", "nosave", "now", "force"];
+    const KNOWN: [&str; 7] = ["default", "save", "nosave", "now", "force", "safe", "failover"];
     let words: Vec<String> =
         words.iter().flat_map(|word| word.split_whitespace()).map(str::to_lowercase).collect();
     if words.is_empty() || words.iter().any(|word| !KNOWN.contains(&word.as_str())) {
@@ -164,6 +164,23 @@ pub(super) fn on_signal(_: &str, words: &[&str]) -> Result<String, ConfigError> 
     }
     let shown: Vec<&str> = KNOWN[1..].iter().copied().filter(|word| has(word)).collect();
     Ok(if shown.is_empty() { String::from("default") } else { shown.join(" ") })
+}
+
+/// `cluster-slot-stats-enabled`: `no`, `yes`, or some of the metric groups.
+pub(super) fn slot_metrics(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    const KNOWN: [&str; 5] = ["no", "yes", "cpu", "net", "mem"];
+    let words: Vec<String> =
+        words.iter().flat_map(|word| word.split_whitespace()).map(str::to_lowercase).collect();
+    if words.is_empty() || words.iter().any(|word| !KNOWN.contains(&word.as_str())) {
+        return Err(format!("argument(s) must be one of the following: {}", KNOWN.join(", ")));
+    }
+    let has = |group: &&str| words.iter().any(|word| word == group || word == "yes");
+    let groups: Vec<&str> = KNOWN[2..].iter().copied().filter(has).collect();
+    Ok(match groups.len() {
+        0 => String::from("no"),
+        3 => String::from("yes"),
+        _ => groups.join(" "),
+    })
 }
 
 pub(super) fn title(_: &str, words: &[&str]) -> Result<String, ConfigError> {

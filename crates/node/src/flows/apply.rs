@@ -45,6 +45,10 @@ impl Node {
         let Some(spec) = spec else {
             return self.cannot_apply(args, out);
         };
+        // Not in `apply_spec`: a request that is replayed from the AOF is out of date.
+        if let (CommandId::Ping, Some(clustering)) = (spec.id, &self.clustering) {
+            clustering.apply_takeover_request(args, out);
+        }
         let began = out.ticks();
         self.stream.note_change(!changes_no_keys(spec.id) || spec.id == CommandId::Function);
         match self.apply_spec(spec, args, bodies, now, out) {
@@ -131,6 +135,9 @@ impl Node {
         let handler = self.specs[spec.id as usize].handler.filter(|_| spec.accepts(args.len()));
         let handler = handler.ok_or(ApplyError::Unsupported)?;
         let db = self.stream.applied_db();
+        if self.notifies_overwrites() {
+            self.data.overwrites.prepare(spec, db, args, &self.data.keyspace);
+        }
         let key = args.get(usize::from(spec.first_key)).copied().unwrap_or_default();
         let place = self.data.db_slot(db, key);
         let request = Request { args, hash: self.data.keyspace.hash(key), bodies };

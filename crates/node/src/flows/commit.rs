@@ -49,7 +49,11 @@ impl Node {
             if self.tracking.is_on() {
                 self.queue_invalidations(event, key);
             }
-            if self.config.clients.keyspace_events.classes().overlap(event.class) {
+            if self.notifies_overwrites() {
+                for event in self.data.overwrites.expand((event, db, key), &self.data.keyspace) {
+                    self.notify(event, db, key);
+                }
+            } else {
                 self.notify(event, db, key);
             }
         }
@@ -61,7 +65,8 @@ impl Node {
         let cached = if self.tracking.is_on() { INVALIDATING_EVENTS } else { EventClasses::NONE };
         let wanted =
             self.blocking.wanted().and(cached).and(self.config.clients.keyspace_events.classes());
-        self.data.effects.set_event_classes(wanted);
+        let sources = if self.notifies_overwrites() { EventClasses::CHANGES } else { wanted };
+        self.data.effects.set_event_classes(wanted.and(sources));
     }
 
     /// Runs an active expiry cycle on a primary.

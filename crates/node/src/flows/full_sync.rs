@@ -33,6 +33,10 @@ impl Node {
         }
         let aside = match self.config.repl.diskless_load.as_str() {
             "swapdb" => true,
+            "flushdb" | "flush-before-load" => {
+                self.flush_before_load(offer, out);
+                true
+            }
             "on-empty-db" => self.data.keyspace.is_empty(),
             _ => false,
         };
@@ -52,6 +56,21 @@ impl Node {
             IncomingRdb::to_file(offer, settings, (file, path), out)
         };
         self.primary_link.receive(incoming);
+    }
+
+    /// Deletes the dataset so that the new one does not need twice the memory, unless it is still
+    /// in use or may be the only copy of what the primary has lost.
+    fn flush_before_load(&mut self, offer: FullResync, out: &mut Out) {
+        let in_use = self.scripting.paused().is_some() || self.shutdown.is_saving();
+        let protected = self.is_suspect(offer) && self.protects(Loss::Empty);
+        if in_use || protected || self.recovery.is_copying() {
+            return;
+        }
+        self.abort_save(out);
+        self.replica_links.drop_all(out);
+        self.stream.mark_unsynced();
+        self.data.clear();
+        self.notify_dataset_replaced();
     }
 
     /// Rejects the full sync. The link reconnects with increasing delays.

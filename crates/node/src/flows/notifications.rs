@@ -1,6 +1,7 @@
 //! Push messages: pub/sub delivery, keyspace notifications and CLIENT TRACKING invalidations.
 
 use crate::node::Node;
+use crate::overwrites::OVERWRITE_EVENTS;
 use front::{Session, Topic};
 use machine::Out;
 use store::events::{Event, EventClasses};
@@ -39,8 +40,17 @@ impl Node {
         }
     }
 
-    /// Publishes a notification on the `__keyspace@` and `__keyevent@` channels.
+    /// Whether `overwritten` or `type_changed` notifications are enabled.
+    pub(crate) fn notifies_overwrites(&self) -> bool {
+        self.config.clients.keyspace_events.classes().overlap(OVERWRITE_EVENTS)
+    }
+
+    /// Publishes a notification on the `__keyspace@` and `__keyevent@` channels, if its class is
+    /// enabled.
     pub(super) fn notify(&mut self, event: Event, db: u32, key: &[u8]) {
+        if !self.config.clients.keyspace_events.classes().overlap(event.class) {
+            return;
+        }
         let mut emit = |kind: &str, name: &[u8], message: &[u8]| {
             let channel = [format!("__{kind}@{db}__:").as_bytes(), name].concat();
             self.subscriptions.publish(Topic::Channel, &channel, message, true);

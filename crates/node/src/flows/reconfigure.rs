@@ -24,6 +24,9 @@ impl Node {
 
     /// Switches to a new configuration.
     pub(crate) fn apply_config(&mut self, config: Config, out: &mut Out) {
+        for warning in config.warnings(&self.config) {
+            out.log(Level::Warning, format_args!("{warning}"));
+        }
         let limit = config.memory.limit;
         let old_title = &self.config.process.system.title;
         let retitled = config.process.system.set_title && config.process.system.title != *old_title;

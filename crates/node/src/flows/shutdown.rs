@@ -1,19 +1,25 @@
 //! Graceful shutdown on SHUTDOWN or a signal: waits for replicas, saves and exits.
 
 use crate::blocked::hold;
+use crate::clustering::{ClusterState, takeover_request};
 use crate::node::Node;
 use crate::recovery::DataFile;
 use crate::shutdown::ShutdownOptions;
 use cluster::message::ToCluster;
 use front::Topic;
-use machine::{Action, Level, Now, Out, Signal, Span};
+use machine::{Action, Instant, Level, Now, Out, Signal, Span};
 use wire::sentinel::{HELLO_CHANNEL, SHUTDOWN_NOTICE};
 
-/// Whether the process exits now or later.
+/// How long SHUTDOWN FAILOVER waits. A replica gives up on a manual failover after five seconds.
+const FAILOVER_TIMEOUT: Span = Span::secs(6);
+
+/// When the process exits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ExitTiming {
     Now,
     Later,
+    /// SAFE does not allow it.
+    Never,
 }
 
 impl Node {
@@ -63,6 +69,16 @@ impl Node {
         let timeout = Span::secs(self.config.process.shutdown_timeout);
         let again = self.shutdown.is_in_progress();
         self.shutdown.abort();
+        if exit.failover && !again && self.request_takeover(out) {
+            self.shutdown.await_replicas(exit, now.mono + FAILOVER_TIMEOUT);
+            return ExitTiming::Later;
+        }
+        let exit = ShutdownOptions { failover: false, ..exit };
+        if exit.safe && !self.is_safe_to_exit(exit.force, out) {
+            self.pause.hold(hold::SHUTDOWN, false);
+            self.shutdown.fail_waiters(&mut self.sessions, out);
+            return ExitTiming::Never;
+        }
         if again || exit.now || timeout.0 == 0 || self.lagging_replicas().0 == 0 {
             return self.save_and_exit(exit, now, out);
         }
@@ -71,6 +87,48 @@ impl Node {
         self.pause.hold(hold::SHUTDOWN, true);
         self.shutdown.await_replicas(exit, now.mono + timeout);
         ExitTiming::Later
+    }
+
+    /// Asks a replica to start a manual failover. Returns whether there was one to ask.
+    fn request_takeover(&mut self, out: &mut Out) -> bool {
+        let Some(clustering) = self.clustering.as_ref().filter(|it| it.owns_slots()) else {
+            return false;
+        };
+        // A script's transaction is open in the replication stream.
+        let is_idle = self.scripting.paused().is_none() && !self.primary_link.is_replica();
+        let Some(id) = clustering.successor(&self.replica_links).filter(|_| is_idle) else {
+            let text = "Unable to find a replica to perform the auto failover on shutdown.";
+            out.log(Level::Warning, format_args!("{text}"));
+            return false;
+        };
+        out.log(Level::Notice, format_args!("Perform auto failover to replica {id} on shutdown."));
+        self.stream.append_raw(&takeover_request(id));
+        true
+    }
+
+    /// Continues a shutdown once this node replicates from its successor, or after the timeout.
+    fn check_takeover(&mut self, until: Instant, now: Now, out: &mut Out) {
+        let replaced = self.primary_link.is_replica();
+        if !(replaced && self.primary_link.is_up()) && now.mono < until {
+            return;
+        }
+        if !replaced {
+            out.log(Level::Warning, format_args!("No replica took over before the shutdown."));
+        }
+        if let Some(exit) = self.shutdown.take_waiting() {
+            self.shut_down(ShutdownOptions { failover: false, ..exit }, now, out);
+        }
+    }
+
+    /// The check of SHUTDOWN SAFE, which FORCE turns into a warning.
+    fn is_safe_to_exit(&self, force: bool, out: &mut Out) -> bool {
+        if !self.clustering.as_ref().is_some_and(ClusterState::owns_slots) {
+            return true;
+        }
+        let risk = "This is a voting primary. Shutting down may cause the cluster to go down.";
+        let outcome = if force { "Exit anyway." } else { "Can't exit." };
+        out.log(Level::Warning, format_args!("{risk} {outcome}"));
+        force
     }
 
     /// Returns the number of lagging replicas and the total number of replicas.
@@ -84,6 +142,9 @@ impl Node {
     /// Continues the shutdown once the replicas have caught up or the timeout has expired.
     pub(crate) fn check_shutdown(&mut self, now: Now, out: &mut Out) {
         let Some(until) = self.shutdown.deadline() else { return };
+        if self.shutdown.is_failing_over() {
+            return self.check_takeover(until, now, out);
+        }
         let (lagging, all) = self.lagging_replicas();
         if lagging > 0 && now.mono < until {
             return;

@@ -326,6 +326,9 @@ impl Node {
         let reads = spec.flags.has(command::flag::READONLY) && spec.id != CommandId::Touch;
         let untouched = session.modes.no_touch && reads;
         let access = if untouched { self.access(spec, session, call) } else { Vec::new() };
+        if self.notifies_overwrites() {
+            self.data.overwrites.prepare(spec, session.db, call.request.args, &self.data.keyspace);
+        }
         let shown = self.blocking.waited().is_some();
         self.run(spec, session, call, cx);
         for (key, access) in access {
@@ -579,7 +582,7 @@ impl Node {
         }
         let micros = self.statistics.micros(spent) as u64;
         let client_info = (session.remote(), session.label.name.clone());
-        let most = self.config.latency.log_len;
+        let most = (self.config.latency.log_len, self.config.latency.entry);
         let args: Vec<&[u8]> = redacted_args(spec.id, args).collect();
         self.slowlog.add(&args, now.wall.secs(), micros, client_info, most);
     }

@@ -1,12 +1,8 @@
 //! The slow log: requests that took longer than `slowlog-log-slower-than`.
 
+use crate::config::EntryLimits;
 use std::collections::VecDeque;
 use wire::reply::Reply;
-
-/// The most arguments an entry keeps, the note about the rest included.
-const MAX_ARGS: usize = 32;
-/// The most bytes of an argument an entry keeps.
-const MAX_ARG: usize = 128;
 
 /// A slow request.
 struct Entry {
@@ -40,10 +36,11 @@ impl Slowlog {
         seconds: u64,
         micros: u64,
         client: (String, String),
-        most: usize,
+        (most, limits): (usize, EntryLimits),
     ) {
         let (peer, name) = client;
-        let entry = Entry { id: self.next, seconds, micros, args: shorten(args), peer, name };
+        let entry =
+            Entry { id: self.next, seconds, micros, args: shorten(args, limits), peer, name };
         self.next += 1;
         self.entries.push_front(entry);
         self.entries.truncate(most);
@@ -76,22 +73,23 @@ impl Slowlog {
     }
 }
 
-fn shorten(args: &[&[u8]]) -> Vec<Vec<u8>> {
-    let cut = args.len() > MAX_ARGS;
-    let kept = if cut { MAX_ARGS - 1 } else { args.len() };
-    let mut out: Vec<Vec<u8>> = args[..kept].iter().map(|arg| shorten_arg(arg)).collect();
+fn shorten(args: &[&[u8]], limits: EntryLimits) -> Vec<Vec<u8>> {
+    let cut = args.len() > limits.args;
+    let kept = if cut { limits.args - 1 } else { args.len() };
+    let mut out: Vec<Vec<u8>> =
+        args[..kept].iter().map(|arg| shorten_arg(arg, limits.arg_bytes)).collect();
     if cut {
         out.push(format!("... ({} more arguments)", args.len() - kept).into_bytes());
     }
     out
 }
 
-fn shorten_arg(arg: &[u8]) -> Vec<u8> {
-    if arg.len() <= MAX_ARG {
+fn shorten_arg(arg: &[u8], most: usize) -> Vec<u8> {
+    if arg.len() <= most {
         return arg.to_vec();
     }
-    let mut out = arg[..MAX_ARG].to_vec();
-    out.extend_from_slice(format!("... ({} more bytes)", arg.len() - MAX_ARG).as_bytes());
+    let mut out = arg[..most].to_vec();
+    out.extend_from_slice(format!("... ({} more bytes)", arg.len() - most).as_bytes());
     out
 }
 
@@ -103,13 +101,14 @@ mod tests {
     fn long_requests_are_kept_short() {
         let long = [b'x'; 200];
         let args: Vec<&[u8]> = std::iter::repeat_n(&long[..], 40).collect();
-        let kept = shorten(&args);
+        let limits = EntryLimits { args: 32, arg_bytes: 128 };
+        let kept = shorten(&args, limits);
         assert_eq!(kept.len(), 32);
         assert!(kept[0].ends_with(b"... (72 more bytes)"));
         assert_eq!(kept[31], b"... (9 more arguments)");
         let mut log = Slowlog::default();
         for _ in 0..5 {
-            log.add(&args, 0, 0, Default::default(), 3);
+            log.add(&args, 0, 0, Default::default(), (3, limits));
         }
         assert_eq!((log.len(), log.entries[0].id), (3, 4));
     }

@@ -54,7 +54,7 @@ pub(super) const ROWS: &[Directive] = &[
     ),
     supported(
         "repl-diskless-load",
-        Kind::Enum(&["disabled", "on-empty-db", "swapdb"]),
+        Kind::Enum(&["disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"]),
         "disabled",
         Access::Mutable,
         slot!(repl.diskless_load),

@@ -1,0 +1,50 @@
+//! SHUTDOWN FAILOVER: a primary asks one replica, through the replication stream, to take over.
+//!
+//! The request is the argument of a PING, which Redis and Valkey replicas ignore.
+
+use super::ClusterState;
+use crate::primary::ReplicaLinks;
+use cluster::NodeId;
+use cluster::message::{DataPlaneState, ToCluster};
+use machine::Out;
+use replication::ReplicaState;
+use wire::request::encode;
+
+const PREFIX: &str = "failover ";
+
+/// The command that asks replica `id` to take over.
+pub(crate) fn takeover_request(id: NodeId) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(&["PING", &format!("{PREFIX}{id}")], &mut bytes);
+    bytes
+}
+
+impl ClusterState {
+    /// The Holdfast replica that is best placed to take over.
+    pub(crate) fn successor(&self, links: &ReplicaLinks) -> Option<NodeId> {
+        let online = || {
+            let replicas = links.replicas().iter().map(|(_, replica)| replica);
+            replicas.filter(|replica| replica.stage == ReplicaState::Online && replica.holdfast)
+        };
+        let topology = self.topology.as_ref().filter(|_| online().next().is_some())?;
+        let replicas = topology.replicas(topology.me().id);
+        let healthy = replicas.filter(|node| !node.fail && !node.pfail && node.linked);
+        // A link does not have the node ID, and its port differs from an announced one.
+        let best = healthy.max_by_key(|node| {
+            let is_online = online().any(|replica| replica.handshake.port == node.at.port);
+            (is_online, !node.no_failover, !node.data.loading, node.data.offset)
+        });
+        best.map(|node| node.id)
+    }
+
+    /// Starts a manual failover if this PING of the primary asks this replica to take over.
+    pub(crate) fn apply_takeover_request(&self, args: &[&[u8]], out: &mut Out) {
+        let id = args.get(1).and_then(|note| note.strip_prefix(PREFIX.as_bytes()));
+        let me = self.topology.as_ref().map(|topology| topology.me().id);
+        if id.and_then(NodeId::parse).is_some_and(|id| Some(id) == me) {
+            let words = vec![b"FAILOVER".to_vec()];
+            let held = DataPlaneState::default();
+            self.send_to_control_plane(ToCluster::Command { number: 0, words, held }, out);
+        }
+    }
+}
