@@ -64,6 +64,13 @@ impl Node {
                 cx.out.act(Action::ResetMaxTurn);
                 reply.ok();
             }
+            CommandId::ModuleList => reply.array(0),
+            CommandId::ModuleLoad | CommandId::ModuleLoadex => {
+                reply.error("ERR Error loading the extension: Holdfast does not support modules");
+            }
+            CommandId::ModuleUnload => {
+                reply.error("ERR Error unloading module: no such module with that name");
+            }
             CommandId::Role => self.role(reply),
             CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),
             CommandId::Bgsave => self.bgsave(&args[1..], session, now, cx.out, reply),

@@ -102,6 +102,11 @@ impl Scripting {
         self.cache.has(name)
     }
 
+    /// The source of a cached script.
+    pub(crate) fn text(&self, name: &[u8]) -> Option<&[u8]> {
+        self.cache.text(name)
+    }
+
     /// Forgets all scripts.
     pub(crate) fn flush(&mut self) {
         self.cache = ScriptCache::default();

@@ -14,6 +14,11 @@ use std::fmt::Write;
 use std::rc::Rc;
 use wire::reply::{Protocol, Reply};
 
+/// The global names of the API table: Redis's and Valkey's.
+pub(crate) const API_NAMES: [&str; 2] = ["redis", "server"];
+/// The version of Valkey whose scripting API is implemented.
+const VALKEY_VERSION: &str = "9.1.0";
+
 /// Memory limit of the VM in bytes, shared by all its scripts.
 pub(crate) const MAX_MEMORY: usize = 1 << 30;
 
@@ -75,7 +80,8 @@ impl Engine {
         let info: Function = globals.get::<Table>("debug")?.get("info")?;
         let yieldable: Function = globals.get::<Table>("coroutine")?.get("isyieldable")?;
         let hidden = library::open(&lua)?;
-        globals.set("redis", constants(&lua, version, &shared)?)?;
+        let api = constants(&lua, version, &shared)?;
+        API_NAMES.iter().try_for_each(|name| globals.set(*name, &api))?;
         let native = native(&lua, &shared, &spoken)?;
         let prelude = lua.load(include_str!("prelude.luau")).set_name("=redis");
         let (missing, run): (Function, Function) = prelude.call((native, info, yieldable))?;
@@ -193,9 +199,12 @@ fn constants(lua: &Lua, version: &str, shared: &Shared) -> Result<Table> {
     let (call, pcall) = raw::commands(lua, shared)?;
     redis.set("call", call)?;
     redis.set("pcall", pcall)?;
-    redis.set("REDIS_VERSION", version)?;
-    let parts = version.split('.').map(|part| part.parse().unwrap_or(0));
-    redis.set("REDIS_VERSION_NUM", parts.fold(0, |number: u32, part: u32| number << 8 | part))?;
+    redis.set("SERVER_NAME", "holdfast")?;
+    for (name, version) in [("REDIS_VERSION", version), ("VALKEY_VERSION", VALKEY_VERSION)] {
+        let parts = version.split('.').map(|part| part.parse().unwrap_or(0));
+        redis.set(name, version)?;
+        redis.set(format!("{name}_NUM"), parts.fold(0, |all: u32, part: u32| all << 8 | part))?;
+    }
     let levels = ["LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
     let passed = ["REPL_NONE", "REPL_AOF", "REPL_REPLICA", "REPL_ALL"];
     for names in [levels, passed] {

@@ -5,7 +5,7 @@
 //! at load time, and uses the results only while the table is marked safe, which makes functions as
 //! fast as scripts.
 
-use crate::engine::{Engine, Script};
+use crate::engine::{API_NAMES, Engine, Script};
 use crate::library::error_message;
 use crate::raw::{self, Shared};
 use crate::{Flags, Host, Propagation};
@@ -18,7 +18,7 @@ use wire::reply::Protocol;
 use wire::words;
 
 /// The members of `redis` available during loading, in addition to `register_function`.
-const LOAD_TIME_MEMBERS: [&str; 7] = [
+const LOAD_TIME_MEMBERS: [&str; 10] = [
     "log",
     "LOG_DEBUG",
     "LOG_VERBOSE",
@@ -26,6 +26,9 @@ const LOAD_TIME_MEMBERS: [&str; 7] = [
     "LOG_WARNING",
     "REDIS_VERSION",
     "REDIS_VERSION_NUM",
+    "SERVER_NAME",
+    "VALKEY_VERSION",
+    "VALKEY_VERSION_NUM",
 ];
 
 const BAD_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and \
@@ -156,7 +159,8 @@ impl Engine {
         let source = lua.load(include_str!("register.luau")).set_name("=redis");
         let (register, run): (LuaFunction, LuaFunction) =
             source.call(register(lua, registered, &self.shared)?)?;
-        globals.raw_set("redis", load_time_api(lua, register)?)?;
+        let api = load_time_api(lua, register)?;
+        API_NAMES.iter().try_for_each(|name| globals.raw_set(*name, &api))?;
         globals.set_readonly(true);
         let why: Option<LuaString> = self.shared.lend(&mut Log(log), || run.call(library))?;
         if let Some(why) = why {

@@ -55,4 +55,5 @@ mod streams;
 mod support;
 mod tools;
 mod transactions;
+mod valkey_commands;
 mod waitaof;

@@ -395,6 +395,10 @@ impl Node {
                 }
                 _ => reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
             },
+            CommandId::ScriptShow => match self.scripting.text(args[2]) {
+                Some(text) => reply.bulk(text),
+                None => reply.error("NOSCRIPT No matching script."),
+            },
             CommandId::ScriptKill => self.kill_script(false, &mut reply),
             _ => reply.error("ERR SCRIPT DEBUG is not supported, use redis.log() instead"),
         }

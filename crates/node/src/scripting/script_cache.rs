@@ -23,7 +23,7 @@ pub(super) struct ScriptCache {
 struct CachedScript {
     script: Script,
     flags: Flags,
-    len: usize,
+    text: Box<[u8]>,
     /// It was added by SCRIPT LOAD and is never evicted.
     pinned: bool,
     /// The number of its last use.
@@ -44,8 +44,15 @@ impl ScriptCache {
     }
 
     pub(super) fn flags(&self, name: &[u8]) -> Option<Flags> {
-        let name = <ScriptSha>::try_from(name.to_ascii_lowercase()).ok()?;
-        self.scripts.get(&name).map(|entry| entry.flags)
+        self.find(name).map(|entry| entry.flags)
+    }
+
+    pub(super) fn text(&self, name: &[u8]) -> Option<&[u8]> {
+        self.find(name).map(|entry| &*entry.text)
+    }
+
+    fn find(&self, name: &[u8]) -> Option<&CachedScript> {
+        self.scripts.get(&ScriptSha::try_from(name.to_ascii_lowercase()).ok()?)
     }
 
     pub(super) fn has(&self, name: &[u8]) -> bool {
@@ -63,12 +70,12 @@ impl ScriptCache {
         let script = engine
             .compile(&text[header.len..])
             .map_err(|why| format!("ERR Error compiling script (new function): {why}"))?;
-        let (flags, len) = (header.flags, text.len());
+        let (flags, text) = (header.flags, Box::<[u8]>::from(text));
+        self.bytes += text.len();
         self.uses += 1;
         self.scripts
-            .insert(*name, CachedScript { script, flags, len, pinned: false, used: self.uses });
+            .insert(*name, CachedScript { script, flags, text, pinned: false, used: self.uses });
         self.evictable.push(*name);
-        self.bytes += len;
         Ok(flags)
     }
 
@@ -79,7 +86,7 @@ impl ScriptCache {
             && let Some(oldest) = (0..self.evictable.len()).min_by_key(last_use)
             && let Some(entry) = self.scripts.remove(&self.evictable.swap_remove(oldest))
         {
-            self.bytes -= entry.len;
+            self.bytes -= entry.text.len();
             engine.forget(entry.script);
         }
     }

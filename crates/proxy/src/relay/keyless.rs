@@ -104,8 +104,10 @@ fn newest(args: &[&[u8]]) -> MergePolicy {
 
 /// Returns whether a non-data command has no side effects and is safe to retry.
 fn is_side_effect_free(spec: &Command) -> bool {
-    use CommandId::{ConfigGet, Info, Pubsub, ScriptExists, ScriptLoad, Time};
-    matches!(spec.id, Info | Time | ConfigGet | ScriptExists | ScriptLoad)
+    use CommandId::{
+        ConfigGet, Info, ModuleList, Pubsub, ScriptExists, ScriptLoad, ScriptShow, Time,
+    };
+    matches!(spec.id, Info | Time | ConfigGet | ModuleList | ScriptExists | ScriptLoad | ScriptShow)
         || matches!(spec.parent.unwrap_or(spec.id), CommandId::Command | Pubsub)
 }
 
@@ -119,6 +121,8 @@ pub(super) fn is_for_all(spec: &Command) -> bool {
 fn merge_policy(spec: &Command) -> Option<MergePolicy> {
     match spec.id {
         CommandId::Info => return Some(MergePolicy::Info),
+        // EVAL caches a script on one server only.
+        CommandId::ScriptShow => return Some(MergePolicy::OneSucceeds),
         CommandId::Randomkey => return Some(MergePolicy::NotNull),
         _ => {}
     }
@@ -148,6 +152,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
             "it would count other clients' writes. Set min-replicas-to-write instead"
         }
         CommandId::Cluster => "the proxy hides the cluster topology",
+        CommandId::Module if spec.id == CommandId::ModuleList => return None,
         CommandId::Client => "connections to servers are shared",
         CommandId::Script if spec.id == CommandId::ScriptDebug => {
             "connections to servers are shared"

@@ -217,6 +217,7 @@ pub enum CommandId {
     ScriptHelp,
     ScriptKill,
     ScriptLoad,
+    ScriptShow,
     // sentinel
     Sentinel,
     SentinelCkquorum,

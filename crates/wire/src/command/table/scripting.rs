@@ -11,7 +11,7 @@ use crate::command::flag::{
 use crate::command::keys::uses::{ACCESS, RO, RW, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 23] = [
+pub(super) const ROWS: [Command; 24] = [
     command(
         Id::Eval,
         "eval",
@@ -151,6 +151,7 @@ pub(super) const ROWS: [Command; 23] = [
             Id::ScriptHelp,
             Id::ScriptKill,
             Id::ScriptLoad,
+            Id::ScriptShow,
         ]),
     command(Id::ScriptDebug, "debug", 3, NOSCRIPT, IN_SCRIPTING)
         .implemented()
@@ -180,4 +181,8 @@ pub(super) const ROWS: [Command; 23] = [
         .about("2.6.0", "O(N)", "Makes a script known without running it.")
         .within(Id::Script)
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
+    command(Id::ScriptShow, "show", 3, NOSCRIPT | STALE, IN_SCRIPTING)
+        .implemented()
+        .about("8.0.0", "O(1)", "Returns the source of a cached script.")
+        .within(Id::Script),
 ];

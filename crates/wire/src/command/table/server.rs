@@ -278,6 +278,7 @@ pub(super) const ROWS: [Command; 76] = [
         .within(Id::Memory),
     command(Id::Module, "module", -2, NONE, NONE)
         .about("4.0.0", "", "Commands about modules.")
+        .implemented()
         .subcommands(&[
             Id::ModuleHelp,
             Id::ModuleList,
@@ -287,19 +288,24 @@ pub(super) const ROWS: [Command; 76] = [
         ]),
     command(Id::ModuleHelp, "help", 2, LOADING | STALE, NONE)
         .about("5.0.0", "O(1)", "Describes the subcommands.")
+        .implemented()
         .within(Id::Module),
     command(Id::ModuleList, "list", 2, ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(N)", "Lists the loaded modules.")
+        .implemented()
         .within(Id::Module)
         .tips(&["nondeterministic_output_order"]),
-    command(Id::ModuleLoad, "load", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | PROTECTED, NONE)
+    command(Id::ModuleLoad, "load", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(1)", "Loads a module.")
+        .implemented()
         .within(Id::Module),
-    command(Id::ModuleLoadex, "loadex", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | PROTECTED, NONE)
+    command(Id::ModuleLoadex, "loadex", -3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("7.0.0", "O(1)", "Loads a module with configuration.")
+        .implemented()
         .within(Id::Module),
-    command(Id::ModuleUnload, "unload", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT | PROTECTED, NONE)
+    command(Id::ModuleUnload, "unload", 3, NO_ASYNC_LOADING | ADMIN | NOSCRIPT, NONE)
         .about("4.0.0", "O(1)", "Unloads a module.")
+        .implemented()
         .within(Id::Module),
     command(Id::Monitor, "monitor", 1, ADMIN | NOSCRIPT | LOADING | STALE, NONE)
         .about("1.0.0", "", "Streams every command the server runs.")
