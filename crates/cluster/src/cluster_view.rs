@@ -112,6 +112,7 @@ impl Cluster {
             at: Endpoint {
                 ip: member.address().ip.clone(),
                 hostname: member.label().hostname.clone(),
+                zone: member.label().zone.clone(),
                 port: member.address().port,
                 bus_port: member.address().bus_port,
             },

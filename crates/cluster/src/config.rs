@@ -57,6 +57,8 @@ pub struct Announce {
     pub hostname: String,
     /// Human-readable node name; may be empty.
     pub human_name: String,
+    /// Availability zone; may be empty.
+    pub zone: String,
 }
 
 impl Default for Config {

@@ -1,5 +1,5 @@
-//! The extensions of PING, PONG and MEET: hostname, human-readable name, shard ID and forgotten
-//! nodes.
+//! The extensions of PING, PONG and MEET: hostname, human-readable name, availability zone, shard
+//! ID and forgotten nodes.
 //!
 //! Redis 7.0 knows only the hostname and logs every other extension in every packet, so the others
 //! are sent only to nodes that have shown support for them.
@@ -25,6 +25,9 @@ impl Cluster {
         }
         if !label.human_name.is_empty() {
             all.push(Extension::HumanName(label.human_name.clone()));
+        }
+        if !label.zone.is_empty() {
+            all.push(Extension::Zone(label.zone.clone()));
         }
         let left = |until: &machine::Instant| until.since(now.mono).0.div_ceil(Span::secs(1).0);
         let forgotten = self.clock.forgotten.iter().filter(|(_, until)| **until > now.mono);
@@ -60,6 +63,7 @@ impl Cluster {
             match extension {
                 Extension::Hostname(name) => label.hostname.clone_from(name),
                 Extension::HumanName(name) => label.human_name.clone_from(name),
+                Extension::Zone(zone) => label.zone.clone_from(zone),
                 Extension::Shard(shard) => label.shard = Some(NodeId(*shard)),
                 Extension::Forgotten { name, seconds } => {
                     forgotten.push((NodeId(*name), *seconds));

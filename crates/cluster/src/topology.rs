@@ -78,6 +78,8 @@ pub struct Endpoint {
     pub ip: String,
     /// Host name; may be empty.
     pub hostname: String,
+    /// Availability zone; may be empty.
+    pub zone: String,
     /// Client port.
     pub port: u16,
     /// Bus port.

@@ -1,4 +1,4 @@
-//! CLIENT subcommands on the caller's own session, CLIENT LIST formatting, and client filters.
+//! CLIENT subcommands on the caller's own session, and CLIENT LIST formatting.
 
 use crate::client_tracking::{redirect, set_caching, tracking_info};
 use crate::connection::Handled;
@@ -27,7 +27,7 @@ impl ClientType {
     pub fn by_name(name: &[u8]) -> Option<Self> {
         Some(match name.to_ascii_lowercase().as_slice() {
             b"normal" => ClientType::Normal,
-            b"master" => ClientType::Primary,
+            b"master" | b"primary" => ClientType::Primary,
             b"slave" | b"replica" => ClientType::Replica,
             b"pubsub" => ClientType::Pubsub,
             _ => return None,
@@ -50,6 +50,8 @@ pub struct ClientStats {
     pub output: (usize, usize, usize),
     /// Bytes of memory that its output takes.
     pub held: usize,
+    /// Bytes written to it.
+    pub sent: u64,
 }
 
 impl ClientStats {
@@ -86,8 +88,8 @@ pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut
     number(line, " fd=", u64::from(session.conn.0));
     text(line, " name=");
     text(line, &session.label.name);
-    number(line, " age=", seconds(session.times.since));
-    number(line, " idle=", seconds(session.times.active));
+    number(line, " age=", seconds(session.activity.since));
+    number(line, " idle=", seconds(session.activity.active));
     text(line, " flags=");
     write_flags(session, stats, line);
     number(line, " db=", u64::from(session.db));
@@ -121,6 +123,12 @@ pub fn describe(session: &Session, stats: &ClientStats, now: Instant, line: &mut
     text(line, library);
     text(line, " lib-ver=");
     text(line, version);
+    // Newer fields go last, for parsers that expect the order of Redis 7.
+    number(line, " watch=", session.transaction.watched.len() as u64);
+    text(line, if session.modes.redirect { " capa=r" } else { " capa=" });
+    number(line, " tot-net-in=", session.activity.input_bytes);
+    number(line, " tot-net-out=", stats.sent);
+    number(line, " tot-cmds=", session.activity.commands);
     line.push(b'\n');
 }
 
@@ -138,7 +146,7 @@ fn write_name(id: CommandId, line: &mut Vec<u8>) {
     text(line, spec.name);
 }
 
-fn write_flags(session: &Session, stats: &ClientStats, line: &mut Vec<u8>) {
+pub(crate) fn write_flags(session: &Session, stats: &ClientStats, line: &mut Vec<u8>) {
     let modes = &session.modes;
     let caches = session.push.tracked.as_ref().map(|tracked| tracked.mode);
     let is_broadcast = caches == Some(TrackingMode::Broadcast);
@@ -158,6 +166,7 @@ fn write_flags(session: &Session, stats: &ClientStats, line: &mut Vec<u8>) {
         (modes.readonly, b'r'),
         (modes.no_evict, b'e'),
         (modes.no_touch, b'T'),
+        (modes.import_source, b'I'),
     ];
     let before = line.len();
     line.extend(set.iter().filter(|(is, _)| *is).map(|(_, flag)| *flag));
@@ -166,107 +175,7 @@ fn write_flags(session: &Session, stats: &ClientStats, line: &mut Vec<u8>) {
     }
 }
 
-/// The filter of CLIENT LIST or CLIENT KILL.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct ClientFilter {
-    /// ID.
-    pub ids: Option<Vec<u64>>,
-    /// TYPE.
-    pub kind: Option<ClientType>,
-    /// ADDR: the client's address.
-    pub addr: Option<String>,
-    /// LADDR: the local address.
-    pub laddr: Option<String>,
-    /// MAXAGE: matches clients at least this many seconds old.
-    pub max_age: Option<u64>,
-    /// Whether the caller itself can match (SKIPME no).
-    pub includes_caller: bool,
-}
-
-impl ClientFilter {
-    /// Parses the arguments of CLIENT LIST.
-    ///
-    /// # Errors
-    /// The error reply for invalid arguments.
-    pub fn parse_list(words: &[&[u8]]) -> Result<Self, String> {
-        let mut filter = ClientFilter { includes_caller: true, ..ClientFilter::default() };
-        match words {
-            [] => {}
-            [word, kind] if word.eq_ignore_ascii_case(b"type") => {
-                filter.kind = Some(kind_or_error(kind)?);
-            }
-            [word, ids @ ..] if word.eq_ignore_ascii_case(b"id") && !ids.is_empty() => {
-                let ids = ids.iter().map(|id| number::parse_i64(id));
-                let ids: Option<Vec<i64>> = ids.collect();
-                let ids = ids.ok_or("ERR Invalid client ID")?;
-                filter.ids = Some(ids.into_iter().map(|id| id as u64).collect());
-            }
-            _ => return Err(SYNTAX.into()),
-        }
-        Ok(filter)
-    }
-
-    /// Parses the arguments of CLIENT KILL: one address, or option-value pairs.
-    ///
-    /// # Errors
-    /// The error reply for invalid arguments.
-    pub fn parse_kill(words: &[&[u8]]) -> Result<Self, String> {
-        let text = |word: &[u8]| Some(String::from_utf8_lossy(word).into_owned());
-        if let [address] = words {
-            return Ok(ClientFilter {
-                addr: text(address),
-                includes_caller: true,
-                ..ClientFilter::default()
-            });
-        }
-        let mut filter = ClientFilter::default();
-        for pair in words.chunks(2) {
-            let [option, value] = pair else { return Err(SYNTAX.into()) };
-            match option.to_ascii_lowercase().as_slice() {
-                b"id" => {
-                    let id = number::parse_i64(value).filter(|id| *id > 0);
-                    let id = id.ok_or("ERR client-id should be greater than 0")?;
-                    filter.ids = Some(vec![id as u64]);
-                }
-                b"type" => filter.kind = Some(kind_or_error(value)?),
-                b"addr" => filter.addr = text(value),
-                b"laddr" => filter.laddr = text(value),
-                b"user" if *value == b"default" => {}
-                b"user" => {
-                    let user = String::from_utf8_lossy(value);
-                    return Err(format!("ERR No such user '{user}'"));
-                }
-                b"maxage" => {
-                    let age = number::parse_i64(value);
-                    let age = age.ok_or("ERR maxage is not an integer or out of range")?;
-                    let age = u64::try_from(age).ok().filter(|age| *age > 0);
-                    filter.max_age = Some(age.ok_or("ERR maxage should be greater than 0")?);
-                }
-                b"skipme" if value.eq_ignore_ascii_case(b"yes") => filter.includes_caller = false,
-                b"skipme" if value.eq_ignore_ascii_case(b"no") => filter.includes_caller = true,
-                _ => return Err(SYNTAX.into()),
-            }
-        }
-        Ok(filter)
-    }
-
-    /// Whether a session of this type matches.
-    pub fn matches(&self, session: &Session, kind: ClientType, now: Instant) -> bool {
-        let age = now.since(session.times.since).0 / 1_000_000_000;
-        self.ids.as_ref().is_none_or(|ids| ids.contains(&session.id))
-            && self.kind.is_none_or(|wanted| wanted == kind)
-            && self.addr.as_ref().is_none_or(|addr| session.is_at(Side::Remote, addr))
-            && self.laddr.as_ref().is_none_or(|laddr| session.is_at(Side::Local, laddr))
-            && self.max_age.is_none_or(|most| age >= most)
-    }
-}
-
 pub(crate) const SYNTAX: &str = "ERR syntax error";
-
-fn kind_or_error(name: &[u8]) -> Result<ClientType, String> {
-    let shown = String::from_utf8_lossy(name);
-    ClientType::by_name(name).ok_or_else(|| format!("ERR Unknown client type '{shown}'"))
-}
 
 /// Runs a subcommand of CLIENT that concerns its own session only.
 pub(crate) fn client(
@@ -288,6 +197,12 @@ pub(crate) fn client(
             }
         }
         CommandId::ClientSetinfo => set_info(args[2], args[3], session, reply),
+        CommandId::ClientCapa => {
+            // Unknown capabilities are those of newer servers.
+            let is_redirect = |word: &&[u8]| word.eq_ignore_ascii_case(b"redirect");
+            session.modes.redirect |= args[2..].iter().any(is_redirect);
+            reply.ok();
+        }
         CommandId::ClientNoEvict => switch(args[2], &mut session.modes.no_evict, reply),
         CommandId::ClientNoTouch => {
             switch(args[2], &mut session.modes.no_touch, reply);
@@ -350,34 +265,4 @@ fn set_info(field: &[u8], value: &[u8], session: &mut Session, reply: &mut Reply
     }
     session.label.library[index] = String::from_utf8_lossy(value).into_owned();
     reply.ok();
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn words(line: &str) -> Vec<&[u8]> {
-        line.split(' ').map(str::as_bytes).collect()
-    }
-
-    #[test]
-    fn filters_are_read() {
-        let kill = |line| ClientFilter::parse_kill(&words(line));
-        let addr = |addr: &str| Some(addr.to_owned());
-        let old = kill("1.2.3.4:5").expect("an address");
-        assert_eq!((old.addr, old.includes_caller), (addr("1.2.3.4:5"), true));
-        let many = kill("ID 7 TYPE replica LADDR 1:2 MAXAGE 9 SKIPME no").expect("a filter");
-        assert_eq!((many.ids, many.kind), (Some(vec![7]), Some(ClientType::Replica)));
-        assert_eq!((many.laddr, many.max_age, many.includes_caller), (addr("1:2"), Some(9), true));
-        assert!(!kill("USER default ADDR 1:1").expect("a filter").includes_caller);
-        for line in ["ID 1 TYPE", "ID 0 x y", "FOO bar", "SKIPME maybe", "MAXAGE 0", "USER x"] {
-            assert!(kill(line).is_err(), "{line}");
-        }
-        let list = |line| ClientFilter::parse_list(&words(line));
-        assert_eq!(list("ID 3 4").expect("a filter").ids, Some(vec![3, 4]));
-        assert!(ClientFilter::parse_list(&[]).expect("a filter").ids.is_none());
-        for line in ["ID", "TYPE", "TYPE x", "ID x", "TYPE normal x"] {
-            assert!(list(line).is_err(), "{line}");
-        }
-    }
 }

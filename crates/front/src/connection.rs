@@ -21,6 +21,8 @@ pub struct ServerContext<'a> {
     pub role: &'static str,
     /// The version that HELLO reports.
     pub version: &'static str,
+    /// `availability-zone`, for HELLO; may be empty.
+    pub zone: &'a str,
 }
 
 /// The server mode.
@@ -81,11 +83,11 @@ pub fn connection_command(
             reply.set_protocol(Protocol::Resp2);
             reply.simple("RESET");
         }
-        CommandId::Readonly if clustered => {
+        CommandId::Readonly => {
             session.modes.readonly = true;
             reply.ok();
         }
-        CommandId::Readwrite if clustered => {
+        CommandId::Readwrite => {
             session.modes.readonly = false;
             reply.ok();
         }
@@ -94,7 +96,7 @@ pub fn connection_command(
             session.set_gates();
             reply.ok();
         }
-        CommandId::Asking | CommandId::Readonly | CommandId::Readwrite => {
+        CommandId::Asking => {
             reply.error("ERR This instance has cluster support disabled");
         }
         // CLUSTER HELP is available only in cluster mode, which the caller checks.
@@ -247,7 +249,7 @@ fn hello(args: &[&[u8]], session: &mut Session, login: ServerContext<'_>, reply:
 
 fn hello_reply(session: &Session, login: ServerContext<'_>, reply: &mut Reply<'_>) {
     let has_role = login.mode != Mode::Sentinel;
-    reply.map(6 + usize::from(has_role));
+    reply.map(6 + usize::from(has_role) + usize::from(!login.zone.is_empty()));
     reply.bulk(b"server");
     reply.bulk(b"redis");
     reply.bulk(b"version");
@@ -264,6 +266,10 @@ fn hello_reply(session: &Session, login: ServerContext<'_>, reply: &mut Reply<'_
     }
     reply.bulk(b"modules");
     reply.array(0);
+    if !login.zone.is_empty() {
+        reply.bulk(b"availability_zone");
+        reply.bulk(login.zone.as_bytes());
+    }
 }
 
 /// The error for a subcommand that does not exist.

@@ -6,6 +6,7 @@
 
 pub mod admission;
 mod client;
+mod client_filter;
 mod client_tracking;
 mod connection;
 mod deferred;
@@ -20,7 +21,8 @@ mod tracking;
 mod transaction;
 
 pub use admission::{Admission, Allowed};
-pub use client::{ClientFilter, ClientStats, ClientType, describe};
+pub use client::{ClientStats, ClientType, describe};
+pub use client_filter::ClientFilter;
 pub use client_tracking::track;
 pub use connection::{
     Handled, Mode, ServerContext, connection_command, unknown_command, unknown_subcommand,
@@ -30,8 +32,8 @@ pub use introspect::{command, exists};
 pub use pubsub::{Subscribed, Subscriptions, Topic};
 pub use renames::Renames;
 pub use session::{
-    Awaited, Label, LastWrite, Modes, PushState, Replies, Session, Sessions, Side, Times, Waiting,
-    is_local,
+    Activity, Awaited, Label, LastWrite, Modes, PushState, Replies, Session, Sessions, Side,
+    Waiting, is_local,
 };
 pub use tracking::{Tracking, TrackingMode, TrackingState};
 pub use transaction::{Queue, Requests, Transaction, WatchedKey};

@@ -29,8 +29,8 @@ pub struct Session {
     pub conn: ConnId,
     /// The remote and local addresses.
     pub peer: Peer,
-    /// The times of its connection and last request.
-    pub times: Times,
+    /// When it connected, and what it has sent since.
+    pub activity: Activity,
     /// Its name and client library.
     pub label: Label,
     /// The last command it ran.
@@ -202,13 +202,17 @@ pub(crate) fn write_address(peer: &Peer, side: Side, text: &mut Vec<u8>) {
     }
 }
 
-/// A client's connection and activity times.
+/// A client's connection time and traffic.
 #[derive(Clone, Copy, Debug)]
-pub struct Times {
+pub struct Activity {
     /// When it connected.
     pub since: Instant,
     /// When its last request came.
     pub active: Instant,
+    /// Bytes of its requests.
+    pub input_bytes: u64,
+    /// The number of commands that it has run.
+    pub commands: u64,
 }
 
 /// A client's sources of push messages.
@@ -248,6 +252,10 @@ pub struct Modes {
     pub replica: bool,
     /// The current command comes from a script.
     pub script: bool,
+    /// CLIENT CAPA redirect: a replica sends it to the primary.
+    pub redirect: bool,
+    /// CLIENT IMPORT-SOURCE: in `import-mode`, it sees expired keys.
+    pub import_source: bool,
 }
 
 /// Which replies a session wants.
@@ -274,7 +282,7 @@ impl Session {
             id,
             conn,
             peer,
-            times: Times { since: now, active: now },
+            activity: Activity { since: now, active: now, input_bytes: 0, commands: 0 },
             label: Label::default(),
             last: None,
             written: LastWrite::default(),
@@ -325,7 +333,8 @@ impl Session {
         self.protocol = Protocol::Resp2;
         self.db = 0;
         self.label.name.clear();
-        self.modes = Modes::default();
+        // A capability belongs to the client library, which RESET does not change.
+        self.modes = Modes { redirect: self.modes.redirect, ..Modes::default() };
         self.closed_gates = if authenticated { 0 } else { gate::AUTH };
     }
 

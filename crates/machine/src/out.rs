@@ -190,6 +190,11 @@ impl Out {
         self.outputs.get(conn.0 as usize).map_or(0, Output::queued)
     }
 
+    /// Bytes written to `conn` since it was opened.
+    pub fn sent(&self, conn: ConnId) -> u64 {
+        self.outputs.get(conn.0 as usize).map_or(0, Output::sent)
+    }
+
     /// Bytes of memory that the queue of `conn` takes.
     pub fn footprint(&self, conn: ConnId) -> usize {
         self.outputs.get(conn.0 as usize).map_or(0, Output::footprint)

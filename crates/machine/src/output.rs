@@ -43,12 +43,19 @@ pub struct Output {
     written: usize,
     /// Bytes queued and not yet written.
     queued: usize,
+    /// Bytes written since the connection was opened.
+    sent: u64,
 }
 
 impl Output {
     /// Bytes queued and not yet written, gated ones included.
     pub fn queued(&self) -> usize {
         self.queued
+    }
+
+    /// Bytes written since the connection was opened.
+    pub fn sent(&self) -> u64 {
+        self.sent
     }
 
     /// Memory used by the queue in bytes, including pending shared bytes.
@@ -156,6 +163,7 @@ impl Output {
     /// Records that `n` bytes were written. Emptied buffers go to `pool` for reuse.
     pub fn advance(&mut self, mut n: usize, pool: &mut Vec<Vec<u8>>) {
         self.queued -= n;
+        self.sent += n as u64;
         while let Some(front) = self.segments.front() {
             let len = match front {
                 Segment::Own(bytes) => bytes.len(),
@@ -190,6 +198,7 @@ impl Output {
         self.end_list();
         self.written = 0;
         self.queued = 0;
+        self.sent = 0;
         let tail = core::mem::take(&mut self.tail);
         if tail.is_empty() {
             recycle(tail, pool);

@@ -36,5 +36,6 @@ pub(crate) fn client_stats(session: &Session, kind: ClientType, out: &Out) -> Cl
         request: (0, 0),
         output: output::listed(out.queued(session.conn)),
         held: out.footprint(session.conn),
+        sent: out.sent(session.conn),
     }
 }

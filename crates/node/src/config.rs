@@ -257,6 +257,8 @@ pub struct Clients {
     pub tracked_keys: usize,
     /// `notify-keyspace-events`.
     pub keyspace_events: KeyspaceEvents,
+    /// `import-mode`.
+    pub import_mode: bool,
 }
 
 /// Directives of the process, its files and its log.
@@ -475,6 +477,7 @@ impl Default for Clients {
             keepalive: 300,
             tracked_keys: 1_000_000,
             keyspace_events: KeyspaceEvents::default(),
+            import_mode: false,
         }
     }
 }

@@ -87,6 +87,8 @@ pub struct Node {
     pub(crate) tracking: Tracking,
     /// The ID of the client whose request runs or ran last; 0 during background work.
     pub(crate) current_client: u64,
+    /// Whether any client has sent CLIENT CAPA redirect. Until then a replica keeps its fast path.
+    pub(crate) has_redirect_clients: bool,
     pub(crate) switches: DebugSwitches,
     pub(crate) rewriting: ConfigRewriter,
     pub(crate) scripting: Scripting,
@@ -154,6 +156,7 @@ impl Node {
             subscriptions: Subscriptions::default(),
             tracking: Tracking::default(),
             current_client: 0,
+            has_redirect_clients: false,
             switches: DebugSwitches::default(),
             rewriting: ConfigRewriter::default(),
             scripting: Scripting::default(),
@@ -325,7 +328,10 @@ impl Node {
         };
         let paused = self.pause.is_on();
         let special = paused || self.migrations.may_delay() || !self.monitors.is_empty();
-        let special = special || self.notifies_overwrites();
+        let special = special
+            || self.notifies_overwrites()
+            || self.is_importing()
+            || self.has_redirect_clients && self.redirect_target().is_some();
         let special = if special { gate::ALL } else { 0 };
         let open = self.config.admission.debug_command == Allowed::Yes;
         let protected = if open { 0 } else { gate::PROTECTED };
@@ -339,9 +345,14 @@ impl Node {
             // Only for the AOF: a replica's own writes are not in the replication stream.
             self.data.effects.record(!self.config.replica_read_only && self.config.aof.on);
         }
-        let hides = self.pause.stops_stream() || replica;
+        let hides = self.pause.stops_stream() || replica || self.is_importing();
         self.data.expired = if hides { Expired::Hide } else { Expired::Delete };
         self.update_key_event_filter();
+    }
+
+    /// Whether this is a primary in `import-mode`, which neither expires nor evicts keys.
+    pub(crate) fn is_importing(&self) -> bool {
+        self.config.clients.import_mode && !self.primary_link.is_replica()
     }
 
     /// Returns the admission checks that apply while loading.

@@ -224,6 +224,11 @@ impl Persistence {
         self.scheduled = true;
     }
 
+    /// Cancels a scheduled save. Returns whether there was one.
+    pub(crate) fn unschedule(&mut self) -> bool {
+        std::mem::take(&mut self.scheduled)
+    }
+
     /// Whether a background save is scheduled.
     pub(crate) fn is_scheduled(&self) -> bool {
         self.scheduled

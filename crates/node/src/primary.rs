@@ -267,7 +267,7 @@ impl ReplicaLinks {
         for conn in self.replicas.timed_out(timeout, now, out) {
             // A replica that is loading its snapshot sends newlines.
             let session = sessions.get(conn);
-            if session.is_some_and(|session| now.since(session.times.active) <= timeout) {
+            if session.is_some_and(|session| now.since(session.activity.active) <= timeout) {
                 continue;
             }
             let replica = self.replicas.get(conn);

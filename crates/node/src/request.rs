@@ -10,6 +10,7 @@ mod decode;
 mod execute;
 mod postponed;
 mod prefetch;
+mod redirect;
 mod script;
 mod script_host;
 mod transaction;

@@ -56,12 +56,13 @@ impl Sentinel {
         if session.waiting.is_on() || session.closing {
             return self.sessions.put_back(session);
         }
-        session.times.active = now.mono;
+        session.activity.active = now.mono;
         let mut buffer = out.take_reply(conn);
         let before = buffer.len();
         let mut cx = RequestContext { now, out, buffer: &mut buffer };
         let consumed = self.decode(&mut session, bytes, &mut cx);
         out.consumed(consumed);
+        session.activity.input_bytes += consumed as u64;
         out.put_reply(conn, buffer, before);
         if session.closing {
             out.close_after_flush(conn);
@@ -129,6 +130,7 @@ impl Sentinel {
         }
         let (start, changes) = (cx.buffer.len(), self.state.changes());
         self.execute(spec.id, args, session, cx);
+        session.activity.commands += 1;
         // Subscription confirmations are messages, which CLIENT REPLY does not affect.
         match session.modes.replies {
             _ if topic(spec.id).is_some() => {}
@@ -222,6 +224,7 @@ impl Sentinel {
                     mode: Mode::Sentinel,
                     role: "",
                     version: self.server_config.version,
+                    zone: "",
                 };
                 let previous_protocol = session.protocol;
                 if front::connection_command(id, args, session, login, &mut reply) == Handled::No {
@@ -245,20 +248,17 @@ impl Sentinel {
         let now = cx.now.mono;
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let filter = match id {
-            CommandId::ClientKill => ClientFilter::parse_kill(&args[2..]),
-            CommandId::ClientList => ClientFilter::parse_list(&args[2..]),
-            _ => Ok(ClientFilter {
-                ids: Some(vec![session.id]),
-                includes_caller: true,
-                ..ClientFilter::default()
-            }),
+            CommandId::ClientKill => ClientFilter::parse_kill(&args[2..], 1),
+            CommandId::ClientList => ClientFilter::parse_list(&args[2..], 1),
+            _ => Ok(ClientFilter::of_id(session.id)),
         };
         let filter = match filter {
             Ok(filter) => filter,
             Err(error) => return reply.error(&error),
         };
-        let own = filter.includes_caller && filter.matches(session, kind(session), now);
-        let others = self.sessions.iter().filter(|other| filter.matches(other, kind(other), now));
+        let matches = |other: &Session| filter.matches(other, &figures(other, cx.out), now);
+        let own = filter.includes_caller && matches(session);
+        let others = self.sessions.iter().filter(|other| matches(other));
         if id != CommandId::ClientKill {
             let mut text = Vec::new();
             for other in others.chain(own.then_some(&*session)) {
@@ -325,5 +325,6 @@ fn figures(session: &Session, out: &Out) -> ClientStats {
         request: (0, 0),
         output: (out.queued(session.conn), 0, 0),
         held: out.footprint(session.conn),
+        sent: out.sent(session.conn),
     }
 }

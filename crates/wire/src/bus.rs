@@ -192,6 +192,8 @@ pub enum Extension {
     },
     /// The shard ID.
     Shard(Name),
+    /// Valkey's `availability-zone`.
+    Zone(String),
     /// An unknown extension: its type and content.
     Other(u16, Vec<u8>),
 }
@@ -382,4 +384,5 @@ mod extension {
     pub(super) const HUMAN_NAME: u16 = 1;
     pub(super) const FORGOTTEN: u16 = 2;
     pub(super) const SHARD: u16 = 3;
+    pub(super) const ZONE: u16 = 8;
 }

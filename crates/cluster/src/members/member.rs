@@ -26,6 +26,7 @@ pub(crate) struct NodeAddress {
 pub(crate) struct NodeLabels {
     pub(crate) hostname: String,
     pub(crate) human_name: String,
+    pub(crate) zone: String,
     /// The shard ID, if announced.
     pub(crate) shard: Option<NodeId>,
     /// It supports extensions other than the hostname.
@@ -38,6 +39,7 @@ impl NodeLabels {
         NodeLabels {
             hostname: announce.hostname.clone(),
             human_name: announce.human_name.clone(),
+            zone: announce.zone.clone(),
             ..NodeLabels::default()
         }
     }

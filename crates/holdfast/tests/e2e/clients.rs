@@ -4,7 +4,7 @@ use testkit::client::{Client, requests, show};
 use testkit::{Server, until};
 
 #[test]
-fn client_list_has_the_fields_of_redis_7_2() {
+fn client_list_has_the_fields_of_redis_7_2_and_then_newer_ones() {
     let server = Server::start();
     let mut client = server.client();
     let mut other = server.client();
@@ -12,7 +12,8 @@ fn client_list_has_the_fields_of_redis_7_2() {
     (0..3).for_each(|_| drop(other.read()));
     let fields = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free \
                   argv-mem multi-mem rbs rbp obl oll omem tot-mem events cmd user redir resp \
-                  lib-name lib-ver";
+                  lib-name lib-ver \
+             watch capa tot-net-in tot-net-out tot-cmds";
     let list = client.line("CLIENT LIST");
     for line in list.lines() {
         let names: Vec<&str> = line.split(' ').filter_map(|f| f.split('=').next()).collect();

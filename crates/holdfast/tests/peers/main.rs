@@ -55,5 +55,6 @@ mod streams;
 mod support;
 mod tools;
 mod transactions;
+mod valkey_cluster;
 mod valkey_commands;
 mod waitaof;

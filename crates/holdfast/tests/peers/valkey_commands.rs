@@ -1,8 +1,9 @@
 //! Valkey's additions to the commands of a standalone server, compared with Valkey.
 
+use crate::shard::wait_for_reply;
 use crate::support::proxy::start_pool;
-use testkit::client::Client;
-use testkit::{Program, Server, TestDir};
+use testkit::client::{Client, request, show};
+use testkit::{Program, Server, TestDir, ports};
 
 /// Asserts that a session has the same transcript on Holdfast and on Valkey.
 fn compare(session: impl Fn(&Server, &mut Client) -> Vec<String>) {
@@ -59,4 +60,96 @@ fn a_proxy_shows_the_scripts_of_every_server_and_no_modules() {
     assert!(client.line("MODULE HELP").starts_with("[+MODULE <subcommand>"));
     assert!(client.line("MODULE LOAD x.so").ends_with("does not support modules"));
     assert!(client.line("MODULE UNLOAD x").ends_with("no such module with that name"));
+}
+
+/// The value of a field in each line of CLIENT LIST, or the error.
+fn fields(reply: &str, name: &str) -> String {
+    let values = reply.split([' ', '\n']).filter_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+    if reply.starts_with('-') { reply.into() } else { values.collect::<Vec<_>>().join(",") }
+}
+
+#[test]
+fn clients_are_filtered_and_counted() {
+    compare(|server, client| {
+        let mut others = [server.client(), server.client()];
+        run(client, "CLIENT SETNAME me");
+        run(&mut others[0], "CLIENT SETNAME a;SELECT 2;CLIENT CAPA x REDIRECT;WATCH k l;READONLY");
+        run(&mut others[1], "CLIENT SETNAME b;CLIENT SETINFO lib-name l;CLIENT SETINFO lib-ver 1");
+        others[1].line("SUBSCRIBE c");
+        let line = client.line("CLIENT LIST NAME a");
+        let names = ["watch", "capa", "flags", "tot-net-in", "tot-net-out", "tot-cmds"];
+        let mut seen = names.map(|name| fields(&line, name)).to_vec();
+        let [id, addr, laddr] = ["id", "addr", "laddr"].map(|name| fields(&line, name));
+        let filters = format!(
+            "ID {id} 9999;ID {id} DB 0;ADDR {addr};LADDR {laddr};IP 127.0.0.1;IP 127.0.0.2;NAME b;\
+             NAME b NAME a;DB 2;DB 16;DB x;CAPA r;CAPA x;FLAGS N;FLAGS Pr;FLAGS r;FLAGS ?;\
+             LIB-NAME l;LIB-VER 1;TYPE pubsub;TYPE primary;TYPE x;USER default;USER x;IDLE 9999;\
+             IDLE 0;MAXAGE 9999;MAXAGE x;SKIPME yes;SKIPME x;DB 0 NOT-TYPE pubsub;NAME;NAME a DB"
+        );
+        for (index, filter) in filters.split(';').enumerate() {
+            for not in ["", "NOT-"] {
+                // The connections that waited for the server to start may not be closed yet.
+                let list = client.line(&format!("CLIENT LIST {not}{filter}"));
+                seen.push(format!("{not}{index}: {}", fields(&list, "name").trim_matches(',')));
+            }
+        }
+        seen.push(client.line(&format!("CLIENT KILL ID 9999 {id}")));
+        let kills = "CLIENT KILL ID 0;CLIENT KILL NAME me;CLIENT KILL LIB-NAME l NOT-DB 1";
+        seen.extend(run(client, kills));
+        seen.extend(others.iter_mut().map(Client::rest));
+        seen
+    });
+}
+
+#[test]
+fn a_replica_redirects_clients_that_can_follow() {
+    let absent = ports::reserve();
+    compare(|server, client| {
+        let mut blocked = server.client();
+        blocked.line("CLIENT CAPA redirect");
+        blocked.send(&request(&["BLPOP", "l", "0"]));
+        wait_for_reply(server, "INFO clients", "blocked_clients:1");
+        let lines = format!(
+            "REPLICAOF 127.0.0.1 {absent};GET a;CLIENT CAPA redirect;GET a;SET a 1;PING;DBSIZE;\
+             PUBLISH c m;EVAL return(1) 0;EVAL #!lua\nreturn(1) 0;MULTI;GET a;EXEC;READONLY;GET a;\
+             DEL a;READWRITE;GET a;RESET;GET a;REPLICAOF NO ONE;SET a 1"
+        );
+        [run(client, &lines), vec![show(&blocked.read())]].concat()
+    });
+    let (proxy, _servers) = pool();
+    for line in ["CLIENT CAPA redirect", "READONLY", "SET a 1"] {
+        assert_eq!(proxy.client().line(line), "+OK");
+    }
+}
+
+#[test]
+fn keys_neither_expire_nor_are_evicted_in_import_mode() {
+    compare(|server, client| {
+        let mut seen = run(
+            client,
+            "CLIENT IMPORT-SOURCE on;CLIENT IMPORT-SOURCE off;CONFIG SET import-mode yes;\
+             CLIENT IMPORT-SOURCE x;CLIENT IMPORT-SOURCE on;SET a 1;PEXPIREAT a 5;INCR a;KEYS *",
+        );
+        seen.push(fields(&client.line("CLIENT INFO"), "flags"));
+        seen.extend(run(&mut server.client(), "GET a;KEYS *;DBSIZE"));
+        seen.extend(run(
+            client,
+            "GET a;CONFIG SET maxmemory 1 maxmemory-policy allkeys-lru;SET b 1;DBSIZE;\
+             CONFIG SET maxmemory 0 import-mode no;GET a;DBSIZE",
+        ));
+        seen
+    });
+}
+
+#[test]
+fn a_background_save_can_be_cancelled() {
+    compare(|server, client| {
+        let lines = "BGSAVE CANCEL;MULTI;BGSAVE;BGSAVE CANCEL;EXEC;MSET a 1 b 2;\
+            CONFIG SET rdb-key-save-delay 100000000;BGSAVE;BGSAVE CANCEL";
+        let seen = run(client, lines);
+        wait_for_reply(server, "INFO persistence", "rdb_bgsave_in_progress:0");
+        assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
+        assert!(!server.dir.file("dump.rdb").exists());
+        seen
+    });
 }

@@ -19,7 +19,7 @@ const SHARE: u8 = 30;
 /// Lines are collected in pieces of this size.
 const PIECE: usize = 64 << 10;
 /// The maximum length of a line, excluding names.
-const LINE: usize = 512;
+const LINE: usize = 640;
 
 /// A CLIENT LIST reply under construction.
 pub(crate) struct ClientList {
@@ -76,7 +76,7 @@ impl ClientList {
             match other {
                 Some(other) if other.conn != self.conn => {
                     let stats = client_stats(other, kind(other, replica_links), out);
-                    if !other.closing && self.filter.matches(other, stats.kind, now) {
+                    if !other.closing && self.filter.matches(other, &stats, now) {
                         describe(other, &stats, now, self.piece());
                     }
                 }

@@ -188,7 +188,7 @@ fn check_idle(clients: &mut LimitContext<'_>, now: Instant, out: &mut Out) {
         return;
     }
     let idle = |session: &&Session| {
-        now.since(session.times.active) > Span::secs(limit)
+        now.since(session.activity.active) > Span::secs(limit)
             && !session.waiting.is_on()
             && !session.closing
             && !session.modes.monitor

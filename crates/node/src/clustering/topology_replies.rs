@@ -95,8 +95,8 @@ fn slot_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
     }
     reply.integer(i64::from(node.at.port));
     reply.bulk(node.id.as_str().as_bytes());
-    let Endpoint { ip, hostname, .. } = &node.at;
-    let others = [("ip", ip), ("hostname", hostname)].into_iter();
+    let Endpoint { ip, hostname, zone, .. } = &node.at;
+    let others = [("ip", ip), ("hostname", hostname), ("availability-zone", zone)].into_iter();
     let others =
         others.filter(|(name, value)| *name != prefer && (*name == "ip" || !value.is_empty()));
     reply.map(others.clone().count());
@@ -147,7 +147,8 @@ fn shard_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
         _ => "online",
     };
     let hostname = node.at.hostname.as_str();
-    reply.map(if hostname.is_empty() { 7 } else { 8 });
+    let zone = node.at.zone.as_str();
+    reply.map(7 + usize::from(!hostname.is_empty()) + usize::from(!zone.is_empty()));
     reply.bulk(b"id");
     reply.bulk(node.id.as_str().as_bytes());
     reply.bulk(b"port");
@@ -166,4 +167,8 @@ fn shard_node(node: &NodeView, prefer: &str, reply: &mut Reply<'_>) {
     reply.integer(node.data.offset as i64);
     reply.bulk(b"health");
     reply.bulk(health.as_bytes());
+    if !zone.is_empty() {
+        reply.bulk(b"availability-zone");
+        reply.bulk(zone.as_bytes());
+    }
 }

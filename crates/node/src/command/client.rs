@@ -3,7 +3,7 @@
 use crate::clients::{ClientList, ClientLists, client_stats, kind};
 use crate::node::Node;
 use crate::request::RequestContext;
-use front::{ClientFilter, ClientStats, ClientType, Session, describe};
+use front::{ClientFilter, ClientStats, Session, describe};
 use machine::{ConnId, Now, Out, Span};
 use replication::Target;
 use wire::command::CommandId;
@@ -63,6 +63,7 @@ impl Node {
         cx: &mut RequestContext<'_>,
     ) {
         let mut reply = Reply::new(cx.buffer, session.protocol);
+        let databases = self.data.keyspace.databases();
         match id {
             CommandId::ClientInfo => {
                 let stats = self.own_client_stats(session, args, reply.position(), cx);
@@ -71,7 +72,7 @@ impl Node {
                 Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
             }
             CommandId::ClientList => self.client_list(session, args, cx),
-            CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..]) {
+            CommandId::ClientKill => match ClientFilter::parse_kill(&args[2..], databases) {
                 Ok(filter) => {
                     let killed = self.kill(&filter, session, cx);
                     let mut reply = Reply::new(cx.buffer, session.protocol);
@@ -83,6 +84,7 @@ impl Node {
                 }
                 Err(error) => reply.error(&error),
             },
+            CommandId::ClientImportSource => self.import_source(args[2], session, &mut reply),
             CommandId::ClientPause => self.begin_pause(args, cx.now, &mut reply),
             CommandId::ClientTracking => {
                 match front::track(&args[2..], session, &self.sessions, &mut self.tracking) {
@@ -127,16 +129,16 @@ impl Node {
     ) -> i64 {
         let now = cx.now.mono;
         let mut killed = 0;
-        if filter.includes_caller
-            && filter.matches(session, kind(session, &self.replica_links), now)
-        {
+        let matches = |client: &Session| {
+            let stats = client_stats(client, kind(client, &self.replica_links), cx.out);
+            filter.matches(client, &stats, now)
+        };
+        if filter.includes_caller && matches(session) {
             // The caller gets its reply first.
             session.closing = true;
             killed += 1;
         }
-        let takes = |other: &&Session| {
-            !other.closing && filter.matches(other, kind(other, &self.replica_links), now)
-        };
+        let takes = |other: &&Session| !other.closing && matches(other);
         let others: Vec<ConnId> = self.sessions.iter().filter(takes).map(|s| s.conn).collect();
         for conn in others {
             killed += 1;
@@ -155,13 +157,20 @@ impl Node {
     fn matches_primary_link(&self, filter: &ClientFilter) -> bool {
         let target = self.primary_link.target().filter(|_| self.primary_link.conn().is_some());
         let Some(Target { host, port }) = target else { return false };
-        let named = filter.kind == Some(ClientType::Primary);
-        let other = filter.kind.is_some() && !named;
-        let restricted = filter.ids.is_some() || filter.laddr.is_some() || filter.max_age.is_some();
-        match &filter.addr {
-            Some(addr) => *addr == format!("{host}:{port}") && !other && !restricted,
-            None => named && !restricted,
-        }
+        filter.matches_primary_link(&format!("{host}:{port}"))
+    }
+
+    /// CLIENT IMPORT-SOURCE.
+    fn import_source(&self, word: &[u8], session: &mut Session, reply: &mut Reply<'_>) {
+        session.modes.import_source = match word.to_ascii_lowercase().as_slice() {
+            b"off" => false,
+            _ if !self.config.clients.import_mode => {
+                return reply.error("ERR Server is not in import mode");
+            }
+            b"on" => true,
+            _ => return reply.error("ERR syntax error"),
+        };
+        reply.ok();
     }
 
     /// CLIENT UNBLOCK.
@@ -224,18 +233,18 @@ impl Node {
 
     /// CLIENT LIST.
     fn client_list(&mut self, session: &mut Session, args: &[&[u8]], cx: &mut RequestContext<'_>) {
-        let filter = match ClientFilter::parse_list(&args[2..]) {
+        let filter = match ClientFilter::parse_list(&args[2..], self.data.keyspace.databases()) {
             Ok(filter) => filter,
             Err(error) => return Reply::new(cx.buffer, session.protocol).error(&error),
         };
         let mut own = Vec::new();
         let now = cx.now.mono;
-        if filter.matches(session, kind(session, &self.replica_links), now) {
-            let stats = self.own_client_stats(session, args, cx.buffer.len(), cx);
+        let stats = self.own_client_stats(session, args, cx.buffer.len(), cx);
+        if filter.includes_caller && filter.matches(session, &stats, now) {
             describe(session, &stats, now, &mut own);
         }
-        let text = if let Some(ids) = &filter.ids {
-            self.list_ids(ids, session, &own, cx)
+        let text = if filter.ids.is_some() {
+            self.list_ids(&filter, session, &own, cx)
         } else {
             let listing = ClientList::new(session, filter, own, self.sessions.last_id());
             // A transaction must complete in one event-loop iteration.
@@ -247,21 +256,23 @@ impl Node {
         Reply::new(cx.buffer, session.protocol).verbatim(*b"txt", &text);
     }
 
-    /// Returns the CLIENT LIST lines for these IDs, in the given order.
+    /// Returns the CLIENT LIST lines for the filter's IDs, in the given order.
     fn list_ids(
         &self,
-        ids: &[u64],
+        filter: &ClientFilter,
         session: &Session,
         own: &[u8],
         cx: &RequestContext<'_>,
     ) -> Vec<u8> {
         let mut text = Vec::new();
-        for id in ids {
+        for id in filter.ids.iter().flatten() {
             if *id == session.id {
                 text.extend_from_slice(own);
             } else if let Some(other) = self.sessions.by_id(*id).filter(|other| !other.closing) {
                 let stats = client_stats(other, kind(other, &self.replica_links), cx.out);
-                describe(other, &stats, cx.now.mono, &mut text);
+                if filter.matches(other, &stats, cx.now.mono) {
+                    describe(other, &stats, cx.now.mono, &mut text);
+                }
             }
         }
         text

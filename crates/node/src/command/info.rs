@@ -145,6 +145,7 @@ impl Node {
         field("executable", &self.metrics.executable);
         field("config_file", &self.config.process.source.path);
         field("io_threads_active", &0);
+        field("availability_zone", &self.config.cluster.announce.zone);
     }
 
     fn clients_section(&self, out: &Out, field: &mut Field<'_>) {

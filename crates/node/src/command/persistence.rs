@@ -6,7 +6,7 @@ use crate::persistence::aof::RewriteStatus;
 use crate::request::RequestContext;
 use crate::shutdown::{SHUTDOWN_FAILED, ShutdownOptions};
 use front::{Awaited, Session};
-use machine::{Now, Out};
+use machine::{Level, Now, Out};
 use wire::reply::Reply;
 
 impl Node {
@@ -22,6 +22,7 @@ impl Node {
         let schedule = match words {
             [] => false,
             [word] if word.eq_ignore_ascii_case(b"schedule") => true,
+            [word] if word.eq_ignore_ascii_case(b"cancel") => return self.cancel_save(out, reply),
             _ => return reply.error("ERR syntax error"),
         };
         let inside = session.transaction.running.is_some();
@@ -40,6 +41,21 @@ impl Node {
         }
         self.files.schedule();
         reply.simple("Background saving scheduled");
+    }
+
+    /// BGSAVE CANCEL. A shutdown's final save and a safety copy are not the operator's to cancel.
+    fn cancel_save(&mut self, out: &mut Out, reply: &mut Reply<'_>) {
+        if self.snapshot.is_save() && !self.rescue.is_running() && !self.shutdown.is_saving() {
+            let text = "Background saving will be aborted due to user request";
+            out.log(Level::Notice, format_args!("{text}"));
+            self.abort_save(out);
+            self.replica_links.drop_awaiting_file(out);
+            reply.simple("Background saving cancelled");
+        } else if self.files.unschedule() {
+            reply.simple("Scheduled background saving cancelled");
+        } else {
+            reply.error("ERR Background saving is currently not in progress or scheduled");
+        }
     }
 
     /// BGREWRITEAOF. It starts at the end of the event-loop iteration, or after a running snapshot.

@@ -61,6 +61,8 @@ pub struct Announce {
     pub hostname: String,
     /// `cluster-announce-human-nodename`; may be empty.
     pub human_name: String,
+    /// `availability-zone`; may be empty. It is also reported outside a cluster.
+    pub zone: String,
     /// `cluster-preferred-endpoint-type`.
     pub endpoint: String,
 }
@@ -95,6 +97,7 @@ impl Default for Announce {
             bus_port: 0,
             hostname: String::new(),
             human_name: String::new(),
+            zone: String::new(),
             endpoint: String::from("ip"),
         }
     }
@@ -129,7 +132,7 @@ pub fn address(word: &str) -> Option<IpAddr> {
 pub fn control(config: &Config) -> cluster::Config {
     let Config { cluster, .. } = config;
     let bind = bound(&config.bind).find_map(|(word, _)| address(word));
-    let Announce { ip, port, bus_port: announced, hostname, human_name, .. } =
+    let Announce { ip, port, bus_port: announced, hostname, human_name, zone, .. } =
         cluster.announce.clone();
     cluster::Config {
         bind: bind.unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
@@ -143,6 +146,7 @@ pub fn control(config: &Config) -> cluster::Config {
             bus_port: announced,
             hostname,
             human_name,
+            zone,
         },
         // With a timeout of 0 no node would be reachable; more than a month makes no difference.
         node_timeout: cluster.node_timeout.clamp(1, i32::MAX as u64),
@@ -178,5 +182,14 @@ pub(super) fn human_name(_: &str, words: &[&str]) -> Result<String, ConfigError>
     match wire::bus::is_human_name(name) {
         true => Ok(name.into()),
         false => Err(String::from("Announced human node name contained invalid character")),
+    }
+}
+
+/// Validates `availability-zone`, which is sent in every heartbeat.
+pub(super) fn zone(_: &str, words: &[&str]) -> Result<String, ConfigError> {
+    let zone = one(words)?;
+    match zone.len() < 256 && !zone.contains('\0') {
+        true => Ok(zone.into()),
+        false => Err(String::from("the zone must be text of less than 256 bytes")),
     }
 }

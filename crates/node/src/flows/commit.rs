@@ -75,6 +75,7 @@ impl Node {
             || self.files.is_loading()
             || self.pause.is_on()
             || self.switches.lazy_expiry_only
+            || self.is_importing()
         {
             return;
         }

@@ -130,7 +130,7 @@ impl Node {
                 return (EvictionResult::InProgress, 0);
             }
         }
-        let Some(rule) = eviction_rule(&self.config, now) else {
+        let Some(rule) = eviction_rule(&self.config, now).filter(|_| !self.is_importing()) else {
             self.memory.set_exceeded(true, now);
             return (EvictionResult::Exhausted, 0);
         };

@@ -25,7 +25,7 @@ impl Node {
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
             stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _, slowlog: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
-            failover: _, recovery: _, rescue: _,
+            failover: _, recovery: _, rescue: _, has_redirect_clients: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -69,7 +69,7 @@ impl Node {
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
             sessions: _, active_gates: _, average_reply_len: _, slowlog: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
-            rewriting: _, oom: _, file_ids: _, rescue: _,
+            rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

@@ -24,7 +24,10 @@ impl Node {
         self.waits.end_all(&mut self.statistics, out);
         match self.pause.pauses_replication() {
             true => self.postpone_waiters(),
-            false => self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out),
+            false => {
+                self.redirect_waiters(&target, out);
+                self.blocking.unblock_all((&mut self.sessions, &mut self.statistics), out);
+            }
         }
         self.pause.demote();
         self.stream.revert_to_restored_id(self.replica_links.replicas().is_empty());

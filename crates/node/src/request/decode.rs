@@ -37,12 +37,15 @@ impl Node {
         self.statistics.traffic.reads += 1;
         let mut buffer = out.take_reply(conn);
         let before = buffer.len();
-        session.times.active = now.mono;
+        session.activity.active = now.mono;
         self.current_client = session.id;
         let ticks = if self.stages.clock { out.ticks() } else { 0 };
         let stamp = self.config.stamp(now);
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at: ticks };
+        // Counted first, so that CLIENT INFO includes its own request. The rest is delivered again.
+        session.activity.input_bytes += bytes.len() as u64;
         let consumed = self.requests(&mut session, bytes, &mut cx);
+        session.activity.input_bytes -= (bytes.len() - consumed) as u64;
         out.consumed(consumed);
         session.decoder.set_unread(bytes.len() - consumed);
         self.finish_requests(session, buffer, before, out);
@@ -132,6 +135,7 @@ impl Node {
             return self.primary_link.body(body);
         }
         if let Some(session) = self.sessions.get_mut(conn) {
+            session.activity.input_bytes += body.len() as u64;
             session.decoder.body(body);
         }
     }

@@ -8,7 +8,7 @@ use crate::node::Node;
 use front::{Awaited, Handled, Replies, ServerContext, Session, admission, gate};
 use machine::{Level, Now, Out};
 use store::access::AccessClock;
-use store::command::{Context, Data, Handler, Request};
+use store::command::{Context, Data, Expired, Handler, Request};
 use store::effects::EffectsSummary;
 use store::keyspace::DbSlot;
 use wire::command::{self, Command, CommandId};
@@ -182,6 +182,9 @@ impl Node {
             shut = (session.closed_gates | self.active_gates) & demands != 0;
         }
         if shut {
+            if session.modes.redirect {
+                self.check_redirect(spec, args, session, demands)?;
+            }
             // Cluster routing precedes the remaining checks, so that a replica answers a write with
             // MOVED rather than READONLY.
             let first = gate::PROTECTED | gate::AUTH | gate::SINGLE | gate::LOADED;
@@ -330,7 +333,13 @@ impl Node {
             self.data.overwrites.prepare(spec, session.db, call.request.args, &self.data.keyspace);
         }
         let shown = self.blocking.waited().is_some();
-        self.run(spec, session, call, cx);
+        if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
+            let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
+            self.run(spec, session, call, cx);
+            self.data.expired = outer;
+        } else {
+            self.run(spec, session, call, cx);
+        }
         for (key, access) in access {
             if let Some(entry) = self.data.keyspace.find(session.db, &key) {
                 entry.set_access(access);
@@ -502,11 +511,15 @@ impl Node {
             mode: self.mode(),
             role: if self.primary_link.is_replica() { "replica" } else { "master" },
             version: crate::REDIS_VERSION,
+            zone: &self.config.cluster.announce.zone,
         };
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let handled = front::connection_command(id, args, session, login, &mut reply);
         if handled == Handled::No {
             self.run_server_command(id, session, args, cx);
+            self.update_gates();
+        } else if id == CommandId::ClientCapa {
+            self.has_redirect_clients |= session.modes.redirect;
             self.update_gates();
         } else if id == CommandId::Reset && !session.modes.replica {
             self.end_transaction(session);
@@ -525,7 +538,7 @@ impl Node {
     pub(super) fn measure(
         &mut self,
         spec: &'static Command,
-        session: &Session,
+        session: &mut Session,
         args: &[&[u8]],
         start: usize,
         cx: &mut RequestContext<'_>,
@@ -537,6 +550,7 @@ impl Node {
         let spent = now.wrapping_sub(cx.ticks);
         cx.ticks = now;
         self.statistics.processed += 1;
+        session.activity.commands += 1;
         self.statistics.record_call(spec.id, spent);
         if cx.buffer.get(start) == Some(&b'-') {
             if self.scripting.take_error_counted() {
@@ -596,6 +610,16 @@ fn counted_command(call: &Call<'_>) -> Option<&'static Command> {
             command::lookup_sub(spec, word).filter(|spec| spec.implemented)
         }
         _ => Some(spec),
+    }
+}
+
+/// How a command treats expired keys in `import-mode`.
+fn import_rule(spec: &Command, session: &Session) -> Expired {
+    match (session.modes.import_source, spec.flags.has(command::flag::WRITE)) {
+        (true, _) => Expired::Ignore,
+        // Replicas would apply the write to the old value, unless they get a DEL first.
+        (false, true) => Expired::Delete,
+        (false, false) => Expired::Hide,
     }
 }
 

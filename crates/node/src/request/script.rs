@@ -234,7 +234,7 @@ impl Node {
         session.waiting.end(Awaited::Script);
         let (ticks, read_at) = (run.ticks, out.ticks());
         let mut cx = RequestContext { now, out, buffer: &mut buffer, ticks, stamp, read_at };
-        self.measure(spec, &session, &args, before, &mut cx);
+        self.measure(spec, &mut session, &args, before, &mut cx);
         if let Some(rest) = run.rest.take() {
             let rest = PendingTransaction { orphaned: gone, ..rest };
             self.resume_transaction(rest, &mut session, &mut cx);

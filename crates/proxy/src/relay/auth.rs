@@ -100,6 +100,7 @@ impl Relay {
             mode: Mode::Standalone,
             role: "master",
             version: self.setup.version,
+            zone: "",
         };
         let mut reply = Reply::new(encoded, session.protocol);
         front::connection_command(id, args, session, login, &mut reply)

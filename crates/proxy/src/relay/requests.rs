@@ -22,7 +22,7 @@ impl Relay {
             // The connection is being rejected.
             return out.consumed(bytes.len());
         };
-        session.times.active = now.mono;
+        session.activity.active = now.mono;
         let mut cx = ClientContext { session: &mut session, client: &mut client, now, out };
         let consumed = self.decode(bytes, &mut cx);
         out.consumed(consumed);

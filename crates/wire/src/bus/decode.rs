@@ -225,6 +225,10 @@ fn extension(entry: &[u8]) -> Extension {
             let name = String::from_utf8_lossy(&content[..end]);
             is_human_name(&name).then(|| Extension::HumanName(name.into_owned()))
         }
+        extension::ZONE => content
+            .split(|byte| *byte == 0)
+            .next()
+            .map(|zone| Extension::Zone(String::from_utf8_lossy(zone).into_owned())),
         extension::FORGOTTEN if content.len() == 48 => name(content, 0)
             .ok()
             .map(|name| Extension::Forgotten { name, seconds: u64_at(content, 40) }),

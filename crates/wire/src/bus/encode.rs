@@ -139,6 +139,11 @@ fn put_extension(entry: &Extension, out: &mut Vec<u8>) {
             out.push(0);
             extension::HUMAN_NAME
         }
+        Extension::Zone(text) => {
+            out.extend_from_slice(text.as_bytes());
+            out.push(0);
+            extension::ZONE
+        }
         Extension::Forgotten { name, seconds } => {
             out.extend_from_slice(name);
             out.extend_from_slice(&seconds.to_be_bytes());

@@ -128,6 +128,7 @@ fn extensions() -> impl Strategy<Value = Vec<Extension>> {
     let one = prop_oneof![
         "[a-z.]{0,20}".prop_map(Extension::Hostname),
         "[a-z]{0,20}".prop_map(Extension::HumanName),
+        "[a-z-]{0,20}".prop_map(Extension::Zone),
         any::<(u8, u64)>()
             .prop_map(|(digit, seconds)| Extension::Forgotten { name: name(digit), seconds }),
         any::<u8>().prop_map(|digit| Extension::Shard(name(digit))),

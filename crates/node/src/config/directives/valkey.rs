@@ -1,6 +1,9 @@
 //! Directives of Valkey 9.1 that Redis 7.2 lacks.
 
-use super::super::directive::{Access, Directive, INT, ignored, not_applicable, rejected};
+use super::super::cluster::zone;
+use super::super::directive::{
+    Access, Directive, INT, ignored, not_applicable, rejected, supported,
+};
 use super::super::kind::Kind;
 use super::super::validators::slot_metrics;
 
@@ -11,7 +14,13 @@ const RDMA: &str = "RDMA is not implemented";
 /// Valkey's directives.
 pub(super) const ROWS: &[Directive] = &[
     ignored("active-defrag-cycle-us", Kind::Int(0, 100_000), "500", Access::Mutable),
-    ignored("availability-zone", Kind::Text, "", Access::Mutable),
+    supported(
+        "availability-zone",
+        Kind::Special(zone),
+        "",
+        Access::Mutable,
+        slot!(cluster.announce.zone),
+    ),
     rejected(
         "client-default-resp",
         Kind::Int(2, 3),
@@ -59,13 +68,7 @@ pub(super) const ROWS: &[Directive] = &[
     ignored("extended-redis-compatibility", Kind::Bool, "no", Access::Mutable),
     ignored("hash-seed", Kind::Text, "", Access::Fixed),
     ignored("hide-user-data-from-log", Kind::Bool, "yes", Access::Mutable),
-    rejected(
-        "import-mode",
-        Kind::Bool,
-        "no",
-        Access::Mutable,
-        "keys would expire while they are imported",
-    ),
+    supported("import-mode", Kind::Bool, "no", Access::Mutable, slot!(clients.import_mode)),
     ignored("io-threads-always-active", Kind::Bool, "no", Access::Mutable).hidden(),
     ignored(
         "loading-process-events-interval-bytes",

@@ -8,7 +8,7 @@ use crate::command::flag::{
     ADMIN, ALLOW_BUSY, FAST, LOADING, NO_AUTH, NONE, NOSCRIPT, SENTINEL, STALE,
 };
 
-pub(super) const ROWS: [Command; 26] = [
+pub(super) const ROWS: [Command; 28] = [
     command(
         Id::Auth,
         "auth",
@@ -23,10 +23,12 @@ pub(super) const ROWS: [Command; 26] = [
         .implemented()
         .subcommands(&[
             Id::ClientCaching,
+            Id::ClientCapa,
             Id::ClientGetname,
             Id::ClientGetredir,
             Id::ClientHelp,
             Id::ClientId,
+            Id::ClientImportSource,
             Id::ClientInfo,
             Id::ClientKill,
             Id::ClientList,
@@ -43,6 +45,10 @@ pub(super) const ROWS: [Command; 26] = [
         ]),
     command(Id::ClientCaching, "caching", 3, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("6.0.0", "O(1)", "Sets whether the next command's keys are tracked.")
+        .implemented()
+        .within(Id::Client),
+    command(Id::ClientCapa, "capa", -3, NOSCRIPT | LOADING | STALE | ALLOW_BUSY, IN_CONNECTION)
+        .about("8.0.0", "O(1)", "Declares what the client can handle.")
         .implemented()
         .within(Id::Client),
     command(Id::ClientGetname, "getname", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
@@ -65,6 +71,10 @@ pub(super) const ROWS: [Command; 26] = [
         .within(Id::Client),
     command(Id::ClientId, "id", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
         .about("5.0.0", "O(1)", "Returns the connection's ID.")
+        .implemented()
+        .within(Id::Client),
+    command(Id::ClientImportSource, "import-source", 3, NOSCRIPT | LOADING | STALE, IN_CONNECTION)
+        .about("8.1.0", "O(1)", "Lets the connection access expired keys in import mode.")
         .implemented()
         .within(Id::Client),
     command(Id::ClientInfo, "info", 2, NOSCRIPT | LOADING | STALE | SENTINEL, IN_CONNECTION)
