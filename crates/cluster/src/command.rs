@@ -119,6 +119,15 @@ impl Cluster {
             }
             (b"setslot", [_, _, ..]) => self.set_slot(now, arguments, held.keys_in_slot, out),
             (b"replicate", [id]) => self.replicate(now, id, empty, out),
+            (b"replicate", [no, one])
+                if no.eq_ignore_ascii_case(b"no") && one.eq_ignore_ascii_case(b"one") =>
+            {
+                if self.members.me().is_replica() {
+                    self.stop_replicating(out);
+                    self.start_new_shard(now, out);
+                }
+                ok()
+            }
             (b"forget", [id]) => self.forget(now, id, out),
             (b"set-config-epoch", [epoch]) => self.set_config_epoch(epoch, out),
             (b"failover", [] | [_]) => {
@@ -296,11 +305,7 @@ impl Cluster {
         if self.members.me().is_primary() && !empty {
             return Err("CLUSTER RESET can't be called with master nodes containing keys".into());
         }
-        if self.members.me_mut().become_primary() {
-            self.cluster_view.followed = None;
-            self.send_to_data_plane(crate::message::ToNode::Leave, out);
-        }
-        self.slots.open.clear();
+        self.stop_replicating(out);
         for slot in 0..SLOTS as u16 {
             self.slots.set(slot, None, &mut self.members);
         }
@@ -316,10 +321,23 @@ impl Cluster {
             out.log(Level::Warning, format_args!("configEpoch set to 0 via CLUSTER RESET HARD"));
             out.log(Level::Notice, format_args!("Node hard reset, now I'm {id}"));
         }
+        self.start_new_shard(now, out);
+        ok()
+    }
+
+    /// Makes a replica an empty primary, and closes all open slots.
+    fn stop_replicating(&mut self, out: &mut Out) {
+        if self.members.me_mut().become_primary() {
+            self.cluster_view.followed = None;
+            self.send_to_data_plane(crate::message::ToNode::Leave, out);
+        }
+        self.slots.open.clear();
+    }
+
+    fn start_new_shard(&mut self, now: Now, out: &mut Out) {
         self.members.me_mut().set_shard(Some(NodeId::random(|| self.rng.next_u64())));
         self.election.reset();
         self.end_manual(now, out);
         self.revoke_lease(out);
-        ok()
     }
 }

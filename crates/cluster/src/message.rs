@@ -52,7 +52,7 @@ pub enum ToNode {
     RetryCopies,
     /// Stop replicating and become a primary.
     Promote,
-    /// This replica has left the cluster: stop replicating and discard the former primary's data.
+    /// This replica has left its shard: stop replicating and discard the former primary's data.
     Leave,
     /// Append a slot migration note to the replication stream for the replicas' control planes, and
     /// answer [`ToCluster::Noted`] when they have it.

@@ -17,7 +17,9 @@ mod slot_notes;
 mod takeover;
 pub(crate) mod topology_replies;
 
-pub(crate) use args::{assigned_slot, continues_setslot_run, is_change, slot_number};
+pub(crate) use args::{
+    assigned_slot, continues_setslot_run, is_change, parse_slot, slot_number, without_timeout,
+};
 pub(crate) use redirect::{RouteContext, RouteError, common_slot};
 pub(crate) use slot_notes::ReplicationContext;
 pub(crate) use takeover::takeover_request;

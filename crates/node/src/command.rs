@@ -2,6 +2,8 @@
 
 mod client;
 mod cluster;
+mod cluster_scan;
+mod command_log;
 mod config;
 mod debug;
 mod function;
@@ -13,6 +15,7 @@ mod migrate;
 mod persistence;
 mod pubsub;
 mod replication;
+mod slot_stats;
 mod wait;
 
 pub(crate) use pubsub::is_subscription;
@@ -24,7 +27,6 @@ use front::Session;
 use machine::Action;
 use store::events::Event;
 use wire::command::{self, CommandId};
-use wire::number;
 use wire::reply::Reply;
 
 impl Node {
@@ -59,6 +61,7 @@ impl Node {
                 self.statistics.reset();
                 self.data.counters.reset();
                 self.memory.reset();
+                self.slot_stats.reset();
                 self.replica_links.reset_counts();
                 self.metrics.max_turn_us = 0;
                 cx.out.act(Action::ResetMaxTurn);
@@ -71,17 +74,12 @@ impl Node {
             CommandId::ModuleUnload => {
                 reply.error("ERR Error unloading module: no such module with that name");
             }
+            CommandId::Clusterscan => self.cluster_scan(args, now, reply),
             CommandId::Role => self.role(reply),
             CommandId::Bgrewriteaof => self.bgrewriteaof(session, now, reply),
             CommandId::Bgsave => self.bgsave(&args[1..], session, now, cx.out, reply),
             CommandId::Save => self.save(session, now, cx.out, reply),
             CommandId::Lastsave => reply.integer(self.files.last_save() as i64),
-            CommandId::SlowlogGet => self.slowlog_get(&args[2..], reply),
-            CommandId::SlowlogLen => reply.integer(self.slowlog.len() as i64),
-            CommandId::SlowlogReset => {
-                self.slowlog.clear();
-                reply.ok();
-            }
             // A replica may still take over, or supply its data, and the keys would be back.
             CommandId::Flushall | CommandId::Flushdb if self.recovery.is_undecided() => {
                 reply.error("CLUSTERDOWN The cluster is down");
@@ -149,6 +147,10 @@ impl Node {
                     let mut reply = Reply::new(cx.buffer, session.protocol);
                     self.pubsub(id, &args[2..], &mut reply);
                 }
+                Some(CommandId::Slowlog | CommandId::Commandlog) => {
+                    let mut reply = Reply::new(cx.buffer, session.protocol);
+                    command_log::run(&mut self.command_logs, id, &args[2..], &mut reply);
+                }
                 Some(CommandId::Latency) => self.latency_command(id, session, args, cx),
                 _ => return false,
             },
@@ -181,14 +183,5 @@ impl Node {
         // Propagate even if there were no keys: replicas may have some.
         self.data.effects.verbatim(keys.max(1));
         true
-    }
-
-    fn slowlog_get(&self, words: &[&[u8]], reply: &mut Reply<'_>) {
-        match words.first().map(|word| number::parse_i64(word)) {
-            None => self.slowlog.get(10, reply),
-            Some(Some(-1)) => self.slowlog.get(usize::MAX, reply),
-            Some(Some(count)) if count >= 0 => self.slowlog.get(count as usize, reply),
-            Some(_) => reply.error("ERR count should be greater than or equal to -1"),
-        }
     }
 }

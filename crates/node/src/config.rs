@@ -24,7 +24,7 @@ mod warnings;
 pub(crate) use derived::Change;
 pub use directive::{Access, Directive, Support};
 pub use directives::GROUPS;
-pub use field::{OutputLimit, OutputLimits, Policy, SizeOrPercent};
+pub use field::{OutputLimit, OutputLimits, Policy, SizeOrPercent, SlotMetrics};
 pub use front::{Admission, Allowed};
 pub use kind::Kind;
 pub use notifications::KeyspaceEvents;
@@ -156,7 +156,7 @@ pub struct Aof {
     pub min_size: u64,
 }
 
-/// Directives of the slow log and of latency monitoring.
+/// Directives of the command logs, latency monitoring and slot statistics.
 #[derive(Clone, Debug)]
 pub struct LatencyConfig {
     /// `slowlog-log-slower-than`, in microseconds; negative: off.
@@ -165,6 +165,12 @@ pub struct LatencyConfig {
     pub log_len: usize,
     /// How much of a request a log entry keeps.
     pub entry: EntryLimits,
+    /// The `large-request` log of COMMANDLOG.
+    pub large_request: SizeLog,
+    /// The `large-reply` log of COMMANDLOG.
+    pub large_reply: SizeLog,
+    /// `cluster-slot-stats-enabled`.
+    pub slot_metrics: SlotMetrics,
     /// `latency-monitor-threshold`, in milliseconds; 0: off.
     pub monitor_threshold: u64,
     /// `latency-tracking`.
@@ -173,7 +179,16 @@ pub struct LatencyConfig {
     pub percentiles: String,
 }
 
-/// The size limits of a slow log entry.
+/// The directives of a log of large requests or replies.
+#[derive(Clone, Copy, Debug)]
+pub struct SizeLog {
+    /// `commandlog-*-larger-than`, in bytes; negative: off.
+    pub threshold: i64,
+    /// `commandlog-large-*-max-len`.
+    pub len: usize,
+}
+
+/// The size limits of a command log entry.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryLimits {
     /// `slowlog-entry-max-argc`, which counts the note about omitted arguments too.
@@ -359,6 +374,9 @@ impl Default for LatencyConfig {
             slowlog_threshold: 10_000,
             log_len: 128,
             entry: EntryLimits { args: 32, arg_bytes: 128 },
+            large_request: SizeLog { threshold: 1 << 20, len: 128 },
+            large_reply: SizeLog { threshold: 1 << 20, len: 128 },
+            slot_metrics: SlotMetrics::default(),
             monitor_threshold: 0,
             tracked: true,
             percentiles: String::from("50 99 99.9"),

@@ -10,6 +10,7 @@ mod apply;
 mod busy_script;
 mod commit;
 mod control_plane;
+mod delete_slots;
 mod eviction;
 mod flushall;
 mod full_sync;

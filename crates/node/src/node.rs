@@ -21,7 +21,7 @@ use crate::scripting::Scripting;
 use crate::shutdown::Shutdown;
 use crate::snapshot::Snapshot;
 use crate::stages::Stages;
-use crate::statistics::{Slowlog, Statistics, Traffic};
+use crate::statistics::{CommandLogs, SlotStats, Statistics, Traffic};
 use front::{Sessions, Subscriptions, Tracking, gate};
 use machine::{
     Action, Address, ConnId, Event, FileError, FileOutput, Instant, Level, Machine, Now, Out,
@@ -73,7 +73,8 @@ pub struct Node {
     /// Moving average of the reply size in bytes. It decides how much of an entry to prefetch.
     pub(crate) average_reply_len: usize,
     pub(crate) statistics: Statistics,
-    pub(crate) slowlog: Slowlog,
+    pub(crate) command_logs: CommandLogs,
+    pub(crate) slot_stats: SlotStats,
 
     // Clients.
     pub(crate) listeners: Listeners,
@@ -145,7 +146,8 @@ impl Node {
             active_gates: 0,
             average_reply_len: 0,
             statistics: Statistics::new(1),
-            slowlog: Slowlog::default(),
+            command_logs: CommandLogs::default(),
+            slot_stats: SlotStats::default(),
             listeners: Listeners::default(),
             pause: Pause::default(),
             waits: Waits::default(),

@@ -6,6 +6,7 @@
 mod accept;
 mod admit;
 mod blocking;
+mod cost;
 mod decode;
 mod execute;
 mod postponed;

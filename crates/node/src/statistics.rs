@@ -1,16 +1,18 @@
-//! Counters for INFO, the latency monitor and the slow log.
+//! Counters for INFO, the latency monitor and the command logs.
 
+mod command_log;
 mod doctor;
 mod graph;
 mod info_format;
 mod latency;
 mod rates;
-mod slowlog;
+mod slot_counters;
 
+pub(crate) use command_log::{CommandLogs, LogType};
 pub(crate) use doctor::latency_doctor;
 pub(crate) use graph::latency_graph;
 pub(crate) use info_format::{Field, human};
-pub(crate) use slowlog::Slowlog;
+pub(crate) use slot_counters::{SlotCounters, SlotStats, is_in_shard};
 
 use crate::config::LatencyConfig;
 use latency::Latency;
@@ -71,7 +73,8 @@ pub(crate) struct Statistics {
 /// Durations in ticks of the stopwatch.
 #[derive(Clone, Copy)]
 pub(crate) struct Thresholds {
-    /// A command that takes this long may enter the slow log or the latency monitor.
+    /// A command that takes this long may enter the slow log or the latency monitor. It is 0 while
+    /// slot statistics need every command.
     pub notable: u64,
     /// The resolution of expiry times.
     pub millisecond: u64,

@@ -74,7 +74,8 @@ fn arguments(client: &mut Client, name: &str) -> Option<Value> {
 }
 
 /// Server commands that have Valkey's options in addition to those of Redis.
-const EXTENDED_BY_VALKEY: &[&str] = &["bgsave", "client|kill", "client|list", "shutdown"];
+const EXTENDED_BY_VALKEY: &[&str] =
+    &["bgsave", "client|kill", "client|list", "cluster|replicate", "cluster|setslot", "shutdown"];
 
 #[test]
 fn extended_commands_have_the_options_of_redis_and_valkey() {

@@ -1,7 +1,10 @@
 //! The cluster features of Valkey 9.1 and Redis 8.8, compared with them and in mixed clusters.
 
-use crate::shard::{meet, node, wait_for_reply};
-use testkit::Program;
+use crate::shard::{add_replica, meet, node, wait_for_reply};
+use std::collections::BTreeSet;
+use testkit::client::{Client, show};
+use testkit::{Program, Server, until};
+use wire::value::Value;
 
 #[test]
 fn availability_zones_are_reported_and_exchanged_with_valkey() {
@@ -17,4 +20,148 @@ fn availability_zones_are_reported_and_exchanged_with_valkey() {
             wait_for_reply(server, "CLUSTER SHARDS", &format!("online availability-zone {zone}]"));
         }
     }
+}
+
+/// A node that serves all slots.
+fn whole_cluster(program: Program, arguments: &[&str]) -> Server {
+    let server = node(program, "0 16383", arguments);
+    wait_for_reply(&server, "DEL a", ":0");
+    server
+}
+
+#[test]
+fn slot_commands_reply_as_in_valkey() {
+    let script = "CONFIG RESETSTAT;MSET {b}1 1 {b}2 2;SET c 1;GET c;\
+        CLUSTER SLOT-STATS SLOTSRANGE 3299 3300;CLUSTER SLOT-STATS ORDERBY key-count LIMIT 3;\
+        CLUSTER SLOT-STATS ORDERBY KEY-COUNT ASC LIMIT 1;CLUSTER SLOT-STATS ORDERBY cpu-usec;\
+        CLUSTER SLOT-STATS ORDERBY key-count ASC DESC;CLUSTER SLOT-STATS ORDERBY key-count LIMIT 0;\
+        CLUSTER SLOT-STATS ORDERBY key-count LIMIT;CLUSTER SLOT-STATS SLOTSRANGE 2 1;\
+        CLUSTER SLOT-STATS SLOTSRANGE 1 16384;CLUSTER SLOT-STATS SLOTSRANGE 1;\
+        CLUSTER FLUSHSLOT x;CLUSTER FLUSHSLOT 1 x;CLUSTER FLUSHSLOT 1 SYNC x;\
+        CLUSTER FLUSHSLOT 3300 ASYNC;KEYS *;CLUSTER SETSLOT 1 STABLE TIMEOUT 5;\
+        CLUSTER SETSLOT 1 STABLE TIMEOUT;CLUSTER SETSLOT 1 STABLE TIMEOUT -1;\
+        CLUSTER SETSLOT 1 STABLE TIMEOUT x;CLUSTER SETSLOT 1 NODE x TIMEOUT 5;\
+        CLUSTER REPLICATE NO ONE;CLUSTER REPLICATE NO TWO;CLUSTERSCAN x;CLUSTERSCAN 0 COUNT 0;\
+        CLUSTERSCAN 0 TYPE x;CLUSTERSCAN 0 SLOT 1 SLOT 1;CLUSTERSCAN 0 SLOT 16384;\
+        CLUSTERSCAN 0-{c}-0 SLOT 1;CLUSTERSCAN 0-{c}-0 SLOT 7365;CLUSTERSCAN other-{c}-9 SLOT 7365;\
+        CLUSTERSCAN 0-{c}-0 SLOT 7365 TYPE set;DBSIZE";
+    let servers = [Program::Holdfast, Program::Valkey].map(|it| whole_cluster(it, &[]));
+    let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
+    for line in script.split(';') {
+        assert_eq!(ours.line(line), theirs.line(line), "{line}");
+    }
+}
+
+#[test]
+fn slot_traffic_is_counted_as_in_redis() {
+    let enabled = ["--cluster-slot-stats-enabled", "net"];
+    let servers = [Program::Holdfast, Program::Redis88].map(|it| whole_cluster(it, &enabled));
+    let [mut ours, mut theirs] = servers.each_ref().map(Server::client);
+    let top = "CLUSTER SLOT-STATS ORDERBY network-bytes-in LIMIT 3";
+    let large = format!("SET c {}", "x".repeat(100_000));
+    let script = "EVAL #!lua\nreturn(redis.call('get',KEYS[1])) 1 b";
+    let reset = "CONFIG RESETSTAT";
+    for line in [reset, &large, "GET c", "MSET b 1 {b}2 2", top, reset, top] {
+        assert_eq!(ours.line(line), theirs.line(line), "{:.60}", line);
+    }
+    // Redis also counts the replies that the script receives.
+    ours.line(script);
+    let counted = "[[:3300 [key-count :2 network-bytes-in :74 network-bytes-out :7]] ";
+    assert!(ours.line(top).starts_with(counted));
+    ours.line("CONFIG SET cluster-slot-stats-enabled yes");
+    ours.line("EVAL string.rep('x',1e6) 1 b");
+    for (metric, slot) in [("memory-bytes", "[[:7365 "), ("cpu-usec", "[[:3300 ")] {
+        let reply = ours.line(&format!("CLUSTER SLOT-STATS ORDERBY {metric} LIMIT 1"));
+        assert!(reply.starts_with(slot), "{reply}");
+    }
+}
+
+/// Sends a request to a node, and follows a redirect.
+fn ask_cluster(client: &mut Client, args: &[&str]) -> Value {
+    loop {
+        let reply = client.ask(args);
+        match show(&reply).strip_prefix("-MOVED ").and_then(|to| to.rsplit(':').next()) {
+            Some(port) => *client = Client::connect(port.parse().expect("a port")),
+            None => return reply,
+        }
+    }
+}
+
+#[test]
+fn one_scan_covers_holdfast_and_valkey_nodes() {
+    let ours = node(Program::Holdfast, "0 3999 12000 16383", &[]);
+    let theirs = node(Program::Valkey, "4000 11999", &[]);
+    meet(&ours, &theirs);
+    wait_for_reply(&ours, "DEL a", ":0");
+    wait_for_reply(&theirs, "DEL c", ":0");
+    let mut client = ours.client();
+    let names = (0..100).flat_map(|n| [format!("key{n}"), format!("{{b}}{n}")]);
+    let all: BTreeSet<String> = names.collect();
+    for key in &all {
+        assert_eq!(show(&ask_cluster(&mut client, &["SET", key, "1"])), "+OK");
+    }
+    for prefix in ["", "{b}", "key1"] {
+        let (mut cursor, mut found) = (String::from("0"), BTreeSet::new());
+        let pattern = format!("{prefix}*");
+        loop {
+            let reply = ask_cluster(&mut client, &["CLUSTERSCAN", &cursor, "MATCH", &pattern]);
+            let Value::Array(parts) = reply else { panic!("{reply:?}") };
+            let [next, Value::Array(keys)] = &parts[..] else { panic!("{parts:?}") };
+            found.extend(keys.iter().map(show));
+            cursor = show(next);
+            if cursor == "0" {
+                break;
+            }
+        }
+        assert!(found.iter().eq(all.iter().filter(|key| key.starts_with(prefix))), "{found:?}");
+    }
+}
+
+#[test]
+fn a_flushed_slot_is_empty_on_replicas_and_a_replica_can_leave() {
+    use Program::{Holdfast, Redis, Valkey};
+    for (first, second) in [(Holdfast, Redis), (Valkey, Holdfast), (Holdfast, Holdfast)] {
+        let primary = whole_cluster(first, &[]);
+        let replica = add_replica(&primary, second, &[]);
+        let outsider = Server::with(&["--replicaof", "127.0.0.1", &primary.port.to_string()]);
+        wait_for_reply(&outsider, "INFO replication", "master_link_status:up");
+        for line in ["MSET {b}1 1 {b}2 2", "CLUSTER FLUSHSLOT 3300", "SET c 1"] {
+            assert_eq!(primary.client().line(line), "+OK");
+        }
+        wait_for_reply(&replica, "KEYS *", "[c]");
+        wait_for_reply(&outsider, "KEYS *", "[c]");
+        if second == Holdfast {
+            assert_eq!(replica.client().line("CLUSTER REPLICATE NO ONE"), "+OK");
+            assert_eq!(replica.client().infos(["role", "cluster_enabled"]), ["master", "1"]);
+            assert_eq!(replica.client().line("DBSIZE"), ":0");
+            until("no replica", || {
+                (!primary.client().line("CLUSTER NODES").contains("slave")).then_some(())
+            });
+            assert!(replica.client().line("GET c").starts_with("-MOVED"));
+            assert_eq!(primary.client().line("INCR c"), ":2");
+        }
+    }
+}
+
+#[test]
+fn the_slots_that_redis_has_migrated_away_are_deleted() {
+    let source = node(Program::Redis88, "0 9999", &[]);
+    let target = node(Program::Redis88, "10000 16383", &[]);
+    meet(&source, &target);
+    // An AOF in command form, because it needs no snapshot in Redis's format.
+    for line in
+        ["CONFIG SET aof-use-rdb-preamble no appendfsync always", "CONFIG SET appendonly yes"]
+    {
+        assert_eq!(source.client().line(line), "+OK");
+    }
+    wait_for_reply(&source, "INFO persistence", "aof_rewrite_in_progress:0");
+    wait_for_reply(&source, "MSET {b}1 1 {b}2 2", "+OK");
+    wait_for_reply(&target, "DEL a", ":0");
+    source.client().line("SET c 1");
+    assert!(!target.client().line("CLUSTER MIGRATION IMPORT 3000 3999").starts_with('-'));
+    wait_for_reply(&source, "DBSIZE", ":1");
+    source.client().line("INCR c");
+    let dir = source.into_dir();
+    let server = Server::of(Program::Holdfast, dir, &["--appendonly", "yes"]);
+    assert_eq!(server.client().line("MGET {b}1 c"), "[(null) 2]");
 }

@@ -4,6 +4,7 @@ use crate::shard::wait_for_reply;
 use crate::support::proxy::start_pool;
 use testkit::client::{Client, request, show};
 use testkit::{Program, Server, TestDir, ports};
+use wire::value::Value;
 
 /// Asserts that a session has the same transcript on Holdfast and on Valkey.
 fn compare(session: impl Fn(&Server, &mut Client) -> Vec<String>) {
@@ -152,4 +153,44 @@ fn a_background_save_can_be_cancelled() {
         assert!(!server.dir.file("dump.rdb").exists());
         seen
     });
+}
+
+/// The sizes and arguments in a command log, newest first.
+fn log_entries(client: &mut Client, kind: &str) -> Vec<String> {
+    let Value::Array(entries) = client.ask(&["COMMANDLOG", "GET", "-1", kind]) else { panic!() };
+    let describe = |entry: &Value| match entry {
+        Value::Array(fields) => format!("{} {}", show(&fields[2]), show(&fields[3])),
+        other => panic!("{other:?}"),
+    };
+    entries.iter().map(describe).collect()
+}
+
+#[test]
+fn large_requests_and_replies_are_logged() {
+    compare(|_, client| {
+        client.line("CONFIG SET slowlog-log-slower-than -1");
+        let (huge, large) = ("x".repeat(1 << 20), "y".repeat(500));
+        run(client, &format!("SET a {huge};GET a;SET b {large};GET b"));
+        let mut seen = run(
+            client,
+            "CONFIG SET commandlog-request-larger-than 400 commandlog-reply-larger-than 508;\
+             COMMANDLOG LEN LARGE-reply;COMMANDLOG LEN x;COMMANDLOG GET -2 x;COMMANDLOG GET 1 x",
+        );
+        run(client, &format!("SET b {large};GET b;GETRANGE b 1 -1"));
+        seen.extend(["large-request", "large-reply"].iter().flat_map(|it| log_entries(client, it)));
+        seen.extend(run(
+            client,
+            "COMMANDLOG RESET large-request;COMMANDLOG LEN large-request;COMMANDLOG RESET slow;\
+             CONFIG SET commandlog-execution-slower-than 0;COMMANDLOG LEN slow;SLOWLOG LEN",
+        ));
+        seen
+    });
+    let (proxy, servers) = pool();
+    for server in &servers {
+        let large = "x".repeat(99);
+        let lines = format!("CONFIG SET commandlog-request-larger-than 99;MULTI;ECHO {large};EXEC");
+        run(&mut server.client(), &lines);
+    }
+    assert_eq!(proxy.client().line("COMMANDLOG LEN large-request"), ":2");
+    assert_eq!(proxy.client().line("COMMANDLOG GET 1 large-request").matches("ECHO").count(), 1);
 }

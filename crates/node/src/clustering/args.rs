@@ -51,3 +51,28 @@ pub(crate) fn slot_number(word: &[u8]) -> Option<u16> {
     let slot = number::parse_i64(word)?;
     u16::try_from(slot).ok().filter(|slot| usize::from(*slot) < SLOTS)
 }
+
+/// Like [`slot_number`], with the error reply.
+pub(crate) fn parse_slot(word: &[u8]) -> Result<u16, &'static str> {
+    slot_number(word).ok_or("ERR Invalid or out of range slot")
+}
+
+/// Validates and removes Valkey's TIMEOUT option of SETSLOT. `cluster-node-timeout` limits the wait
+/// for replicas instead.
+pub(crate) fn without_timeout<'a>(args: &'a [&'a [u8]]) -> Result<&'a [&'a [u8]], &'static str> {
+    let [_, name, _, action, ..] = args else { return Ok(args) };
+    let end = if action.eq_ignore_ascii_case(b"stable") { 4 } else { 5 };
+    let is_timeout = args.get(end).is_some_and(|word| word.eq_ignore_ascii_case(b"timeout"));
+    if !is_timeout || !name.eq_ignore_ascii_case(b"setslot") {
+        return Ok(args);
+    }
+    match args[end + 1..] {
+        [] => Err("ERR Missing timeout value"),
+        [millis] => match number::parse_i64(millis) {
+            Some(0..) => Ok(&args[..end]),
+            Some(_) => Err("ERR timeout is negative"),
+            None => Err("ERR timeout is not an integer or out of range"),
+        },
+        _ => Ok(args),
+    }
+}

@@ -82,8 +82,8 @@ impl KeyPresence {
     /// Looks up the keys of a request.
     #[cold]
     fn look_for(&mut self, spec: &'static Command, args: &[&[u8]], here: &RouteContext<'_>) {
-        if spec.flags.has(flag::PUBSUB) {
-            // A shard channel stays on this node as long as its slot does.
+        if spec.flags.has(flag::PUBSUB) || spec.id == CommandId::Clusterscan {
+            // A shard channel or a cursor stays on this node as long as its slot does.
             return;
         }
         for key in command::key_positions(spec, args) {
@@ -107,6 +107,10 @@ impl ClusterState {
         session: &Session,
         here: &RouteContext<'_>,
     ) -> Result<(), RouteError> {
+        if spec.id == CommandId::Clusterscan && args[1] == b"0" {
+            // Any node can name the first slot.
+            return Ok(());
+        }
         let slot = if spec.one_key {
             first
         } else {

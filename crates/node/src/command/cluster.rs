@@ -1,6 +1,8 @@
 //! CLUSTER: queries are answered from the current topology, and changes go to the control plane.
 
-use crate::clustering::{assigned_slot, slot_number, topology_replies};
+use crate::clustering::{
+    assigned_slot, parse_slot, slot_number, topology_replies, without_timeout,
+};
 use crate::node::Node;
 use crate::request::RequestContext;
 use cluster::message::DataPlaneState;
@@ -48,19 +50,17 @@ impl Node {
             CommandId::ClusterKeyslot => reply.integer(i64::from(slot(args[2]))),
             // A tool that sees no keys would reassign the slot, losing the keys that replicas still
             // hold.
-            CommandId::ClusterCountkeysinslot | CommandId::ClusterGetkeysinslot
+            CommandId::ClusterCountkeysinslot
+            | CommandId::ClusterGetkeysinslot
+            | CommandId::ClusterFlushslot
                 if topology.recovering =>
             {
                 reply.error("CLUSTERDOWN The cluster is down");
             }
-            CommandId::ClusterCountkeysinslot => match number::parse_i64(args[2]) {
-                None => reply.error(NOT_INTEGER),
-                Some(_) => match slot_number(args[2]) {
-                    Some(slot) => reply.integer(self.keys_in(slot) as i64),
-                    None => reply.error("ERR Invalid slot"),
-                },
-            },
+            CommandId::ClusterCountkeysinslot => self.count_keys(args[2], &mut reply),
             CommandId::ClusterGetkeysinslot => self.get_keys(args, &mut reply),
+            CommandId::ClusterSlotStats => self.slot_stats(&topology, args, &mut reply),
+            CommandId::ClusterFlushslot => self.flush_slot(args, &mut reply),
             CommandId::ClusterReplicas | CommandId::ClusterSlaves => {
                 replicas(&topology, args[2], &mut reply);
             }
@@ -72,7 +72,32 @@ impl Node {
                 self.ask_cluster(&[b"cluster", b"links", version.as_bytes()], session, cx.out);
             }
             CommandId::ClusterHelp => drop(front::command(id, args, Mode::Cluster, &mut reply)),
-            _ => self.ask_cluster(args, session, cx.out),
+            _ => match without_timeout(args) {
+                Ok(args) => self.ask_cluster(args, session, cx.out),
+                Err(error) => reply.error(error),
+            },
+        }
+    }
+
+    fn count_keys(&self, slot: &[u8], reply: &mut Reply<'_>) {
+        match (number::parse_i64(slot), slot_number(slot)) {
+            (None, _) => reply.error(NOT_INTEGER),
+            (_, Some(slot)) => reply.integer(self.keys_in(slot) as i64),
+            (_, None) => reply.error("ERR Invalid slot"),
+        }
+    }
+
+    /// CLUSTER FLUSHSLOT. The memory is always freed in the background.
+    fn flush_slot(&mut self, args: &[&[u8]], reply: &mut Reply<'_>) {
+        let is_mode = |word: &[u8]| matches!(&*word.to_ascii_lowercase(), b"sync" | b"async");
+        match (parse_slot(args[2]), &args[3..]) {
+            (_, [_, _, ..]) => reply.error(&syntax_error(args[1])),
+            (Err(error), _) => reply.error(error),
+            (_, [mode]) if !is_mode(mode) => reply.error("ERR syntax error"),
+            (Ok(slot), _) => {
+                self.delete_slots(&[slot].into_iter().collect());
+                reply.ok();
+            }
         }
     }
 
@@ -93,7 +118,9 @@ impl Node {
         let mut commands = Vec::new();
         for index in 0..queue.requests.len() {
             let (_, args, _) = queue.requests.get(index);
-            commands.push((words(&args), self.dataset_facts(&args)));
+            // The control plane rejects an invalid option.
+            let args = without_timeout(&args).unwrap_or(&args);
+            commands.push((words(args), self.dataset_facts(args)));
         }
         if let Some(clustering) = &mut self.clustering {
             clustering.submit_transaction(commands, session, out);
@@ -139,6 +166,12 @@ impl Node {
             }
         }
     }
+}
+
+/// The error for a subcommand whose arguments have none of its forms.
+pub(super) fn syntax_error(name: &[u8]) -> String {
+    let name = String::from_utf8_lossy(name);
+    format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try CLUSTER HELP.")
 }
 
 /// Copies the arguments after CLUSTER.

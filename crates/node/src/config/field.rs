@@ -161,6 +161,34 @@ impl Text for Allowed {
     }
 }
 
+/// `cluster-slot-stats-enabled`: the groups of metrics that CLUSTER SLOT-STATS reports.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct SlotMetrics {
+    /// `cpu-usec`.
+    pub cpu: bool,
+    /// `network-bytes-in` and `network-bytes-out`.
+    pub net: bool,
+    /// `memory-bytes`.
+    pub mem: bool,
+}
+
+impl Text for SlotMetrics {
+    fn show(&self) -> String {
+        let groups = [(self.cpu, "cpu"), (self.net, "net"), (self.mem, "mem")];
+        let names: Vec<&str> = groups.iter().filter(|(on, _)| *on).map(|(_, name)| *name).collect();
+        match names.len() {
+            0 => String::from("no"),
+            3 => String::from("yes"),
+            _ => names.join(" "),
+        }
+    }
+
+    fn take(&mut self, text: &str) {
+        let has = |group| text.contains("yes") || text.contains(group);
+        *self = SlotMetrics { cpu: has("cpu"), net: has("net"), mem: has("mem") };
+    }
+}
+
 /// Bytes, or a percentage of `maxmemory`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SizeOrPercent {

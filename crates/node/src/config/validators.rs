@@ -1,7 +1,7 @@
 //! Validation of directives that have a syntax of their own.
 
 use super::ConfigError;
-use super::field::OutputLimits;
+use super::field::{OutputLimits, SlotMetrics, Text};
 use super::kind::{amount, one, wrong_number};
 use wire::number;
 
@@ -174,13 +174,9 @@ pub(super) fn slot_metrics(_: &str, words: &[&str]) -> Result<String, ConfigErro
     if words.is_empty() || words.iter().any(|word| !KNOWN.contains(&word.as_str())) {
         return Err(format!("argument(s) must be one of the following: {}", KNOWN.join(", ")));
     }
-    let has = |group: &&str| words.iter().any(|word| word == group || word == "yes");
-    let groups: Vec<&str> = KNOWN[2..].iter().copied().filter(has).collect();
-    Ok(match groups.len() {
-        0 => String::from("no"),
-        3 => String::from("yes"),
-        _ => groups.join(" "),
-    })
+    let mut metrics = SlotMetrics::default();
+    metrics.take(&words.join(" "));
+    Ok(metrics.show())
 }
 
 pub(super) fn title(_: &str, words: &[&str]) -> Result<String, ConfigError> {

@@ -1,5 +1,6 @@
 //! Applies a command of the replication stream or of the AOF.
 
+use super::delete_slots::is_flushslot;
 use crate::node::Node;
 use crate::replica::{changes_no_keys, translate};
 use front::Topic;
@@ -50,7 +51,9 @@ impl Node {
             clustering.apply_takeover_request(args, out);
         }
         let began = out.ticks();
-        self.stream.note_change(!changes_no_keys(spec.id) || spec.id == CommandId::Function);
+        let flushes = spec.id == CommandId::Cluster && is_flushslot(args);
+        self.stream
+            .note_change(!changes_no_keys(spec.id) || spec.id == CommandId::Function || flushes);
         match self.apply_spec(spec, args, bodies, now, out) {
             Ok(()) => {}
             // As in Redis, a writable replica keeps its clients' writes even if they make a command
@@ -80,6 +83,8 @@ impl Node {
                     clustering.apply_replicated_note(args, out);
                 }
             }
+            CommandId::Cluster if is_flushslot(args) => return self.apply_slot_deletion(args),
+            CommandId::Trimslots => return self.apply_slot_deletion(args),
             CommandId::Cluster => {
                 if let Some(clustering) = &self.clustering {
                     clustering.apply_replicated_setslot(args, out);

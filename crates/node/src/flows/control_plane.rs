@@ -82,7 +82,7 @@ impl Node {
 
     /// Becomes an empty primary. Like FLUSHALL, this also empties the replicas.
     fn leave_cluster(&mut self, now: Now, out: &mut Out) {
-        self.become_primary("CLUSTER RESET", now, out);
+        self.become_primary("CLUSTER RESET or REPLICATE NO ONE", now, out);
         self.data.clear();
         self.data.effects.notify(Event::FLUSHED, 0, b"");
         self.data.effects.command(1, &[b"FLUSHALL"]);
@@ -115,6 +115,9 @@ impl Node {
             self.recovery.start_as_replica();
         }
         let before = clustering.topology().cloned();
+        if before.as_ref().is_some_and(|before| !Arc::ptr_eq(&before.owners, &topology.owners)) {
+            self.slot_stats.reset_foreign(&topology);
+        }
         let (served, serves) = clustering.set_topology(topology);
         clustering.send_to_control_plane(ToCluster::Applied { generation }, out);
         clustering.send_proxy_slots(&self.config, out);

@@ -23,9 +23,10 @@ impl Node {
             sessions: _, data: _, replica_links: _,
             // These store no client's connection.
             config: _, run_id: _, random: _, started: _, metrics: _, turn_began: _, next_cron: _,
-            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _, slowlog: _,
+            stages: _, specs: _, active_gates: _, average_reply_len: _, statistics: _,
             current_client: _, switches: _, memory: _, file_ids: _, stream: _, primary_link: _,
-            failover: _, recovery: _, rescue: _, has_redirect_clients: _,
+            failover: _, recovery: _, rescue: _, has_redirect_clients: _, command_logs: _,
+            slot_stats: _,
         } = self;
         if let Some(session) = &mut session {
             subscriptions.leave(session);
@@ -67,9 +68,9 @@ impl Node {
             statistics: _,
             // These have no timeout.
             run_id: _, random: _, started: _, metrics: _, turn_began: _, stages: _, specs: _,
-            sessions: _, active_gates: _, average_reply_len: _, slowlog: _, listeners: _,
+            sessions: _, active_gates: _, average_reply_len: _, command_logs: _, listeners: _,
             listings: _, monitors: _, subscriptions: _, tracking: _, current_client: _,
-            rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _,
+            rewriting: _, oom: _, file_ids: _, rescue: _, has_redirect_clients: _, slot_stats: _,
         } = self;
         let runs_cron = !switches.no_cron && scripting.paused().is_none();
         let deadlines = [

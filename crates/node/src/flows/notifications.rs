@@ -5,6 +5,7 @@ use crate::overwrites::OVERWRITE_EVENTS;
 use front::{Session, Topic};
 use machine::Out;
 use store::events::{Event, EventClasses};
+use wire::command::keys::uses::NOT_KEY;
 use wire::command::{self, Command};
 
 /// The key events that invalidate client-side caches.
@@ -85,7 +86,7 @@ impl Node {
     #[cold]
     pub(crate) fn remember_read(&mut self, spec: &Command, session: &Session, args: &[&[u8]]) {
         for key in command::key_positions(spec, args) {
-            if let Some(key) = args.get(key.index) {
+            if let Some(key) = args.get(key.index).filter(|_| key.uses & NOT_KEY == 0) {
                 self.tracking.remember(session, key);
             }
         }

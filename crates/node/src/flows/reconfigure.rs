@@ -1,9 +1,10 @@
 //! Applies configuration changes, either at once or after the I/O that they need has succeeded.
 
-use crate::config::{self, Config};
+use crate::config::{self, Config, SizeLog};
 use crate::listeners::{ListenOutcome, RebindResult};
 use crate::memory::ScoreResult;
 use crate::node::Node;
+use crate::statistics::LogType;
 use front::Awaited;
 use machine::{Action, FileError, FileOutput, HostSettings, Level, Out, Span, Ticket};
 
@@ -65,9 +66,9 @@ impl Node {
         });
     }
 
-    /// Applies `slowlog-log-slower-than` and `latency-monitor-threshold`.
+    /// Applies the thresholds of the command logs and of the latency monitor.
     pub(crate) fn set_slow_ticks(&mut self) {
-        self.slowlog.threshold = match u64::try_from(self.config.latency.slowlog_threshold) {
+        let slow = match u64::try_from(self.config.latency.slowlog_threshold) {
             Ok(micros) => self.statistics.ticks(micros),
             Err(_) => u64::MAX,
         };
@@ -76,7 +77,14 @@ impl Node {
             millis => self.statistics.ticks(millis.saturating_mul(1000)),
         };
         self.statistics.thresholds.millisecond = self.statistics.ticks(1000);
-        self.statistics.thresholds.notable = self.slowlog.threshold.min(watched);
+        let notable = slow.min(watched);
+        self.statistics.thresholds.notable = if self.counts_slots() { 0 } else { notable };
+        let bytes = |log: SizeLog| u64::try_from(log.threshold).unwrap_or(u64::MAX);
+        self.command_logs.log(LogType::Slow).threshold = slow;
+        self.command_logs.log(LogType::LargeRequest).threshold =
+            bytes(self.config.latency.large_request);
+        self.command_logs.log(LogType::LargeReply).threshold =
+            bytes(self.config.latency.large_reply);
     }
 
     /// Acts on the outcome of a listener event.

@@ -118,6 +118,7 @@ impl Node {
             Some(spec) => self.look_ahead_as(spec, session.db, args),
             None => self.look_ahead(session.db, args),
         };
+        self.command_logs.expect_requests(u64::MAX);
         let request = Request { args, hash: ahead.hash, bodies };
         let call = Call { spec: ahead.spec, request, slot: ahead.db_slot.slot(), raw: &[] };
         match ahead.spec {
@@ -154,6 +155,7 @@ impl Node {
             batch.clear();
             match session.decoder.decode(&bytes[at..], &mut batch, &limits) {
                 Ok(Progress::More { consumed }) => {
+                    self.command_logs.expect_requests(consumed as u64);
                     match self.batch(session, &batch, cx) {
                         None => at += consumed,
                         // The rest is delivered again when the session resumes.

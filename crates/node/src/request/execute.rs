@@ -1,7 +1,6 @@
 //! Executes one command: admission, the handler, propagation and statistics.
 
 use super::admit::{self, AOF_WRITE_ERROR, CommandRejection};
-use crate::clients::redacted_args;
 use crate::clustering::RouteContext;
 use crate::command::is_subscription;
 use crate::node::Node;
@@ -333,6 +332,10 @@ impl Node {
             self.data.overwrites.prepare(spec, session.db, call.request.args, &self.data.keyspace);
         }
         let shown = self.blocking.waited().is_some();
+        if session.transaction.running.is_some() && !session.modes.script {
+            // A queued request arrived in earlier input.
+            self.command_logs.expect_requests(u64::MAX);
+        }
         if self.is_importing() && self.specs[spec.id as usize].handler.is_some() {
             let outer = std::mem::replace(&mut self.data.expired, import_rule(spec, session));
             self.run(spec, session, call, cx);
@@ -559,8 +562,12 @@ impl Node {
                 self.statistics.failed(spec.id, &cx.buffer[start..]);
             }
         }
-        if spent >= self.statistics.thresholds.notable {
-            self.record_slow_command(spec, session, args, spent, cx.now);
+        let buffered = cx.buffer.len().saturating_sub(start);
+        if spent >= self.statistics.thresholds.notable
+            || self.command_logs.may_be_large(buffered)
+            || !self.data.splices.is_empty()
+        {
+            self.record_cost(spec, (session, args), spent, start..start + buffered, cx.now);
         }
         if now.wrapping_sub(cx.read_at) >= self.statistics.thresholds.millisecond {
             self.advance_clock(now, session, cx);
@@ -577,28 +584,6 @@ impl Node {
             cx.now.wall.0 += micros;
             (cx.read_at, cx.stamp) = (ticks, self.config.stamp(cx.now));
         }
-    }
-
-    #[cold]
-    fn record_slow_command(
-        &mut self,
-        spec: &Command,
-        session: &Session,
-        args: &[&[u8]],
-        spent: u64,
-        now: Now,
-    ) {
-        let fast = spec.flags.has(command::flag::FAST);
-        let event = if fast { "fast-command" } else { "command" };
-        self.statistics.record_latency(event, spent, &self.config.latency, now.wall.secs());
-        if spent < self.slowlog.threshold || spec.flags.has(command::flag::SKIP_SLOWLOG) {
-            return;
-        }
-        let micros = self.statistics.micros(spent) as u64;
-        let client_info = (session.remote(), session.label.name.clone());
-        let most = (self.config.latency.log_len, self.config.latency.entry);
-        let args: Vec<&[u8]> = redacted_args(spec.id, args).collect();
-        self.slowlog.add(&args, now.wall.secs(), micros, client_info, most);
     }
 }
 

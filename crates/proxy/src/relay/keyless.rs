@@ -37,7 +37,8 @@ impl Relay {
         if spec.id == CommandId::Scan {
             self.scan(args, &shards, cx);
         } else if let Some(how) = merge_policy(spec) {
-            let how = if spec.id == CommandId::SlowlogGet { newest(args) } else { how };
+            let is_log = matches!(spec.id, CommandId::SlowlogGet | CommandId::CommandlogGet);
+            let how = if is_log { newest(args) } else { how };
             let targets =
                 if how == MergePolicy::Info { std::slice::from_ref(&any) } else { &shards[..] };
             self.fan_out(how, targets, &OutgoingRequest { shard: 0, writes, request: raw }, cx);
@@ -95,7 +96,8 @@ impl Relay {
     }
 }
 
-/// How to join the replies to SLOWLOG GET: ten entries by default, and all for -1.
+/// How to join the replies to SLOWLOG GET and COMMANDLOG GET: ten entries by default, and all
+/// for -1.
 fn newest(args: &[&[u8]]) -> MergePolicy {
     MergePolicy::Newest(
         args.get(2).map_or(10, |count| number::parse_usize(count).unwrap_or(usize::MAX)),
@@ -151,7 +153,7 @@ pub(super) fn unsupported_error(spec: &Command) -> Option<String> {
         CommandId::Wait | CommandId::Waitaof => {
             "it would count other clients' writes. Set min-replicas-to-write instead"
         }
-        CommandId::Cluster => "the proxy hides the cluster topology",
+        CommandId::Cluster | CommandId::Trimslots => "the proxy hides the cluster topology",
         CommandId::Module if spec.id == CommandId::ModuleList => return None,
         CommandId::Client => "connections to servers are shared",
         CommandId::Script if spec.id == CommandId::ScriptDebug => {

@@ -3,10 +3,15 @@
 use crate::command::Command;
 use crate::command::CommandId as Id;
 use crate::command::builder::command;
-use crate::command::category::IN_CONNECTION;
-use crate::command::flag::{ADMIN, FAST, LOADING, NO_ASYNC_LOADING, NONE, NOSCRIPT, STALE};
+use crate::command::category::{IN_CONNECTION, IN_DANGEROUS, IN_KEYSPACE};
+use crate::command::flag::{
+    ADMIN, FAST, LOADING, NO_ASYNC_LOADING, NONE, NOSCRIPT, READONLY, STALE,
+    TOUCHES_ARBITRARY_KEYS, WRITE,
+};
+use crate::command::keys::uses::NOT_KEY;
+use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 32] = [
+pub(super) const ROWS: [Command; 36] = [
     command(Id::Asking, "asking", 1, FAST, IN_CONNECTION)
         .about("3.0.0", "O(1)", "Lets the next command in while its slot is imported.")
         .implemented(),
@@ -22,6 +27,7 @@ pub(super) const ROWS: [Command; 32] = [
             Id::ClusterDelslots,
             Id::ClusterDelslotsrange,
             Id::ClusterFailover,
+            Id::ClusterFlushslot,
             Id::ClusterFlushslots,
             Id::ClusterForget,
             Id::ClusterGetkeysinslot,
@@ -41,6 +47,7 @@ pub(super) const ROWS: [Command; 32] = [
             Id::ClusterSetslot,
             Id::ClusterShards,
             Id::ClusterSlaves,
+            Id::ClusterSlotStats,
             Id::ClusterSlots,
         ]),
     command(Id::ClusterAddslots, "addslots", -3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
@@ -75,6 +82,10 @@ pub(super) const ROWS: [Command; 32] = [
         .within(Id::Cluster),
     command(Id::ClusterFailover, "failover", -2, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
         .about("3.0.0", "O(1)", "Makes this replica take over from its primary.")
+        .implemented()
+        .within(Id::Cluster),
+    command(Id::ClusterFlushslot, "flushslot", -3, WRITE | NO_ASYNC_LOADING | ADMIN, IN_KEYSPACE)
+        .about("9.0.0", "O(N)", "Deletes the keys in a slot.")
         .implemented()
         .within(Id::Cluster),
     command(Id::ClusterFlushslots, "flushslots", 2, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
@@ -131,7 +142,7 @@ pub(super) const ROWS: [Command; 32] = [
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"]),
-    command(Id::ClusterReplicate, "replicate", 3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
+    command(Id::ClusterReplicate, "replicate", -3, NO_ASYNC_LOADING | ADMIN | STALE, NONE)
         .about("3.0.0", "O(1)", "Makes this node a replica of a primary.")
         .implemented()
         .within(Id::Cluster),
@@ -168,16 +179,30 @@ pub(super) const ROWS: [Command; 32] = [
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"])
         .deprecated("5.0.0"),
+    command(Id::ClusterSlotStats, "slot-stats", -4, LOADING | STALE, NONE)
+        .about("8.0.0", "O(N)", "Reports the keys, memory, CPU time and traffic of slots.")
+        .implemented()
+        .within(Id::Cluster)
+        .tips(&["nondeterministic_output", "request_policy:all_shards"]),
     command(Id::ClusterSlots, "slots", 2, LOADING | STALE, NONE)
         .about("3.0.0", "O(N)", "Reports which nodes serve which slots.")
         .implemented()
         .within(Id::Cluster)
         .tips(&["nondeterministic_output"])
         .deprecated("7.0.0"),
+    command(Id::Clusterscan, "clusterscan", -2, READONLY | TOUCHES_ARBITRARY_KEYS, IN_KEYSPACE)
+        .about("9.1.0", "O(N)", "Iterates over the keys of the whole cluster.")
+        .implemented()
+        .keys(&[KeySpec { begin: Begin::Index(1), find: Find::Range(0, 1, 0), uses: NOT_KEY }])
+        .tips(&["nondeterministic_output", "request_policy:special", "response_policy:special"]),
     command(Id::Readonly, "readonly", 1, FAST | LOADING | STALE, IN_CONNECTION)
         .about("3.0.0", "O(1)", "Lets this connection read from a replica.")
         .implemented(),
     command(Id::Readwrite, "readwrite", 1, FAST | LOADING | STALE, IN_CONNECTION)
         .about("3.0.0", "O(1)", "Ends reading from a replica.")
         .implemented(),
+    // Only accepted from a Redis primary and in its AOF.
+    command(Id::Trimslots, "trimslots", -5, WRITE, IN_KEYSPACE | IN_DANGEROUS)
+        .about("8.4.0", "O(N)", "Deletes the keys in slots that have been migrated.")
+        .system(),
 ];

@@ -11,7 +11,7 @@ use crate::command::flag::{
 use crate::command::keys::uses::{OW, RO, UPDATE};
 use crate::command::keys::{Begin, Find, KeySpec};
 
-pub(super) const ROWS: [Command; 76] = [
+pub(super) const ROWS: [Command; 81] = [
     command(Id::Acl, "acl", -2, SENTINEL, NONE)
         .about("6.0.0", "", "Commands about access rules.")
         .subcommands(&[
@@ -127,6 +127,34 @@ pub(super) const ROWS: [Command; 76] = [
         .implemented()
         .within(Id::Command)
         .tips(&["nondeterministic_output_order"]),
+    command(Id::Commandlog, "commandlog", -2, NONE, NONE)
+        .about("8.1.0", "", "Commands about slow commands and large requests and replies.")
+        .implemented()
+        .subcommands(&[
+            Id::CommandlogGet,
+            Id::CommandlogHelp,
+            Id::CommandlogLen,
+            Id::CommandlogReset,
+        ]),
+    command(Id::CommandlogGet, "get", 4, ADMIN | LOADING | STALE, NONE)
+        .about("8.1.0", "O(N)", "Shows the newest entries of a command log.")
+        .implemented()
+        .within(Id::Commandlog)
+        .tips(&["request_policy:all_nodes", "nondeterministic_output"]),
+    command(Id::CommandlogHelp, "help", 2, LOADING | STALE, NONE)
+        .about("8.1.0", "O(1)", "Describes the subcommands.")
+        .implemented()
+        .within(Id::Commandlog),
+    command(Id::CommandlogLen, "len", 3, ADMIN | LOADING | STALE, NONE)
+        .about("8.1.0", "O(1)", "Counts the entries of a command log.")
+        .implemented()
+        .within(Id::Commandlog)
+        .tips(&["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"]),
+    command(Id::CommandlogReset, "reset", 3, ADMIN | LOADING | STALE, NONE)
+        .about("8.1.0", "O(N)", "Empties a command log.")
+        .implemented()
+        .within(Id::Commandlog)
+        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
     command(Id::Config, "config", -2, NONE, NONE)
         .about("2.0.0", "", "Commands about configuration.")
         .implemented()

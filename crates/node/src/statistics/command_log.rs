@@ -1,46 +1,94 @@
-//! The slow log: requests that took longer than `slowlog-log-slower-than`.
+//! The command logs: slow commands (SLOWLOG), large requests and large replies.
 
 use crate::config::EntryLimits;
 use std::collections::VecDeque;
 use wire::reply::Reply;
 
-/// A slow request.
+/// The three logs of COMMANDLOG.
+#[derive(Default)]
+pub(crate) struct CommandLogs {
+    logs: [Log; 3],
+    /// False while the running requests are known to be too small for the log, so that they need
+    /// not be measured one by one.
+    may_be_large: bool,
+}
+
+/// A type of command log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LogType {
+    Slow,
+    LargeRequest,
+    LargeReply,
+}
+
+impl LogType {
+    /// Parses a name, ignoring case.
+    pub(crate) fn by_name(name: &[u8]) -> Option<Self> {
+        match name.to_ascii_lowercase().as_slice() {
+            b"slow" => Some(LogType::Slow),
+            b"large-request" => Some(LogType::LargeRequest),
+            b"large-reply" => Some(LogType::LargeReply),
+            _ => None,
+        }
+    }
+}
+
+impl CommandLogs {
+    pub(crate) fn log(&mut self, kind: LogType) -> &mut Log {
+        &mut self.logs[kind as usize]
+    }
+
+    /// Records that the next requests have at most this many bytes.
+    #[inline]
+    pub(crate) fn expect_requests(&mut self, bytes: u64) {
+        self.may_be_large = bytes >= self.logs[LogType::LargeRequest as usize].threshold;
+    }
+
+    /// Whether the running request, or a reply of this length, may have to be logged.
+    #[inline]
+    pub(crate) fn may_be_large(&self, reply_len: usize) -> bool {
+        self.may_be_large || reply_len as u64 >= self.logs[LogType::LargeReply as usize].threshold
+    }
+}
+
+/// A logged request.
 struct Entry {
     id: u64,
     seconds: u64,
-    micros: u64,
+    /// Microseconds or bytes.
+    value: u64,
     args: Vec<Vec<u8>>,
     peer: String,
     name: String,
 }
 
-/// The latest slow requests, newest first.
-pub(crate) struct Slowlog {
-    /// The duration in ticks from which a request is logged; `u64::MAX` disables the log.
+/// The latest requests of one log, newest first.
+pub(crate) struct Log {
+    /// The ticks or bytes from which a request is logged; `u64::MAX` disables the log.
     pub(crate) threshold: u64,
     entries: VecDeque<Entry>,
     next: u64,
 }
 
-impl Default for Slowlog {
+impl Default for Log {
     fn default() -> Self {
-        Slowlog { threshold: u64::MAX, entries: VecDeque::new(), next: 0 }
+        Log { threshold: u64::MAX, entries: VecDeque::new(), next: 0 }
     }
 }
 
-impl Slowlog {
-    /// Keeps a request that ended at `seconds` (Unix time) and took `micros`.
+impl Log {
+    /// Keeps a request that ended at `seconds` (Unix time), with its duration or size.
     pub(crate) fn add(
         &mut self,
         args: &[&[u8]],
         seconds: u64,
-        micros: u64,
+        value: u64,
         client: (String, String),
         (most, limits): (usize, EntryLimits),
     ) {
         let (peer, name) = client;
         let entry =
-            Entry { id: self.next, seconds, micros, args: shorten(args, limits), peer, name };
+            Entry { id: self.next, seconds, value, args: shorten(args, limits), peer, name };
         self.next += 1;
         self.entries.push_front(entry);
         self.entries.truncate(most);
@@ -62,7 +110,7 @@ impl Slowlog {
         reply.array(count);
         for entry in self.entries.iter().take(count) {
             reply.array(6);
-            for number in [entry.id, entry.seconds, entry.micros] {
+            for number in [entry.id, entry.seconds, entry.value] {
                 reply.integer(number as i64);
             }
             reply.array(entry.args.len());
@@ -106,7 +154,7 @@ mod tests {
         assert_eq!(kept.len(), 32);
         assert!(kept[0].ends_with(b"... (72 more bytes)"));
         assert_eq!(kept[31], b"... (9 more arguments)");
-        let mut log = Slowlog::default();
+        let mut log = Log::default();
         for _ in 0..5 {
             log.add(&args, 0, 0, Default::default(), (3, limits));
         }
