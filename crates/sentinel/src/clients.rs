@@ -149,6 +149,7 @@ impl Sentinel {
                 spec.id,
                 CommandId::Publish
                     | CommandId::SentinelIsMasterDownByAddr
+                    | CommandId::SentinelIsPrimaryDownByAddr
                     | CommandId::SentinelReset
             );
             self.state.hold(session.conn, reply, strict);

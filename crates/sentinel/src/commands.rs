@@ -22,6 +22,17 @@ fn word(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// The Redis subcommand for one of Valkey's names.
+fn without_alias(id: CommandId) -> CommandId {
+    match id {
+        CommandId::SentinelGetPrimaryAddrByName => CommandId::SentinelGetMasterAddrByName,
+        CommandId::SentinelIsPrimaryDownByAddr => CommandId::SentinelIsMasterDownByAddr,
+        CommandId::SentinelPrimaries => CommandId::SentinelMasters,
+        CommandId::SentinelPrimary => CommandId::SentinelMaster,
+        id => id,
+    }
+}
+
 impl Sentinel {
     /// Runs a SENTINEL subcommand.
     pub(crate) fn sentinel(
@@ -34,6 +45,7 @@ impl Sentinel {
         let mut reply = Reply::new(cx.buffer, session.protocol);
         let (now, out) = (cx.now.mono, &mut *cx.out);
         let words = args.get(2..).unwrap_or_default();
+        let id = without_alias(id);
         match id {
             CommandId::SentinelMyid => reply.bulk(self.settings.id.as_bytes()),
             CommandId::SentinelMasters => {
@@ -128,12 +140,31 @@ impl Sentinel {
                 self.remove(&name, out);
                 reply.ok();
             }
-            _ => self.fail_over(&name, now, reply, out),
+            _ => self.fail_over(&name, &words[1..], now, reply, out),
         }
     }
 
-    fn fail_over(&mut self, name: &str, now: Instant, reply: &mut Reply<'_>, out: &mut Out) {
+    fn fail_over(
+        &mut self,
+        name: &str,
+        options: &[&[u8]],
+        now: Instant,
+        reply: &mut Reply<'_>,
+        out: &mut Out,
+    ) {
+        let coordinated = match options {
+            [] => false,
+            [option] if option.eq_ignore_ascii_case(b"coordinated") => true,
+            [_] => return reply.error("ERR Unknown failover option specified"),
+            _ => {
+                return reply
+                    .error("ERR wrong number of arguments for 'sentinel|failover' command");
+            }
+        };
         self.with_group(name, |sentinel, group| {
+            if coordinated && !group.primary.text.contains("master_failover_state:") {
+                return reply.error("NOGOODPRIMARY Primary does not support FAILOVER command");
+            }
             if group.failover.is_some() {
                 return reply.error("INPROG Failover already in progress");
             }
@@ -143,6 +174,7 @@ impl Sentinel {
             let text = format_args!("Executing user requested FAILOVER of '{name}'");
             out.log(Level::Warning, text);
             sentinel.start_failover(group, true, now, out);
+            group.failover.iter_mut().for_each(|failover| failover.coordinated = coordinated);
             reply.ok();
         });
     }

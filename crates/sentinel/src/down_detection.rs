@@ -1,6 +1,7 @@
 //! Periodic monitoring: PING, INFO and hello, and the SDOWN and ODOWN decisions.
 
 use crate::events::{PRIMARY, Subject};
+use crate::failover::{Failover, FailoverStage};
 use crate::group::{Group, Member};
 use crate::link::{ConnectParams, MAX_PENDING, Owner, Request};
 use crate::sentinel::{Peer, Sentinel};
@@ -213,6 +214,9 @@ impl Sentinel {
         let command = group.settings.name("SENTINEL");
         let question = "is-master-down-by-addr";
         let words = [command, question, primary.announced_host(names), &port, &epoch, candidate];
+        let is_electing = |it: &Failover| it.coordinated && it.stage == FailoverStage::WaitStart;
+        let asks =
+            group.primary.sdown.now.is_some() || group.failover.as_ref().is_some_and(is_electing);
         for (id, fellow) in &mut group.peers {
             let silent = now.since(fellow.answered);
             if silent > Span(self.periods.ask.0 * 5) {
@@ -221,7 +225,7 @@ impl Sentinel {
             let Some(peer) = self.peers.get_mut(id) else { continue };
             let asked = Request::Down(group.name.clone());
             let is_due = silent >= pace.min(self.periods.ask) && !peer.link.awaits(&asked);
-            if group.primary.sdown.now.is_some() && !peer.link.is_down() && (at_once || is_due) {
+            if asks && !peer.link.is_down() && (at_once || is_due) {
                 peer.link.send(&words, asked, out);
             }
         }

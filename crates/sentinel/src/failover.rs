@@ -55,8 +55,10 @@ pub(crate) struct Failover {
     /// When the failover started, and when it entered this stage.
     pub(crate) began: Instant,
     pub(crate) since: Instant,
-    /// Requested by SENTINEL FAILOVER, so no votes are needed.
+    /// Requested by SENTINEL FAILOVER, so no votes are needed unless it is coordinated.
     pub(crate) forced: bool,
+    /// COORDINATED: it needs votes, and a primary that is up must take part.
+    pub(crate) coordinated: bool,
     pub(crate) manual: ManualFailover,
     pub(crate) pause: Pause,
     /// The primary was unreachable when the replica was told to take over, so it may come back.
@@ -169,6 +171,7 @@ impl Sentinel {
             began: now,
             since: now,
             forced,
+            coordinated: false,
             manual: ManualFailover::No,
             pause: Pause::No,
             primary_unreachable: false,
@@ -219,9 +222,9 @@ impl Sentinel {
     }
 
     fn wait_for_votes(&mut self, group: &mut Group, now: Instant, out: &mut Out) {
-        let Some(Failover { epoch, forced, .. }) = group.failover else { return };
+        let Some(Failover { epoch, forced, coordinated, .. }) = group.failover else { return };
         let leader = self.leader(group, epoch, now, out);
-        if leader.as_ref() != Some(&self.settings.id) && !forced {
+        if leader.as_ref() != Some(&self.settings.id) && (!forced || coordinated) {
             let timeout = self.periods.election.min(group.settings.failover_timeout);
             if group.attempt.is_none_or(|attempt| now.since(attempt.jittered) > timeout) {
                 self.abort_failover(group, "-failover-abort-not-elected", out);

@@ -112,7 +112,7 @@ impl Sentinel {
             failover.manual = ManualFailover::No;
             return failover.enter(FailoverStage::Promote, now);
         }
-        if UNABLE.iter().any(|unable| text.starts_with(unable)) {
+        if !failover.coordinated && UNABLE.iter().any(|unable| text.starts_with(unable)) {
             failover.manual = ManualFailover::Unable;
             failover.enter(FailoverStage::Promote, now);
             let text = format_args!(

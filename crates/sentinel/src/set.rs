@@ -4,7 +4,7 @@ use crate::clients::RequestContext;
 use crate::events::PRIMARY;
 use crate::group::{Group, GroupSettings};
 use crate::sentinel::Sentinel;
-use crate::settings::{port, text, yes_or_no};
+use crate::settings::{port, yes_or_no};
 use front::{Awaited, Session};
 use machine::{Level, Out, Span};
 use wire::glob;
@@ -96,8 +96,10 @@ impl Sentinel {
     /// SENTINEL CONFIG.
     pub(crate) fn config(&mut self, words: &[&[u8]], reply: &mut Reply<'_>, out: &mut Out) {
         match words {
-            [subcommand, name, value] if subcommand.eq_ignore_ascii_case(b"set") => {
-                match self.set_global(name, value, out) {
+            [subcommand, pairs @ ..]
+                if subcommand.eq_ignore_ascii_case(b"set") && pairs.len() > 1 =>
+            {
+                match self.set_globals(pairs, out) {
                     Ok(()) => {
                         self.state.save();
                         reply.ok();
@@ -105,9 +107,13 @@ impl Sentinel {
                     Err(text) => reply.error(&text),
                 }
             }
-            [subcommand, pattern] if subcommand.eq_ignore_ascii_case(b"get") => {
-                let mut found = self.global_settings();
-                found.retain(|(name, _)| glob::matches_ignoring_case(pattern, name.as_bytes()));
+            [subcommand, patterns @ ..] if subcommand.eq_ignore_ascii_case(b"get") => {
+                let (mut rest, mut found) = (self.global_settings(), Vec::new());
+                for pattern in patterns {
+                    let matches =
+                        |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
+                    found.extend(rest.extract_if(.., |(name, _)| matches(name)));
+                }
                 reply.map(found.len());
                 for (name, value) in found {
                     reply.bulk(name.as_bytes());
@@ -115,7 +121,8 @@ impl Sentinel {
                 }
             }
             _ => reply.error(
-                "ERR Only SENTINEL CONFIG GET <option> / SET <option> <value> are supported.",
+                "ERR Only SENTINEL CONFIG GET <param> [<param> <param> ...] / SET <param> <value> \
+                 [<param> <value> ...] are supported.",
             ),
         }
     }
@@ -133,32 +140,26 @@ impl Sentinel {
         ]
     }
 
-    fn set_global(&mut self, name: &[u8], value: &[u8], out: &mut Out) -> Result<(), String> {
-        let option = String::from_utf8_lossy(name).to_ascii_lowercase();
-        let bad = || {
-            let value = String::from_utf8_lossy(value);
-            format!("ERR Invalid value '{value}' to SENTINEL CONFIG SET '{option}'")
-        };
-        let choice = || yes_or_no(value).ok_or_else(bad);
-        let settings = &mut self.settings;
-        match option.as_str() {
-            "resolve-hostnames" => settings.resolve_names = choice()?,
-            "announce-hostnames" => settings.announce_names = choice()?,
-            "announce-ip" => {
-                settings.announce_ip = text(value).map_err(|_| bad())?.into();
-            }
-            "announce-port" => {
-                let port = parse_i64(value).and_then(|port| u16::try_from(port).ok());
-                settings.announce_port = port.ok_or_else(bad)?;
-            }
-            "sentinel-user" => settings.login.user = value.into(),
-            "sentinel-pass" => settings.login.password = value.into(),
-            _ => {
-                let name = String::from_utf8_lossy(name);
-                return Err(format!("ERR Invalid argument '{name}' to SENTINEL CONFIG SET"));
-            }
+    /// Applies all pairs of SENTINEL CONFIG SET, or none.
+    fn set_globals(&mut self, pairs: &[&[u8]], out: &mut Out) -> Result<(), String> {
+        let mut settings = self.settings.clone();
+        let mut unset: Vec<&str> = self.global_settings().iter().map(|(name, _)| *name).collect();
+        let known = unset.clone();
+        for pair in pairs.chunks(2) {
+            let name = String::from_utf8_lossy(pair[0]);
+            let is_named = |option: &&str| option.eq_ignore_ascii_case(&name);
+            let Some(at) = unset.iter().position(is_named) else {
+                let fault = if known.iter().any(is_named) { "Duplicate" } else { "Invalid" };
+                return Err(format!("ERR {fault} argument '{name}' to SENTINEL CONFIG SET"));
+            };
+            let value =
+                pair.get(1).ok_or_else(|| format!("ERR Missing argument '{name}' value"))?;
+            settings.apply_global(unset.swap_remove(at), value).map_err(|_| {
+                let value = String::from_utf8_lossy(value);
+                format!("ERR Invalid value '{value}' to SENTINEL CONFIG SET '{name}'")
+            })?;
         }
-        if matches!(option.as_str(), "sentinel-user" | "sentinel-pass") {
+        if std::mem::replace(&mut self.settings, settings).login != self.settings.login {
             for peer in self.peers.values_mut() {
                 peer.link.close(&mut self.connections, out);
             }
@@ -204,7 +205,7 @@ fn change(
             "failover-timeout" => settings.failover_timeout = Span::millis(number(1)?),
             "parallel-syncs" => settings.parallel_syncs = number(1)? as usize,
             "quorum" => *quorum = number(1)? as usize,
-            "master-reboot-down-after-period" => {
+            "master-reboot-down-after-period" | "primary-reboot-down-after-period" => {
                 settings.reboot_down_after = Span::millis(number(0)?)
             }
             "down-when-refused" => {

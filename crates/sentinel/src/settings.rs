@@ -162,7 +162,7 @@ impl Settings {
     }
 
     /// Applies a global directive.
-    fn apply_global(&mut self, name: &str, value: &[u8]) -> Result<(), String> {
+    pub(crate) fn apply_global(&mut self, name: &str, value: &[u8]) -> Result<(), String> {
         let choice = || {
             let why = || format!("Please specify yes or no for the {name} option.");
             yes_or_no(value).ok_or_else(why)

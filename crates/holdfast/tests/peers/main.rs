@@ -57,4 +57,5 @@ mod tools;
 mod transactions;
 mod valkey_cluster;
 mod valkey_commands;
+mod valkey_sentinel;
 mod waitaof;

@@ -5,7 +5,7 @@ use crate::command::CommandId as Id;
 use crate::command::builder::command;
 use crate::command::flag::{ADMIN, LOADING, NONE, ONLY_SENTINEL, SENTINEL, STALE};
 
-pub(super) const ROWS: [Command; 22] = [
+pub(super) const ROWS: [Command; 26] = [
     command(Id::Sentinel, "sentinel", -2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("2.8.4", "", "Commands about the watched deployments.")
         .subcommands(&[
@@ -15,14 +15,18 @@ pub(super) const ROWS: [Command; 22] = [
             Id::SentinelFailover,
             Id::SentinelFlushconfig,
             Id::SentinelGetMasterAddrByName,
+            Id::SentinelGetPrimaryAddrByName,
             Id::SentinelHelp,
             Id::SentinelInfoCache,
             Id::SentinelIsMasterDownByAddr,
+            Id::SentinelIsPrimaryDownByAddr,
             Id::SentinelMaster,
             Id::SentinelMasters,
             Id::SentinelMonitor,
             Id::SentinelMyid,
             Id::SentinelPendingScripts,
+            Id::SentinelPrimaries,
+            Id::SentinelPrimary,
             Id::SentinelRemove,
             Id::SentinelReplicas,
             Id::SentinelReset,
@@ -40,8 +44,8 @@ pub(super) const ROWS: [Command; 22] = [
     command(Id::SentinelDebug, "debug", -2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("7.0.0", "O(N)", "Shows or changes the timing used in tests.")
         .within(Id::Sentinel),
-    command(Id::SentinelFailover, "failover", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
-        .about("2.8.4", "", "Starts a failover without asking the others.")
+    command(Id::SentinelFailover, "failover", -3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
+        .about("2.8.4", "", "Starts a failover; with COORDINATED, after an election.")
         .within(Id::Sentinel),
     command(Id::SentinelFlushconfig, "flushconfig", 2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("2.8.4", "O(1)", "Writes the configuration file again.")
@@ -54,6 +58,15 @@ pub(super) const ROWS: [Command; 22] = [
         NONE,
     )
     .about("2.8.4", "O(1)", "Returns the address of a primary.")
+    .within(Id::Sentinel),
+    command(
+        Id::SentinelGetPrimaryAddrByName,
+        "get-primary-addr-by-name",
+        3,
+        ADMIN | SENTINEL | ONLY_SENTINEL,
+        NONE,
+    )
+    .about("8.0.0", "O(1)", "Returns the address of a primary.")
     .within(Id::Sentinel),
     command(Id::SentinelHelp, "help", 2, LOADING | STALE | SENTINEL | ONLY_SENTINEL, NONE)
         .about("6.2.0", "O(1)", "Describes the subcommands.")
@@ -69,6 +82,15 @@ pub(super) const ROWS: [Command; 22] = [
         NONE,
     )
     .about("2.8.4", "O(1)", "Asks whether a primary seems down, and for a vote.")
+    .within(Id::Sentinel),
+    command(
+        Id::SentinelIsPrimaryDownByAddr,
+        "is-primary-down-by-addr",
+        6,
+        ADMIN | SENTINEL | ONLY_SENTINEL,
+        NONE,
+    )
+    .about("8.0.0", "O(1)", "Asks whether a primary seems down, and for a vote.")
     .within(Id::Sentinel),
     command(Id::SentinelMaster, "master", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("2.8.4", "O(1)", "Describes one watched primary.")
@@ -91,6 +113,12 @@ pub(super) const ROWS: [Command; 22] = [
     )
     .about("2.8.4", "", "Lists the scripts that wait or run.")
     .within(Id::Sentinel),
+    command(Id::SentinelPrimaries, "primaries", 2, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
+        .about("8.0.0", "O(N)", "Describes the monitored primaries.")
+        .within(Id::Sentinel),
+    command(Id::SentinelPrimary, "primary", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
+        .about("8.0.0", "O(1)", "Describes one monitored primary.")
+        .within(Id::Sentinel),
     command(Id::SentinelRemove, "remove", 3, ADMIN | SENTINEL | ONLY_SENTINEL, NONE)
         .about("2.8.4", "O(1)", "Stops watching a primary.")
         .within(Id::Sentinel),
