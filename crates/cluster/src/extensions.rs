@@ -34,7 +34,10 @@ impl Cluster {
         all.extend(
             forgotten.map(|(id, until)| Extension::Forgotten { name: id.0, seconds: left(until) }),
         );
-        all.extend(label.shard.map(|shard| Extension::Shard(shard.0)));
+        // The new shard must not be announced before the new role. Valkey would take that role for
+        // a failover within the shard, and ignore it for good if this node's epoch was the higher.
+        let is_joining = self.announcer.announced.primary && self.members.me().is_replica();
+        all.extend(label.shard.filter(|_| !is_joining).map(|shard| Extension::Shard(shard.0)));
         all
     }
 
